@@ -16,7 +16,7 @@ type BackupPlan struct {
 	Recipient string `json:"recipient,omitempty" doc:"who can read the backups: the public key of age-keygen, or an SSH key"`
 	Every     string `json:"every,omitempty" doc:"interval between backups, such as 6h or 1d; empty: only on request"`
 	Keep      int    `json:"keep,omitempty" minimum:"0" doc:"number of backups to keep; 0: all"`
-	KeepFor   string `json:"keepFor,omitempty" doc:"how long to keep a backup, such as 90d; empty: for ever. The newest is always kept"`
+	KeepFor   string `json:"keepFor,omitempty" doc:"how long to keep a backup, such as 90d; empty: no limit. The newest is always kept"`
 	Warning   string `json:"warning,omitempty" readOnly:"true" doc:"what you must ensure so that all backups are available when needed"`
 }
 
@@ -31,7 +31,7 @@ type Backup struct {
 	Members  []string  `json:"members" doc:"etcd members at that time"`
 	Size     int64     `json:"size" doc:"file size in bytes"`
 	SHA256   string    `json:"sha256" doc:"checksum of the file"`
-	Drill    *Drill    `json:"drill,omitempty" doc:"the last drill with this backup, if any"`
+	Drill    *Drill    `json:"drill,omitempty" doc:"the last restore test of this backup, if any"`
 }
 
 // DrillResult is the outcome of a drill.

@@ -47,9 +47,9 @@ type ServerCounts struct {
 // NewCluster is the request for CreateCluster. ClusterChange documents the fields that both types have.
 type NewCluster struct {
 	Name              string `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: as the machine config in secrets says"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, as v1.14.1; default: from the machine config in secrets, else from TALOS_AMD64_IMAGE_URL, else the newest known"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, as v1.36.3; default: from the machine config in secrets, else the default of the Talos version"`
+	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: from the machine config in secrets"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; default: from the machine config in secrets, else from TALOS_AMD64_IMAGE_URL, else the newest known"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; default: from the machine config in secrets, else the default of the Talos version"`
 	Config            string `json:"config,omitempty"`
 	Schematic         string `json:"schematic,omitempty"`
 	VSwitch           string `json:"vSwitch,omitempty"`
@@ -64,12 +64,12 @@ type NewCluster struct {
 type ClusterChange struct {
 	TalosVersion      *string `json:"talosVersion,omitempty" form:"talos" doc:"Talos version for its nodes; running nodes keep theirs until they are upgraded, new ones get this"`
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty" form:"kubernetes" doc:"Kubernetes version for its nodes; a running cluster keeps its version until it is upgraded"`
-	ConfigForm        *string `json:"configForm,omitempty" form:"-" doc:"Talos version in whose form machine configs and patches are written: after an upgrade, the new one; not later than its Talos version"`
+	ConfigForm        *string `json:"configForm,omitempty" form:"-" doc:"Talos version whose config format the machine configs and patches use; at most the cluster's Talos version"`
 	Config            *string `json:"config,omitempty" doc:"config of its servers, by name or id; \"\" for none"`
 	Schematic         *string `json:"schematic,omitempty" doc:"schematic of its servers, by name or id; \"\" for the plain one"`
 	VSwitch           *string `json:"vSwitch,omitempty" flag:"vswitch" form:"vswitch" doc:"id of the vSwitch that joins its dedicated servers; \"\" for none"`
-	PrivateNetwork    *string `json:"privateNetwork,omitempty" form:"network" label:"private network" placeholder:"10.0.0.0/16" doc:"network that contains the private addresses of its servers, as 10.0.0.0/16; may be empty"`
-	PrivateMTU        *int    `json:"privateMTU,omitempty" form:"mtu" label:"MTU" row:"private MTU" placeholder:"what the provider has" doc:"MTU of the private network: 1400 in a vSwitch, 1450 in a Cloud network; 0 for what the provider has"`
+	PrivateNetwork    *string `json:"privateNetwork,omitempty" form:"network" label:"private network" placeholder:"10.0.0.0/16" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16; may be empty"`
+	PrivateMTU        *int    `json:"privateMTU,omitempty" form:"mtu" label:"MTU" row:"private MTU" placeholder:"what the provider has" doc:"MTU of the private network: 1400 in a vSwitch, 1450 in a Cloud network; 0 for the provider's default"`
 	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question; \"\" for the default"`
 	Why               string  `json:"why,omitempty" doc:"reason; the events show it"`
 	// NextInstall has the same meaning as in LayerSave.

@@ -8,7 +8,7 @@ type ClusterCause struct {
 	Kind      string    `json:"kind" doc:"off, silent, gone, lost, late, no-quorum, no-api, disk, cordoned, stopped, question, …; more may be added"`
 	Level     string    `json:"level" enum:"working,attention,broken" doc:"broken: the cluster is down; working: a remedy is running"`
 	Headline  string    `json:"headline" doc:"the impact, such as: prod is down"`
-	Sentence  string    `json:"sentence" doc:"what is so, and since when"`
+	Sentence  string    `json:"sentence" doc:"what is wrong, and since when"`
 	Meaning   string    `json:"meaning,omitempty"`
 	Since     time.Time `json:"since,omitzero" doc:"absent: not known"`
 	Operation string    `json:"operation,omitempty" doc:"ID of the operation that stopped, is late, or applies the remedy"`

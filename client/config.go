@@ -73,7 +73,7 @@ type ConfigUpdate struct {
 	Revision  string `json:"revision,omitempty" doc:"revision that you changed; a conflict if it is not the current one; absent: not checked"`
 	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with"`
 	// NextInstall has the same meaning as in LayerSave.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: running nodes would not survive it, and keep the config that they have"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break running nodes, which keep their configs"`
 	ConfigContents
 }
 

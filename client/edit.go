@@ -20,7 +20,7 @@ type ConfigEdit struct {
 	Why    string `json:"why,omitempty" doc:"reason; the history shows it"`
 	DryRun bool   `json:"dryRun,omitempty" doc:"only return the resulting patches"`
 	// NextInstall has the same meaning as in LayerSave.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: the node that runs would not survive it, and keeps the config that it has"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break the running node, which keeps its config"`
 }
 
 // EditMachineConfig saves edits of a server's machine config as patches in the server's layer. It returns the patches, or none

@@ -23,7 +23,7 @@ type Gate struct {
 
 // NewGate is the request for SetGate.
 type NewGate struct {
-	Check      string `json:"check,omitempty" enum:"nodes,pods,etcd,object,http" doc:"all nodes are Ready; no more pods are unready than before; etcd has its quorum and no alarm; an expression is true of objects; an address answers. Absent: what the other fields are for, or the name of the gate"`
+	Check      string `json:"check,omitempty" enum:"nodes,pods,etcd,object,http" doc:"all nodes are Ready; no more pods are unready than before; etcd has its quorum and no alarm; an expression is true of objects; an address answers. Absent: derived from the other fields, or from the name of the gate"`
 	Kind       string `json:"kind,omitempty" doc:"kind of the objects, with the API version as in manifests: apps/v1/Deployment"`
 	Namespace  string `json:"namespace,omitempty" doc:"namespace of the objects; absent: all namespaces, or default if an object is named"`
 	Object     string `json:"object,omitempty" doc:"name of the object; absent: all objects that match the selector"`

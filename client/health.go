@@ -11,7 +11,7 @@ import (
 type ClusterHealth struct {
 	At         time.Time        `json:"at"`
 	Problems   []string         `json:"problems,omitempty" doc:"problems, most urgent first; absent: none"`
-	Causes     []ClusterCause   `json:"causes,omitempty" doc:"the reasons for the problems, and what else needs a person, worst first; pages and alerts say the same"`
+	Causes     []ClusterCause   `json:"causes,omitempty" doc:"root causes of the problems, and anything else that needs attention, worst first; the same as on pages and in alerts"`
 	Notes      []string         `json:"notes,omitempty" doc:"notes about healthy nodes: one joins, is cordoned, or runs another Talos"`
 	Nodes      []NodeHealth     `json:"nodes" nullable:"false" doc:"servers that run as nodes by the manager's records, by hostname"`
 	Etcd       EtcdHealth       `json:"etcd"`

@@ -29,7 +29,7 @@ type Place struct {
 	Patch   string    `json:"patch"`
 	Line    int       `json:"line,omitempty" doc:"from 1; absent if the error is about all of the patch"`
 	Column  int       `json:"column,omitempty" doc:"from 1"`
-	Path    string    `json:"path,omitempty" doc:"the field, as machine.network.hostname"`
+	Path    string    `json:"path,omitempty" doc:"the field, such as machine.network.hostname"`
 	Message string    `json:"message" doc:"what is wrong there"`
 }
 
@@ -86,7 +86,7 @@ type LayerSave struct {
 	Draft     bool   `json:"draft,omitempty" doc:"save it as a draft; it may be broken"`
 	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with; parts that belong in the schematic stay in a comment"`
 	// NextInstall allows a change that running nodes would not survive, such as disk encryption.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: running nodes would not survive it, and keep the config that they have"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break running nodes, which keep their configs"`
 }
 
 // LayerUpdate replaces the contents of a layer. Only configs can set InstallImage, KubernetesVersion and KubeSpan.

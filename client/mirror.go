@@ -8,7 +8,7 @@ import (
 
 // MirrorStatus is the status of the manager's registry mirror.
 type MirrorStatus struct {
-	Registries []MirrorRegistry `json:"registries" nullable:"false" doc:"mirrored registries"`
+	Registries []MirrorRegistry `json:"registries" nullable:"false" doc:"cached registries"`
 	Bytes      int64            `json:"bytes" doc:"bytes on disk"`
 	MaxBytes   int64            `json:"maxBytes"`
 	Given      int64            `json:"given" doc:"bytes served to nodes"`

@@ -12,7 +12,7 @@ type Notifier struct {
 	Name       string    `json:"name"`
 	Kind       string    `json:"kind" enum:"slack,email,ntfy,webhook"`
 	Address    string    `json:"address" doc:"the address, with its secret parts removed"`
-	Quiet      []string  `json:"quiet,omitempty" doc:"times when only urgent notices are sent"`
+	Quiet      []string  `json:"quiet,omitempty" doc:"times when only urgent alerts are sent"`
 	TimeZone   string    `json:"timeZone,omitempty" doc:"time zone of quiet; absent: UTC"`
 	UrgentOnly bool      `json:"urgentOnly,omitempty"`
 	Problem    string    `json:"problem,omitempty" doc:"why the last message did not arrive; absent if it did"`
@@ -22,11 +22,11 @@ type Notifier struct {
 // NewNotifier is the request for AddNotifier.
 type NewNotifier struct {
 	Name       string   `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Kind       string   `json:"kind" enum:"slack,email,ntfy,webhook" doc:"slack is also for Mattermost, Rocket.Chat, and Discord with /slack behind its address"`
+	Kind       string   `json:"kind" enum:"slack,email,ntfy,webhook" doc:"slack is also for Mattermost, Rocket.Chat, and Discord with /slack appended to its address"`
 	Address    string   `json:"address" writeOnly:"true" doc:"webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses, comma-separated"`
-	Quiet      []string `json:"quiet,omitempty" doc:"times when only urgent notices are sent: daily 22:00-07:00"`
+	Quiet      []string `json:"quiet,omitempty" doc:"times when only urgent alerts are sent: daily 22:00-07:00"`
 	TimeZone   string   `json:"timeZone,omitempty" doc:"time zone of quiet, like Europe/Berlin; absent: UTC"`
-	UrgentOnly bool     `json:"urgentOnly,omitempty" doc:"send only urgent notices"`
+	UrgentOnly bool     `json:"urgentOnly,omitempty" doc:"send only urgent alerts"`
 }
 
 // NotifierUpdate is a partial update of a notifier. Nil fields stay unchanged. A new address must accept a test message before
@@ -34,9 +34,9 @@ type NewNotifier struct {
 type NotifierUpdate struct {
 	Name       *string   `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Address    *string   `json:"address,omitempty" writeOnly:"true" doc:"new address; the kind cannot change"`
-	Quiet      *[]string `json:"quiet,omitempty" doc:"times when only urgent notices are sent: daily 22:00-07:00; empty: never"`
+	Quiet      *[]string `json:"quiet,omitempty" doc:"times when only urgent alerts are sent: daily 22:00-07:00; empty: never"`
 	TimeZone   *string   `json:"timeZone,omitempty" doc:"time zone of quiet, like Europe/Berlin; empty: UTC"`
-	UrgentOnly *bool     `json:"urgentOnly,omitempty" doc:"send only urgent notices"`
+	UrgentOnly *bool     `json:"urgentOnly,omitempty" doc:"send only urgent alerts"`
 }
 
 // Notifiers lists the notifiers.

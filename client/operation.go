@@ -80,7 +80,7 @@ type Cause struct {
 
 // Way is a command that a user can run to resolve a problem.
 type Way struct {
-	Do      string `json:"do,omitempty" doc:"noun and verb of the command, as server install; absent if another program does it"`
+	Do      string `json:"do,omitempty" doc:"noun and verb of the command, such as server install; absent if another program does it"`
 	About   string `json:"about,omitempty" doc:"the server, cluster or account by name, the operation by id"`
 	Command string `json:"command" doc:"the complete command line"`
 }
@@ -154,7 +154,7 @@ type OperationFilter struct {
 	Cluster string   `query:"cluster" doc:"name or id"`
 	Kind    string   `query:"kind" doc:"server.install, …"`
 	Limit   int      `query:"limit" minimum:"1" maximum:"1000" default:"100"`
-	Before  string   `query:"before" doc:"id of the last operation of the page before"`
+	Before  string   `query:"before" doc:"id of the last operation on the previous page"`
 }
 
 // Operations lists operations without their steps, newest first.

@@ -32,7 +32,7 @@ type SchematicParts struct {
 
 // MetaValue is a key and value for the META partition.
 type MetaValue struct {
-	Key   uint8  `json:"key" doc:"10 is the network of the metal platform, 12 to 14 are for everybody's use"`
+	Key   uint8  `json:"key" doc:"10 is the network of the metal platform, 12 to 14 are free for your own use"`
 	Value string `json:"value"`
 }
 

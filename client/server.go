@@ -126,7 +126,7 @@ type ServerFilter struct {
 	Problem    string   `query:"problem" enum:"uuid,gone,draft,config,reboot" doc:"uuid: it is missing, a placeholder or a duplicate; gone: missing or cancelled, and in a cluster; draft: its assignment is a draft; config: its node's running config differs from the settings; reboot: its node has settings that wait for its next boot"`
 	Search     string   `query:"search" doc:"part of name, hostname, address, product, location or provider id, in any case"`
 	Missing    bool     `query:"missing" doc:"also include servers that their accounts no longer list"`
-	Sort       string   `query:"sort" doc:"name (default), hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; with - in front for backwards"`
+	Sort       string   `query:"sort" doc:"name (default), hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; a leading - reverses the order"`
 	Limit      int      `query:"limit" minimum:"0" doc:"0: all"`
 	Offset     int      `query:"offset" minimum:"0"`
 }
@@ -168,7 +168,7 @@ type AssignmentChange struct {
 	Schematic     *string `json:"schematic,omitempty" doc:"schematic of this server, by name or id; empty: the cluster's"`
 	Hostname      *string `json:"hostname,omitempty" doc:"name of the node; empty: the server's name, without its domain"`
 	PrivateIP     *string `json:"privateIP,omitempty" label:"private address" placeholder:"10.0.1.1" doc:"address in the private network of the cluster, without prefix length; may be empty"`
-	InstallDisk   *string `json:"installDisk,omitempty" flag:"disk" doc:"disk to install on: WWID (eui.…, naa.…), serial:…, or rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*; empty: the only one of 10 GB or more"`
+	InstallDisk   *string `json:"installDisk,omitempty" flag:"disk" doc:"disk to install on: WWID (eui.…, naa.…), serial:…, or rule:smallest,transport=nvme, also with size>=400GB or model=SAMSUNG*; empty: the only one of 10 GB or more"`
 	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; empty: as for the cluster"`
 	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume"`
 	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`

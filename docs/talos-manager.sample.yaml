@@ -7,7 +7,7 @@
 # Environment: LISTEN.
 #listen: :8080
 
-# Public address of the manager, for servers and people: https://talos-manager.example.com. Without https:// it is added.
+# Public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty or private: the manager sends servers their machine configs.
 # Environment: HOST.
 #host: ""
 
@@ -15,7 +15,7 @@
 # Environment: TLS_CERT.
 #tls-cert: ""
 
-# File with the certificate's key.
+# File with the private key for tls-cert.
 # Environment: TLS_KEY.
 #tls-key: ""
 
@@ -31,7 +31,7 @@
 # Environment: ACME_EAB_KEY_ID.
 #acme-eab-key-id: ""
 
-# HMAC key of that binding, in base64 as the certificate authority shows it.
+# HMAC key for acme-eab-key-id, in base64 as the certificate authority shows it.
 # Environment: ACME_EAB_HMAC_KEY. Secret: better there than here.
 #acme-eab-hmac-key: ""
 
@@ -67,15 +67,15 @@
 # Environment: NODE_LOGS_FORWARD. Secret: better there than here.
 #node-logs-forward: ""
 
-# Address of the registry mirror for nodes, like :5000; empty: disabled.
+# Address of the registry cache for nodes, like :5000; empty: disabled.
 # Environment: MIRROR_LISTEN.
 #mirror-listen: ""
 
-# Registries to mirror, comma-separated; write NAME=URL for a registry at another address.
+# Registries to cache, comma-separated; write NAME=URL for a registry at another address.
 # Environment: MIRROR_REGISTRIES.
 #mirror-registries: docker.io,ghcr.io,gcr.io,quay.io,registry.k8s.io,factory.talos.dev
 
-# File with logins for registries, as `docker login` writes it: config.json; empty: none.
+# File with registry logins, like the config.json that docker login writes; empty: none.
 # Environment: MIRROR_LOGINS.
 #mirror-logins: ""
 
@@ -87,15 +87,15 @@
 # Environment: MIRROR_SIZE.
 #mirror-size: 20GB
 
-# Server that sends e-mail to notifiers: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: no e-mail is sent.
+# SMTP server for e-mail alerts: smtp://USER:PASSWORD@HOST:587, or smtps://…:465; empty: no e-mail is sent.
 # Environment: MAIL_SERVER. Secret: better there than here.
 #mail-server: ""
 
-# Sender address of that e-mail, like talos-manager@example.com.
+# Sender address of e-mail alerts, like talos-manager@example.com.
 # Environment: MAIL_FROM.
 #mail-from: ""
 
-# Folder for the SQLite database, the key for its secrets, and the first password.
+# Folder for the SQLite database, the encryption key, the password, node logs and caches.
 # Environment: DATA_DIR.
 #data-dir: talos-manager-data
 
@@ -103,27 +103,27 @@
 # Environment: DATABASE_URL. Secret: better there than here.
 #database-url: ""
 
-# Kind of the database, sqlite or postgresql; empty: by database-url.
+# Kind of database, sqlite or postgresql; empty: postgresql if database-url is set.
 # Environment: DB_ADAPTER.
 #db-adapter: ""
 
-# Key that encrypts secrets in the database: 32 bytes in hex or base64; needed with Postgres; empty: a file in data-dir, created at the first start.
+# Encryption key for the secrets in the database: 32 bytes in hex or base64; needed with Postgres; empty: a file in data-dir, created at the first start.
 # Environment: SEAL_KEY. Secret: better there than here.
 #seal-key: ""
 
-# File with that key, instead of seal.key in data-dir; it is read again when it changes.
+# File with the encryption key, instead of seal.key in data-dir; it is read again when it changes.
 # Environment: SEAL_KEY_FILE.
 #seal-key-file: ""
 
-# Command that prints that key, like `vault read -field=key secret/talos-manager`.
+# Command that prints the encryption key, like 'vault read -field=key secret/talos-manager'.
 # Environment: SEAL_KEY_COMMAND.
 #seal-key-command: ""
 
-# Folder for a backup of the database each day; empty: no backups.
+# Folder for daily backups of the database; empty: no backups.
 # Environment: BACKUP_DIR.
 #backup-dir: ""
 
-# How many of these backups to keep.
+# How many daily backups to keep.
 # Environment: BACKUP_KEEP.
 #backup-keep: 14
 
@@ -159,7 +159,7 @@
 # Environment: TALOS_ARM64_IMAGE_URL.
 #talos-arm64-image-url: ""
 
-# Whether servers get images from the manager, which downloads each once: yes or no. An install can choose otherwise.
+# Whether servers get images from the manager, which downloads each once: yes or no. Needs a host that servers reach.
 # Environment: IMAGE_VIA_MANAGER.
 #image-via-manager: no
 

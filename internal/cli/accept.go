@@ -15,12 +15,12 @@ func (p *program) serverAccept() *cobra.Command {
 	var request client.Accept
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "accept SERVER...", Short: "Save the running config of nodes in their settings, as patches",
-		Long: `Save the differences between the running config of nodes and their settings as patches. No node changes. If all nodes of the cluster or
-of the role run the same, the patch goes into that layer, else into the layer of the server. The manager first checks that with the
-patch, the settings say exactly what the nodes run.
+		Use: "accept SERVER...", Short: "Save what nodes run as patches",
+		Long: `Save the differences between what nodes run and their settings as patches. No node changes. If all nodes of the cluster
+or role run the same, the patch goes into that layer, else into the server's. The manager first checks that the patched
+settings match the nodes exactly.
 
-To give nodes what the settings say instead, use server apply.`,
+To change the nodes instead, use "server apply".`,
 		Example: "  talos-manager server accept worker-1 --dry-run\n  talos-manager server accept worker-1 --layer server", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
@@ -56,8 +56,8 @@ To give nodes what the settings say instead, use server apply.`,
 
 func (p *program) writeAccepted(t *table, accepted client.Accepted, dryRun bool) {
 	t.field("server", accepted.Server.Name)
-	t.block("it runs this differently", strings.Join(accepted.Settings, "\n"))
-	t.block("this stays different", strings.Join(accepted.Left, "\n"))
+	t.block("its node differs", strings.Join(accepted.Settings, "\n"))
+	t.block("differences that remain", strings.Join(accepted.Left, "\n"))
 	switch {
 	case len(accepted.Patches) > 0:
 	case len(accepted.Left) > 0:

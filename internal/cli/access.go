@@ -18,8 +18,8 @@ import (
 
 func (p *program) clusterAccess() *cobra.Command {
 	return p.newGroupCommand("access", "Issued talosconfigs and kubeconfigs, and when they expire",
-		`The talosconfigs and kubeconfigs issued for a cluster. A single one cannot be revoked: it is valid until it expires. So keep them short-lived,
-and give each person no more than they need. talos-manager cluster rotate-ca revokes them all.`,
+		`The talosconfigs and kubeconfigs issued for a cluster. Each works until it expires. You cannot revoke one, only all,
+with a CA rotation ("cluster rotate-ca"). So issue them for a short time, with few rights.`,
 		p.accessList(), p.accessInfo(), p.accessRenew())
 }
 
@@ -32,7 +32,7 @@ func (p *program) accessList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "files that open it", "talos-manager cluster talosconfig "+args[0]+" --role os:reader --lasts 30d")
+			p.noteIfEmpty(len(l.Items), "talosconfigs or kubeconfigs", "talos-manager cluster talosconfig "+args[0]+" --role os:reader --lasts 30d")
 			return p.show(l, func(t *table) {
 				for i, a := range l.Items {
 					if i == 0 {
@@ -95,9 +95,9 @@ func readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error
 func (p *program) accessRenew() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
-		Use: "renew CLUSTER FILE", Short: "Put a new certificate into a talosconfig or kubeconfig, with the same rights",
+		Use: "renew CLUSTER FILE", Short: "Renew the certificate in a talosconfig or kubeconfig",
 		Long: `Put a new certificate into a talosconfig or kubeconfig, with the same rights and lifetime as the previous one. The context of the cluster is
-renewed; the others in the file stay as they are. This also works after the certificate authorities of the cluster were rotated.`,
+renewed; the others in the file stay as they are. This also works after a CA rotation.`,
 		Example: "  talos-manager cluster access renew prod ~/.talos/config", Args: expectArgs("CLUSTER", "FILE"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cluster, file := args[0], args[1]
@@ -139,7 +139,7 @@ renewed; the others in the file stay as they are. This also works after the cert
 			kind.merge = keepingCurrentContext(kind.merge)
 			text, err = kind.mergeWithFile(file, text, known)
 			if fleet.KindOf(err) == fleet.Refused {
-				return fleet.Errorf(fleet.Refused, "%w", err).WithHint("if it is this one, and had other certificate authorities then, add --force")
+				return fleet.Errorf(fleet.Refused, "%w", err).WithHint("if it is the same cluster, from before a CA rotation, add --force")
 			}
 			if err != nil {
 				return err

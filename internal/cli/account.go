@@ -14,14 +14,14 @@ import (
 )
 
 func (p *program) accountCommand() *cobra.Command {
-	return p.newGroupCommand("account", "Access to Hetzner: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountRotate(), p.accountRemove())
+	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountRotate(), p.accountRemove())
 }
 
 func (p *program) accountAdd() *cobra.Command {
 	var in credentialsInput
 	cmd := &cobra.Command{
-		Use: "add --name NAME", Short: "Add an account after a test of its credentials",
-		Long: `Test credentials of Hetzner, and add them as an account. The command asks for what you do not give.
+		Use: "add --name NAME", Short: "Test credentials, and add them as an account",
+		Long: `Test Hetzner credentials, add them as an account, and list its servers. The command asks for what you do not give.
 
 A Cloud project needs an API token with read and write access (or HCLOUD_TOKEN). Robot needs a webservice user and its
 password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
@@ -29,7 +29,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 --token is the token of the Cloud project. The token for the manager comes from TALOS_MANAGER_TOKEN or the context.`,
 		Example: `  talos-manager account add --name cloud
   talos-manager account add --name cloud --token-stdin < token
-  HCLOUD_TOKEN=… talos-manager account add --name cloud
+  talos-manager account add --name cloud
   talos-manager account add --name robot --provider hetzner_robot --user '#ws+abc' --password-stdin < password`,
 		Args: expectArgs(),
 	}
@@ -101,7 +101,7 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 func (p *program) accountRotate() *cobra.Command {
 	var in credentialsInput
 	cmd := &cobra.Command{
-		Use: "rotate ACCOUNT", Short: "Change the credentials of an account after a test",
+		Use: "rotate ACCOUNT", Short: "Test new credentials, and save them in an account",
 		Long: `Test new credentials, and give them to an account. They must list the same servers. Then revoke the old ones at Hetzner.
 
 The command asks for what you do not give. It also reads HCLOUD_TOKEN, or HETZNER_WEBSERVICE_USER and

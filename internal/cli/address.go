@@ -10,7 +10,7 @@ import (
 )
 
 func (p *program) addressCommand() *cobra.Command {
-	return p.newGroupCommand("address", "The public address, where machines fetch their configs", "", p.addressCheck())
+	return p.newGroupCommand("address", "The manager's public address (HOST)", "", p.addressCheck())
 }
 
 func (p *program) addressCheck() *cobra.Command {
@@ -30,7 +30,7 @@ address does not work. Without HOST there is only a warning: the manager then se
 			}
 			for _, c := range l.Items {
 				if c.Problem != "" && !c.Warning {
-					return fleet.Errorf(fleet.Unavailable, "machines cannot fetch their configs from the public address").WithHint("%s", c.Hint)
+					return fleet.Errorf(fleet.Unavailable, "servers cannot fetch their machine configs from the public address").WithHint("%s", c.Hint)
 				}
 			}
 			return nil

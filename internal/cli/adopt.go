@@ -18,8 +18,8 @@ func (p *program) clusterAdopt() *cobra.Command {
 
 With --talosconfig, the manager gets the list of nodes from the cluster and reads their configs. It finds their servers
 in your accounts, and adds the others. Custom settings in the machine configs become patches. Before anything is written, the
-manager checks that it would give each node exactly what the node runs. If something would stay different, it lists that and stops:
-look at it, then add --yes.
+manager checks that it would give each node exactly what the node runs. If differences would remain, it lists them and stops:
+review them, then add --yes.
 
 Without --talosconfig, the cluster must exist in the manager. It probes all servers that are not installed. Servers that answer with the
 certificates of the cluster become its nodes.`,
@@ -52,19 +52,19 @@ certificates of the cluster become its nodes.`,
 	}
 	addLeaveSettingsFlag(cmd, &a)
 	f := cmd.Flags()
-	f.StringVar(&a.Talosconfig, "talosconfig", "", "FILE that talosctl uses for the cluster, with the role os:admin; outputs of Terraform or Pulumi also work")
+	f.StringVar(&a.Talosconfig, "talosconfig", "", "file that talosctl uses for the cluster, with the role os:admin; outputs of Terraform or Pulumi also work")
 	f.StringVar(&a.Context, "talos-context", "", "context of the talosconfig; the default is its current context")
-	f.StringVar(&a.Secrets, "secrets", "", "without a talosconfig that works: the machine config of a control plane, or a secrets bundle, YAML or @FILE")
+	f.StringVar(&a.Secrets, "secrets", "", "instead of a working talosconfig: the machine config of a control plane, or a secrets bundle, YAML or @FILE")
 	f.StringSliceVar(&a.Nodes, "nodes", nil, "addresses or servers of all nodes; by default the list comes from the cluster")
 	p.markServerFlag(cmd, "nodes", anyServer)
 	f.BoolVar(&a.DryRun, "dry-run", false, "only show what would be taken over")
-	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over although something stays different")
+	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over even if differences remain")
 	addFlagAlias(f, "plan", "dry-run")
 	return cmd
 }
 
 func addLeaveSettingsFlag(cmd *cobra.Command, a *client.Adopt) {
-	cmd.Flags().BoolVar(&a.LeaveSettings, "leave-settings", false, "only list what nodes run differently from the records; save no patches")
+	cmd.Flags().BoolVar(&a.LeaveSettings, "leave-settings", false, "only list how the nodes differ from the saved settings; create no patches")
 }
 
 func (p *program) serverAdopt() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 func (p *program) accountBudgets() *cobra.Command {
 	return &cobra.Command{
-		Use: "budgets [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how many calls accounts have left",
+		Use: "budgets [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how much of their rate limits accounts have left",
 		Long: `Show how many calls the provider still allows each account: restarts, rescue systems and all others. The manager counts them
 itself. Operations that need more calls wait.`,
 		Example: "  talos-manager account budgets\n  talos-manager account budgets robot -o json", Args: expectArgs("[ACCOUNT]..."),

@@ -20,13 +20,14 @@ func (p *program) clusterCommand() *cobra.Command {
 
 func (p *program) clusterCreate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create NAME --endpoint URL", Short: "Create a cluster; no machine changes",
+		Use: "create NAME --endpoint URL", Short: "Create a cluster; this changes no server",
 		Long: `Create a cluster with its name, the address of its Kubernetes API, its versions and its secrets. No machine changes: next,
 assign servers to it and install them.
 To take over a cluster that runs already, give the machine config of one of its control planes: its endpoint, versions, networks
 and settings are taken over, too. Then find its nodes with cluster adopt.`,
 		Example: `  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
-  talos-manager cluster create prod --endpoint https://api.example.com:6443 --talos-version v1.14.1 --config base --secrets @secrets.yaml
+  talos-manager cluster create prod --endpoint https://api.example.com:6443
+  talos-manager cluster create test --endpoint https://203.0.113.10:6443 --talos-version v1.14.1 --secrets @secrets.yaml
   talos-manager cluster create home --secrets @controlplane.yaml`,
 		Args: expectArgs("NAME"),
 	}
@@ -147,7 +148,7 @@ func (p *program) clusterBootstrap() *cobra.Command {
 	w := waitFlags{single: true}
 	cmd := &cobra.Command{
 		Use: "bootstrap CLUSTER", Short: "Start etcd of a new cluster",
-		Long:    "Start etcd of a new cluster. This happens once in the life of a cluster; the install of the first control plane does it.",
+		Long:    "Start etcd of a new cluster. You rarely need this command: the install of the first control plane does it.",
 		Example: "  talos-manager cluster bootstrap prod --wait", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -164,7 +165,7 @@ func (p *program) clusterEndpoint() *cobra.Command {
 	var dryRun, confirmed bool
 	cmd := &cobra.Command{
 		Use: "endpoint CLUSTER URL", Short: "Change the address of the Kubernetes API of a cluster",
-		Long: `Change the endpoint of a cluster: the old one has a typing error, its machine is lost, or you add a load balancer. All running
+		Long: `Change the endpoint of a cluster: to correct a typo, after the loss of its server, or to add a load balancer. All running
 nodes get the new one. No node reboots, but the API servers restart one after the other. If a node does not answer, run the
 command again later. It is refused while a node has a machine config that waits for its reboot, or tries one.
 Before Talos 1.14, pods lose their tokens until they restart. This needs --invalidate-tokens.
@@ -236,7 +237,7 @@ func (p *program) clusterDelete() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "delete CLUSTER", Aliases: []string{"rm", "remove"}, Short: "Forget a cluster and its secrets",
-		Long:    "Forget a cluster and its secrets: then nobody can log in to its nodes. Take its servers out of it first.\nAt a terminal, you confirm it by its name, or with --yes.",
+		Long:    "Forget a cluster and its secrets: the manager can then issue no talosconfig or kubeconfig for it. Take its servers out of it first.\nAt a terminal, you confirm it by its name, or with --yes.",
 		Example: "  talos-manager cluster delete test --yes", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -62,11 +62,11 @@ func (p *program) backupPlan() *cobra.Command {
 	var secret bool
 	cmd := &cobra.Command{
 		Use: "plan CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
-		Long: `Show where backups of a cluster go, who can read them, and how long they are kept. Flags change the plan; the rest of it stays. The destination is
-tried first.
-Make the key of the recipient on a machine outside of the cluster, and keep it there: age-keygen -o backups.key`,
-		Example: `  talos-manager cluster backup plan prod --to /var/lib/talos-manager/backups --recipient age1... --every 6h --keep-for 90d
-  talos-manager cluster backup plan prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient age1... < secret
+		Long: `Show where backups of a cluster go, who can read them, and how long they are kept. Flags change only what they name.
+The manager tests the destination before it saves the plan.
+Create the recipient's key on a computer outside the cluster, and keep it there: age-keygen -o backups.key`,
+		Example: `  talos-manager cluster backup plan prod --to /var/lib/talos-manager/backups --recipient "$(age-keygen -y backups.key)" --every 6h --keep-for 90d
+  talos-manager cluster backup plan prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient "$(age-keygen -y backups.key)" < secret
   talos-manager cluster backup plan prod --every ''`,
 		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
@@ -78,7 +78,7 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 	f.StringVar(&given.Recipient, "recipient", "", "who can read the backups: the public key of age-keygen, or an SSH key")
 	f.StringVar(&given.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
 	f.IntVar(&given.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
-	f.StringVar(&given.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for ever. The newest is always kept")
+	f.StringVar(&given.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for no limit. The newest is always kept")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
 		if err != nil {
@@ -121,8 +121,8 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 			t.field("access key", plan.KeyID)
 			t.field("region", plan.Region)
 			t.field("who can read them", plan.Recipient)
-			t.field("every", cmp.Or(plan.Every, "when you say so"))
-			t.field("how many stay", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
+			t.field("every", cmp.Or(plan.Every, "only on request"))
+			t.field("backups kept", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
 			t.field("how long", cmp.Or(plan.KeepFor, "for ever"))
 		})
 	})
@@ -143,7 +143,7 @@ func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (cli
 	if ref == "" {
 		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("take one: talos-manager cluster backup now %s --wait", cluster)
 	}
-	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("see which there are: talos-manager cluster backup list %s", cluster)
+	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("list them: talos-manager cluster backup list %s", cluster)
 }
 
 func addBackupFlag(cmd *cobra.Command, ref *string) {
@@ -154,8 +154,8 @@ func (p *program) backupCheck() *cobra.Command {
 	var id, key string
 	cmd := &cobra.Command{
 		Use: "check CLUSTER", Short: "Download a backup and verify it",
-		Long: `Download a backup and verify its checksum. With --identity, the key of its recipient, it is also decrypted: the snapshot of
-etcd in it is read to its end. Nothing of it is left on this machine.`,
+		Long: `Download a backup and verify its checksum. With --identity, also decrypt it and read its whole etcd snapshot.
+Nothing stays on this computer.`,
 		Example: "  talos-manager cluster backup check prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var identity []byte
@@ -174,7 +174,7 @@ etcd in it is read to its end. Nothing of it is left on this machine.`,
 				return err
 			}
 			defer file.Close()
-			p.notef("%s is as it was made: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+			p.notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
 			if key == "" {
 				return nil
 			}
@@ -183,14 +183,14 @@ etcd in it is read to its end. Nothing of it is left on this machine.`,
 				return withFileName(b.Name, err)
 			}
 			if facts.Revision != b.Revision {
-				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
+				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
 			}
-			p.notef("its snapshot of etcd is whole: revision %d, members %s. Beside it: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
+			p.notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
 		}),
 	}
 	addBackupFlag(cmd, &id)
-	cmd.Flags().StringVar(&key, "identity", "", "FILE with the secret key of the recipient")
+	cmd.Flags().StringVar(&key, "identity", "", "file with the secret key of the recipient")
 	return cmd
 }
 
@@ -212,7 +212,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			}
 			into := cmp.Or(directory, strings.TrimSuffix(b.Name, ".tar.age"))
 			if err := os.Mkdir(into, 0o700); err != nil {
-				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("name a folder that is not there yet with -d")
+				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("name a new folder with -d")
 			}
 			file, err := downloadBackup(ctx, c, args[0], b)
 			if err == nil {
@@ -222,12 +222,12 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			if err != nil {
 				return errors.Join(withFileName(b.Name, err), os.RemoveAll(into))
 			}
-			p.notef("%s has the backup of %s. It has the secrets of the cluster in clear: delete it when you are done", into, b.At.Local().Format(layoutWithZone))
+			p.notef("%s has the backup of %s. It holds the cluster's secrets unencrypted: delete it when you are done", into, b.At.Local().Format(layoutWithZone))
 			return nil
 		}),
 	}
 	addBackupFlag(cmd, &id)
-	cmd.Flags().StringVar(&key, "identity", "", "FILE with the secret key of the recipient")
+	cmd.Flags().StringVar(&key, "identity", "", "file with the secret key of the recipient")
 	cmd.Flags().StringVarP(&directory, "directory", "d", "", "folder to create and write to; by default named after the backup")
 	must(cmd.MarkFlagRequired("identity"))
 	must(cmd.MarkFlagFilename("identity"))
@@ -263,7 +263,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != b.SHA256 {
 		file.Close()
-		return nil, withFileName(b.Name, fleet.Errorf(fleet.Invalid, "it is not as it was made: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
+		return nil, withFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
 	}
 	_, err = file.Seek(0, io.SeekStart)
 	return file, err
@@ -273,7 +273,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 func readIdentityFile(name string) ([]byte, error) {
 	key, err := os.ReadFile(name)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that age-keygen has made with --identity")
+		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the key file from age-keygen with --identity")
 	}
 	return key, withFileName(name, backup.CheckKey(key))
 }

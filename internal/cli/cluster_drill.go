@@ -18,13 +18,14 @@ import (
 func (p *program) backupDrill() *cobra.Command {
 	var ref, key, dir string
 	cmd := &cobra.Command{
-		Use: "drill CLUSTER", Short: "Test a backup by starting the cluster from it on this machine",
-		Long: `Fetch a backup, open it with the key of its recipient, and start etcd and the Kubernetes API from it on this machine, in the versions of the cluster.
-Nodes and namespaces are counted, and each Secret is decrypted, which only the keys in the backup can do. No Secret is shown. Afterwards everything is deleted.
+		Use: "drill CLUSTER", Short: "Run a restore test of a backup on this computer",
+		Long: `Run a restore test: download a backup, decrypt it, and start the cluster's versions of etcd and the Kubernetes API from it
+on this computer. The test counts nodes and namespaces, and decrypts every Secret with the keys in the backup. It shows no
+Secret, and deletes everything afterwards.
 
-The cluster does not notice: both programs listen on the loopback address alone, and no controllers run. The manager records the result.
+The cluster does not notice: both programs listen on loopback only, and no controllers run. The manager records the result.
 This needs Linux, 1 GB of memory, and on the first run access to the image registry. Without these, the backup is only verified and the
-command reports "not started". It then exits with an error, as it does if the drill fails.`,
+command reports "not started". It then exits with an error, as it does if the test fails.`,
 		Example: "  talos-manager cluster backup drill prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			identity, err := readIdentityFile(key)
@@ -43,7 +44,7 @@ command reports "not started". It then exits with an error, as it does if the dr
 				return withFileName(b.Name, drillErr)
 			}
 			if d, err = c.NoteDrill(ctx, args[0], b.ID, d); err != nil {
-				return errors.Join(drillErr, withFileName("the manager has not written down that the drill "+string(d.Result), err))
+				return errors.Join(drillErr, withFileName("record the result of the restore test ("+string(d.Result)+")", err))
 			}
 			if drillErr != nil && p.output == "table" {
 				return withFileName(b.Name, drillErr)
@@ -58,7 +59,7 @@ command reports "not started". It then exits with an error, as it does if the dr
 		}),
 	}
 	addBackupFlag(cmd, &ref)
-	cmd.Flags().StringVar(&key, "identity", "backups.key", "FILE with the secret key of the recipient")
+	cmd.Flags().StringVar(&key, "identity", "backups.key", "file with the secret key of the recipient")
 	cmd.Flags().StringVar(&dir, "cache-dir", "", "folder for cached images and the temporary cluster; the default is your user's cache folder")
 	must(cmd.MarkFlagFilename("identity"))
 	must(cmd.MarkFlagDirname("cache-dir"))
@@ -92,9 +93,9 @@ func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string
 	}
 	switch apiErr, _ := errors.AsType[*client.Error](err); {
 	case apiErr != nil && apiErr.Kind == client.NotFound, apiErr == nil && fleet.KindOf(err) == fleet.Invalid:
-		return client.Drill{Result: client.DrillFailed, Why: err.Error()}, fleet.Errorf(fleet.Invalid, "the drill has failed: %w", err)
+		return client.Drill{Result: client.DrillFailed, Why: err.Error()}, fleet.Errorf(fleet.Invalid, "the restore test failed: %w", err)
 	case apiErr == nil && fleet.KindOf(err) == fleet.Unavailable:
-		return client.Drill{Result: client.DrillNotStarted, Why: err.Error()}, fleet.Errorf(fleet.Unavailable, "not started: %w. The backup was read to its end, and is whole", err)
+		return client.Drill{Result: client.DrillNotStarted, Why: err.Error()}, fleet.Errorf(fleet.Unavailable, "not started: %w. The backup was read completely, and is intact", err)
 	}
 	return d, err
 }

@@ -196,7 +196,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	if err := os.Truncate(filepath.Join(d.dir, "good.tar.age"), 1000); err != nil {
 		t.Fatal(err)
 	}
-	says("a backup that was cut short", 3, fleet.DrillFailed, []string{"it is not as it was made"}, "--backup", "good.tar.age")
+	says("a backup that was cut short", 3, fleet.DrillFailed, []string{"it has changed: its SHA-256"}, "--backup", "good.tar.age")
 	if err := os.Remove(filepath.Join(d.dir, "good.tar.age")); err != nil {
 		t.Fatal(err)
 	}

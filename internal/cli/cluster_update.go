@@ -62,8 +62,8 @@ func (p *program) clusterLint() *cobra.Command {
 	var version string
 	cmd := &cobra.Command{
 		Use: "lint CLUSTER --talos-version VERSION", Short: "Check the patches of a cluster for another Talos version",
-		Long: `Before an upgrade, check the patches of a cluster: which ones another Talos version refuses or ignores, in which layers they
-are, and which ones can be updated. The exit code is 3 if that version refuses something.`,
+		Long: `Before an upgrade, check the patches of a cluster: show which ones another Talos version refuses or ignores, their
+layers, and which ones can be updated. The exit code is 3 if that version refuses something.`,
 		Example: "  talos-manager cluster lint prod --talos-version v1.14.1", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -11,9 +11,9 @@ import (
 )
 
 func (p *program) configCommand() *cobra.Command {
-	return p.newGroupCommand("config", "Patches for the machine configs of clusters",
-		`A config is a named set of patches for machine configs, in the form of talosctl: strategic merge patches, documents, or JSON
-patches; one for all servers, one for control planes, one for workers. They can use values of each server: ${hostname},
+	return p.newGroupCommand("config", "Configs: named sets of patches; tools for config files",
+		`A config (patch set) is a named set of patches that several clusters and servers can use. Patches are written as for
+talosctl: strategic merge patches, documents or JSON patches. They can use values of each server: ${hostname},
 ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a new revision.`,
 		p.configCreate(), p.configList(), p.configShow(), p.configUpdate(), p.configDelete(), p.configRender(), p.configDiff(), p.configLint(), p.configModernise(),
 		p.configGenerate(), p.configPatch(), p.configValidate())
@@ -152,7 +152,7 @@ func (p *program) configUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update CONFIG", Short: "Change a config",
 		Long: `Change a config. What you do not give stays as it is; an empty patch removes it. The manager refuses a change that would break a
-server, or if the config was changed concurrently. Machines keep their config until you install them again.`,
+server, or that conflicts with another one. Running nodes keep their machine config until "cluster apply".`,
 		Example: "  talos-manager config update base --patch-worker @worker.yaml\n  talos-manager config update base --name common", Args: expectArgs("CONFIG"),
 		ValidArgsFunction: p.completeArgs(configNames, false),
 	}

@@ -126,7 +126,7 @@ func (p *program) contextNames() []string {
 }
 
 func (p *program) contextCommand() *cobra.Command {
-	return p.newGroupCommand("context", "Which managers the command line talks to",
+	return p.newGroupCommand("context", "The managers that commands talk to",
 		"Contexts are in ~/.config/talos-manager/config.yaml, or in the file of TALOS_MANAGER_CONFIG.",
 		p.contextAdd(), p.contextList(), p.contextUse(), p.contextRemove())
 }
@@ -137,9 +137,10 @@ func (p *program) contextAdd() *cobra.Command {
 		Use: "add NAME --url URL", Short: "Log in to a manager and use it from now on",
 		Long: `Log in to a manager and use it from now on. It asks for the password of the web page, makes an API token for this computer,
 and keeps only the token. Scripts give the password by --password-stdin.`,
-		Example: `  talos-manager context add prod --url https://manager.example.com
+		Example: `  talos-manager context add laptop --url http://127.0.0.1:8080
+  talos-manager context add prod --url https://manager.example.com
   talos-manager context add prod --url https://manager.example.com --password-stdin < password
-  talos-manager context add prod --url https://manager.example.com --token tm_…`,
+  talos-manager context add prod --url https://manager.example.com --token-stdin < token`,
 		Args: expectArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ask := !withToken && p.token == "" && p.isInteractive()

@@ -32,12 +32,12 @@ type credentialKind struct {
 func (p *program) clusterTalosconfig() *cobra.Command {
 	cmd := p.credentialsCommand(credentialKind{
 		name: "talosconfig", short: "Create an admin talosconfig",
-		long:  "Make an admin talosconfig. Its endpoints are the control planes of the cluster; talosctl queries one of them unless you name a node.",
+		long:  "Create an admin talosconfig. Its endpoints are the control planes of the cluster; talosctl queries one of them unless you name a node.",
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Talosconfig },
 		merge: mergeTalosconfig, envVar: "TALOSCONFIG", homePath: []string{".talos", "config"}, api: "talos",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.StringSliceVar(&n.As, "role", nil, "what it may do: os:admin, os:operator, os:reader, os:etcd:backup (default os:admin)")
-			f.StringVar(&n.For, "for", "", "name of its user, shown by cluster access list")
+			f.StringVar(&n.For, "for", "", "who will use it, for cluster access list")
 			f.StringSliceVar(&n.Endpoints, "endpoints", nil, "addresses that talosctl connects to (default the control planes)")
 			f.StringSliceVar(&n.Nodes, "nodes", nil, "default nodes for talosctl")
 		},
@@ -55,7 +55,7 @@ func (p *program) clusterKubeconfig() *cobra.Command {
 		merge: mergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from Kubernetes roles, instead of for an administrator")
-			f.StringSliceVar(&n.As, "group", nil, "groups of that person")
+			f.StringSliceVar(&n.As, "group", nil, "groups of the user that --user names")
 		},
 	})
 }
@@ -67,7 +67,7 @@ func (p *program) credentialsCommand(kind credentialKind) *cobra.Command {
 	request := client.NewAccess{Opens: kind.api}
 	cmd := &cobra.Command{
 		Use: kind.name + " CLUSTER", Short: kind.short,
-		Long: fmt.Sprintf(`%s An event records who got it.
+		Long: fmt.Sprintf(`%s An event records who fetched it.
 
 It is printed, or written to a file that only you can read. --merge adds it to a file that has other clusters, and makes its
 context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.envVar, strings.Join(kind.homePath, "/")),
@@ -147,7 +147,7 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 		return k.fetch(c)(ctx, cluster)
 	}
 	if k.api == "kubernetes" && request.For == "" {
-		return nil, &usageError{text: "--group and --lasts are for a person: a control plane makes the kubeconfig of an administrator", hint: "name the person with --user"}
+		return nil, &usageError{text: "--group and --lasts need --user: a control plane issues the admin kubeconfig", hint: "name the user with --user"}
 	}
 	issued, err := c.GiveAccess(ctx, cluster, request)
 	return []byte(issued.Config), err
@@ -179,7 +179,7 @@ func checkNotExists(file string) error {
 	case info.IsDir():
 		return fleet.Errorf(fleet.Invalid, "%s is a directory", file).WithHint("name a file")
 	}
-	return fleet.Errorf(fleet.Refused, "%s is there already", file).WithHint("name another file, or overwrite it with --force")
+	return fleet.Errorf(fleet.Refused, "%s exists already", file).WithHint("name another file, or overwrite it with --force")
 }
 
 // isSpecialFile reports whether file can be written to but not replaced, like /dev/null, /dev/stdout or a pipe.

@@ -11,8 +11,8 @@ import (
 func (p *program) demoCommand() *cobra.Command {
 	o := demo.Options{Version: p.build.Version}
 	cmd := &cobra.Command{
-		Use: "demo", Short: "See the whole job on a simulated Hetzner",
-		Long: `See the whole job on a simulated Hetzner: the demo starts a manager, adds accounts, creates a cluster and installs its servers,
+		Use: "demo", Short: "Try it on a simulated Hetzner, without an account",
+		Long: `Try Talos Manager on a simulated Hetzner: the demo starts a manager, adds accounts, creates a cluster and installs its servers,
 until the cluster is healthy. Then it keeps running, so that you can try it. You need no account, and it calls nothing
 outside of this computer.
 
@@ -21,7 +21,7 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 		Example: `  talos-manager demo
   talos-manager demo --story upgrade
   talos-manager demo --once --servers 20 --faults 7
-  talos-manager demo --expose   # then: . talos-manager-demo/env.sh && kubectl get nodes`,
+  talos-manager demo --expose   # for kubectl: . talos-manager-demo/env.sh`,
 		Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Out = p.out; o.Servers == 0 {
@@ -35,7 +35,7 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 	f.IntVar(&o.Servers, "servers", 5, "how many servers the cluster has")
 	f.Uint64Var(&o.FaultSeed, "faults", 0, "inject faults, chosen by this seed; 0 is none")
 	f.StringVar(&o.Dir, "dir", "talos-manager-demo", "folder for its data, talosconfig, kubeconfig and env.sh")
-	f.BoolVar(&o.Once, "once", false, "end when the cluster is healthy; exit 0 only then")
+	f.BoolVar(&o.Once, "once", false, "exit when the cluster is healthy; the exit code is 0 only then")
 	f.BoolVar(&o.Expose, "expose", false, "make every simulated API reachable on this computer, for hcloud, talosctl and kubectl")
 	f.Float64Var(&o.Speed, "speed", 20, "how many times faster than real time the simulation runs")
 	f.StringVar(&o.Listen, "listen", "", "address of the manager; the default is 127.0.0.1:8080, or a free port if that is taken")

@@ -12,8 +12,8 @@ func (p *program) serverOpenDisks() *cobra.Command {
 	var duration string
 	cmd := &cobra.Command{
 		Use: "open-disks SERVER", Short: "Allow unlocking a server's encrypted disks from any address for a while",
-		Long: `Allow unlocking a server's encrypted disks from any address for a while. The manager unlocks disks with a key of kind kms if
-kms-listen is set. It only answers requests from a server's own addresses. A server behind a router, or with a new address, needs this for its next boot.`,
+		Long: `Allow unlocking a server's encrypted disks from any address for a while. If kms-listen is set, the manager unlocks disks
+that have a kms key, but only for requests from the server's own addresses. A server behind a router, or with a new address, needs this for its next boot.`,
 		Example: "  talos-manager server open-disks worker-1 --lasts 30m", Args: expectArgs("SERVER"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			w, err := c.OpenDisks(ctx, args[0], duration)

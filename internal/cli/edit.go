@@ -36,7 +36,7 @@ the file, nothing happens.`,
 			return err
 		}
 		if !e.DryRun && options["yes"] != true && !p.isInteractive() {
-			return &usageError{text: "server edit: nobody is at a terminal to agree to what changes on the nodes", hint: "add --yes, or --dry-run"}
+			return &usageError{text: "server edit: there is no terminal to confirm the changes to the nodes", hint: "add --yes, or --dry-run"}
 		}
 		if err := checkServersExist(ctx, c, refs); err != nil {
 			return err

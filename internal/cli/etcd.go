@@ -102,7 +102,7 @@ talos-manager etcd defragment, then --disarm. This disarms the alarms of all mem
 func (p *program) etcdForfeit() *cobra.Command {
 	return &cobra.Command{
 		Use: "forfeit CLUSTER [MEMBER]", Short: "Transfer etcd leadership to another member",
-		Long: `Transfer etcd leadership to another member, for example before its server is worked on. Talos chooses the next leader. With MEMBER, nothing
+		Long: `Transfer etcd leadership to another member, for example before maintenance on its server. Talos chooses the next leader. With MEMBER, nothing
 happens if another one leads. All members must be healthy.`,
 		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completeClusterAndServer,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -200,7 +200,7 @@ func (p *program) showEtcd(cluster string, e client.Etcd, render func(t *table))
 	if len(e.Problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("etcd of cluster %s is not well:\n  %s", cluster, stripControlChars(strings.Join(e.Problems, "\n  ")))
+	return fmt.Errorf("etcd of cluster %s is not healthy:\n  %s", cluster, stripControlChars(strings.Join(e.Problems, "\n  ")))
 }
 
 // showEtcdAfterChange prints etcd's state as JSON or YAML, or its problems as notes. Problems are not errors here, because the

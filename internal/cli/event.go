@@ -22,7 +22,11 @@ func (p *program) eventCommand() *cobra.Command {
 				return err
 			}
 			if len(l.Items) == 0 {
-				p.noteIfEmpty(0, "events", unknownTargetHint(ctx, c, f))
+				if hint := unknownTargetHint(ctx, c, f); hint != "" {
+					p.noteIfEmpty(0, "events", hint)
+				} else {
+					p.noteIfNoMatch(0, "events", "")
+				}
 			}
 			err = p.show(l, func(t *table) {
 				for i, e := range l.Items {
@@ -49,7 +53,7 @@ func (p *program) eventCommand() *cobra.Command {
 	p.markServerFlag(list, "target", eventTarget)
 	completeFlagValues(list, "subject", fleet.EventSubjects...)
 
-	return p.newGroupCommand("event", "Who did what, and what happened by itself", "", list)
+	return p.newGroupCommand("event", "The audit log: who did what, and what the manager noticed", "", list)
 }
 
 // unknownTargetHint returns the manager's suggestion if the filter's target does not exist, or "".

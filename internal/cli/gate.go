@@ -9,9 +9,9 @@ import (
 )
 
 func (p *program) gateCommand() *cobra.Command {
-	return p.newGroupCommand("gate", "Conditions that a roll-out waits for between two nodes",
-		`Conditions that must hold before an upgrade, new machine configs or reboots move on to the next node of a cluster. Each gate must pass for a time
-without a break. If it does not for too long, the roll-out asks you.`,
+	return p.newGroupCommand("gate", "Conditions that a roll-out waits for before each node",
+		`A gate is a condition that must pass before a roll-out (upgrade, apply or reboot) starts the next node. It must pass for
+some time without a break (--for). If it does not pass in time (--within), the roll-out asks you.`,
 		p.gateList(), p.gateSet(), p.gateRemove(), p.gateTest())
 }
 

@@ -81,7 +81,7 @@ func (p *program) configGenerate() *cobra.Command {
 	var types, commonPatches, controlPlanePatches, workerPatches []string
 	discovery := true
 	cmd := &cobra.Command{
-		Use: "generate NAME ENDPOINT", Short: "Generate the files of a cluster, without a manager",
+		Use: "generate NAME ENDPOINT", Short: "Generate machine configs and a talosconfig, without a manager",
 		Long: `Generate the machine configs of control planes and workers and a talosconfig, like talosctl gen config of that Talos version.
 You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST:6443.`,
 		Example: "  talos-manager config generate prod https://203.0.113.10:6443 --with-secrets secrets.yaml --config-patch @all.yaml -o prod",
@@ -126,7 +126,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&secretsFile, "with-secrets", "", "secrets bundle to use; a new one without it")
+	f.StringVar(&secretsFile, "with-secrets", "", "secrets bundle to use; the default is a new one")
 	f.StringVar(&o.TalosVersion, "talos-version", machineconfig.NewestTalos(), "Talos version to generate for")
 	f.StringVar(&o.KubernetesVersion, "kubernetes-version", "", "Kubernetes version to run; the default depends on the Talos version")
 	f.StringVar(&o.InstallDisk, "install-disk", "/dev/sda", "disk to install to")

@@ -16,7 +16,7 @@ func (p *program) clusterHealth() *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use: "health CLUSTER", Short: "Check the health of a cluster: nodes, etcd and Kubernetes API",
-		Long: `Check the health of a cluster: its nodes over the API of Talos, etcd, and the Kubernetes API. This takes a few seconds and
+		Long: `Check the health of a cluster: its nodes through the Talos API, etcd, and the Kubernetes API. This takes a few seconds and
 changes nothing on them. Below the nodes it shows each cause with its remedies, the gentlest first. If there is a problem,
 the error names it, and the exit code is 1.
 
@@ -37,7 +37,7 @@ The manager runs the same check every minute and records the problems: --since l
 			}); err != nil || len(h.Problems) == 0 {
 				return err
 			}
-			return fmt.Errorf("cluster %s is not well:\n  %s", args[0], stripControlChars(strings.Join(h.Problems, "\n  ")))
+			return fmt.Errorf("cluster %s is not healthy:\n  %s", args[0], stripControlChars(strings.Join(h.Problems, "\n  ")))
 		}),
 	}
 	cmd.Flags().DurationVar(&since, "since", 0, "do not check now, but list the problems recorded in this period, like 24h")
@@ -50,7 +50,7 @@ func (p *program) showHealthHistory(ctx context.Context, c *client.Client, clust
 	if err != nil {
 		return err
 	}
-	p.noteIfEmpty(len(l.Items), "troubles", "")
+	p.noteIfEmpty(len(l.Items), "problems in this period", "")
 	return p.show(l, func(t *table) {
 		for i, v := range l.Items {
 			if i == 0 {

@@ -20,15 +20,15 @@ type waitFlags struct {
 }
 
 func (w *waitFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&w.wait, "wait", false, "show the progress until it is finished")
-	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: stop waiting after this time, with exit code 8; the work continues; 0 is never")
+	cmd.Flags().BoolVar(&w.wait, "wait", false, "show the progress until the operation ends")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: stop waiting after this time, with exit code 8; the operation continues. The default is no limit")
 }
 
 func (p *program) serverRescue() *cobra.Command {
 	var w waitFlags
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "rescue SERVER...", Short: "Boot servers into the rescue system and read their facts",
+		Use: "rescue SERVER...", Short: "Restart servers into the rescue system, and read their hardware",
 		Long: `Boot servers into the rescue system and read their firmware, disks, network cards and UUID. This stops what runs on them
 without warning. Their disks do not change. They stay in the rescue system: server ssh logs in to it, server boot ends it.
 At a terminal, the command asks first if a server is in no cluster; --yes skips the question.`,
@@ -68,7 +68,7 @@ func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, s
 	if len(unassigned) == 0 {
 		return nil
 	}
-	answer, err := p.prompt(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Go on? [y/N] ")
+	answer, err := p.prompt(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue? [y/N] ")
 	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
 		return &usageError{text: "nothing was done"}
 	}
@@ -82,11 +82,13 @@ func (p *program) serverInstall() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "install SERVER...", Short: "Install Talos on servers, as nodes of their clusters",
 		Long: `Install Talos on servers, so that they become nodes of their clusters. This deletes everything on the install disk. By
-default only blank disks are overwritten without a question; --disk-policy changes that. For other disks the operation
-asks, and you answer with the serial number of the disk: talos-manager operation approve.
+default it overwrites only blank disks and the unused system of a new Cloud server; --disk-policy changes that. For any
+other disk it asks first: answer with the disk's serial number, by "operation approve".
+
+The manager needs no public address. If servers cannot reach it, it sends them their machine configs.
 
 --plan shows how long it takes and what it waits for: Hetzner allows 50 restarts an hour. --dry-run shows each step on
-each machine, with the scripts. Both change nothing.`,
+each server, with the scripts. Neither changes anything.`,
 		Example: `  talos-manager server install control-plane-1 control-plane-2 control-plane-3 --wait
   talos-manager server install worker-7 --disk-policy wipe-ours --via-manager --wait --timeout 30m
   talos-manager server install worker-8 --dry-run
@@ -109,7 +111,7 @@ each machine, with the scripts. Both change nothing.`,
 		}),
 	}
 	addInstallFlags(cmd, &o)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each machine, and print the scripts")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each server, and print the scripts")
 	cmd.Flags().BoolVar(&plan, "plan", false, "only show how long it takes, and what it waits for")
 	w.addFlags(cmd)
 	return cmd
@@ -133,11 +135,11 @@ func addInstallFlags(cmd *cobra.Command, o *client.InstallOptions) {
 	f.BoolVar(&o.Wipe, "wipe", false, "the same as --disk-policy wipe-all")
 	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what to overwrite without a question: clean-only, wipe-ours or wipe-all; the default is the server's policy, then the cluster's")
 	f.StringVar(&o.Delivery, "delivery", "", "how the server gets its machine config: pull (it fetches it) or push (the manager sends it); the default is push if HOST is not set or private, else pull")
-	f.StringVar(&o.Boot, "boot", "", "how Talos starts the first time: image (from the disk), kexec (directly from the rescue system) or auto")
-	f.BoolVar(&o.OverrideUUID, "override-uuid", false, "if the machine has no proper UUID, give it a permanent one")
+	f.StringVar(&o.Boot, "boot", "", "how Talos starts the first time: image (from the disk), kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
+	f.BoolVar(&o.OverrideUUID, "override-uuid", false, "if the board has no usable UUID, give the server a permanent one")
 	f.BoolVar(&o.StaticNetwork, "static-network", false, "keep the addresses of the rescue system; for networks without DHCP")
-	f.BoolVar(&o.ViaManager, "via-manager", false, "machines fetch the image from this manager, which downloads it once")
-	f.StringVar(&o.ImageSHA256, "image-sha256", "", "SHA-256 that the image file must have, hex")
+	f.BoolVar(&o.ViaManager, "via-manager", false, "servers fetch the image from the manager, which downloads it once; needs HOST")
+	f.StringVar(&o.ImageSHA256, "image-sha256", "", "expected SHA-256 of the image file, in hex")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	completeFlagValues(cmd, "delivery", client.Pull, client.Push)
 	completeFlagValues(cmd, "boot", client.BootImage, client.BootKexec, client.BootAuto)

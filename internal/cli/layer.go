@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
-const layersHelp = `Patches are in layers. They apply in this order: cluster, role, config, server; and in a layer from top to bottom. Names of
-layers are cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker, config/NAME and server/NAME. Every save is a new
+const layersHelp = `Patches are kept in layers, and apply in this order: cluster, role, config, server; within a layer, from top to bottom.
+Layers are named cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker, config/NAME and server/NAME. Every save is a new
 revision.`
 
 func (p *program) layerCommand() *cobra.Command {
@@ -64,7 +64,7 @@ func addSaveFlags(cmd *cobra.Command) *client.LayerSave {
 	saveOpts := &client.LayerSave{}
 	cmd.Flags().StringVar(&saveOpts.Why, "why", "", "reason; the history shows it")
 	addNextInstallFlag(cmd, &saveOpts.NextInstall)
-	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "revision that you changed; refused if it is not the current one any more")
+	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "revision that your change is based on; it is refused if the layer has changed since")
 	return saveOpts
 }
 
@@ -89,7 +89,7 @@ func (p *program) printSchematicParts(contents client.ConfigContents) {
 	for _, patch := range contents.Patches {
 		for line := range strings.Lines(patch.Text) {
 			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.SchematicCommentPrefix); ok {
-				p.notef("patch %s: %s belongs into the schematic: talos-manager schematic create --help", patch.Name, stripControlChars(part))
+				p.notef("patch %s: %s belongs in the schematic: talos-manager schematic create --help", patch.Name, stripControlChars(part))
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func firstShortRevision(revisions ...string) string {
 func (p *program) layerShow() *cobra.Command {
 	var revision string
 	var secrets bool
-	cmd := p.newLayerCommand("show LAYER", "Show the patches and variables of a layer", "layer show config/base",
+	cmd := p.newLayerCommand("show LAYER", "Show the patches and variables of a layer", "layer show cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			if revision == "" {
 				v, err := fetchLayer(ctx, c, l, secrets)
@@ -198,7 +198,7 @@ func (p *program) noteHiddenSecrets(hidden bool) {
 }
 
 func (p *program) layerRevisions() *cobra.Command {
-	return p.newLayerCommand("revisions LAYER", "List the revisions of a layer: who, when and why", "layer revisions config/base",
+	return p.newLayerCommand("revisions LAYER", "List the revisions of a layer: who, when and why", "layer revisions cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			v, err := c.LayerRevisions(ctx, l)
 			if err != nil {
@@ -214,7 +214,7 @@ func (p *program) layerRevisions() *cobra.Command {
 }
 
 func (p *program) layerDiff() *cobra.Command {
-	return p.newLayerCommand("diff LAYER FROM [TO]", "Show the difference between two revisions", "layer diff config/base 3f2a1b draft",
+	return p.newLayerCommand("diff LAYER FROM [TO]", "Show the difference between two revisions", "layer diff cluster/prod 3f2a1b draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			to := "current"
 			if len(args) > 1 {
@@ -251,7 +251,7 @@ func formatTransition(from, to string) string {
 }
 
 func (p *program) layerBlame() *cobra.Command {
-	return p.newLayerCommand("blame LAYER [PATCH]", "Show who wrote each line of the patches", "layer blame config/base all",
+	return p.newLayerCommand("blame LAYER [PATCH]", "Show who wrote each line of the patches", "layer blame cluster/prod sysctls",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			v, err := c.BlameLayer(ctx, l)
 			if err != nil {
@@ -283,21 +283,21 @@ func (p *program) newLayerSaveCommand(use, short, example string, save layerSave
 }
 
 func (p *program) layerRevert() *cobra.Command {
-	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert config/base 3f2a1b --why 'nodes were slow'",
+	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert cluster/prod 3f2a1b --why 'nodes were slow'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
 			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: opts, Revision: args[0]})
 		})
 }
 
 func (p *program) layerPublish() *cobra.Command {
-	return p.newLayerSaveCommand("publish LAYER", "Publish a draft", "layer publish config/base",
+	return p.newLayerSaveCommand("publish LAYER", "Publish a draft", "layer publish cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, opts client.LayerSave) (client.Layer, error) {
 			return c.PublishLayer(ctx, l, opts)
 		})
 }
 
 func (p *program) layerDiscard() *cobra.Command {
-	return p.newLayerSaveCommand("discard LAYER", "Discard a draft; it stays in the history", "layer discard config/base",
+	return p.newLayerSaveCommand("discard LAYER", "Discard a draft; it stays in the history", "layer discard cluster/prod",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, opts client.LayerSave) (client.Layer, error) {
 			return c.DiscardLayer(ctx, l, opts)
 		})

@@ -15,7 +15,7 @@ import (
 )
 
 func (p *program) patchCommand() *cobra.Command {
-	return p.newGroupCommand("patch", "Patches of a layer: add, change, move, switch", layersHelp,
+	return p.newGroupCommand("patch", "Patches of a layer: add, change, reorder, switch on or off", layersHelp,
 		p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(), p.patchOnOff("on", false), p.patchOnOff("off", true), p.patchModernise(), p.patchRemove())
 }
 
@@ -42,7 +42,7 @@ func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {
 
 func (p *program) patchShow() *cobra.Command {
 	var secrets bool
-	cmd := p.newLayerCommand("show LAYER PATCH", "Print the text of a patch", "patch show config/base all",
+	cmd := p.newLayerCommand("show LAYER PATCH", "Print the text of a patch", "patch show cluster/prod sysctls",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			v, err := fetchLayer(ctx, c, l, secrets)
 			if err != nil {
@@ -79,7 +79,7 @@ func (p *program) patchAdd() *cobra.Command {
 	var position int
 	var off, noVariables bool
 	var cmd *cobra.Command
-	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add config/base sysctls @sysctls.yaml --why 'elasticsearch wants it'",
+	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add cluster/prod sysctls @sysctls.yaml --why 'for Elasticsearch'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			text, err := p.readFlagText("text", args[1])
 			if err != nil {
@@ -128,7 +128,7 @@ func (p *program) patchUpdate() *cobra.Command {
 	var dryRun *bool
 	var noVariables bool
 	var cmd *cobra.Command
-	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Change a patch: its text, name or limits", "patch update config/base sysctls @sysctls.yaml",
+	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Change a patch: its text, its name, or the servers it applies to", "patch update cluster/prod sysctls @sysctls.yaml",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			f := cmd.Flags()
 			change := client.PatchChange{LayerSave: *saveOpts, Name: optionalStringFlag(f, "name"), Role: optionalStringFlag(f, "role"), Architecture: optionalStringFlag(f, "architecture"), Provider: optionalStringFlag(f, "provider")}
@@ -197,11 +197,11 @@ func (p *program) patchMove() *cobra.Command {
 	parsePosition := func(args []string) (int, error) {
 		position, err := strconv.Atoi(args[1])
 		if err != nil || position < 0 {
-			return 0, &usageError{text: fmt.Sprintf("%q is no place", args[1]), hint: "0 is the first"}
+			return 0, &usageError{text: fmt.Sprintf("%q is not a position", args[1]), hint: "0 is the first"}
 		}
 		return position, nil
 	}
-	return p.newLayerChangeCommand("move LAYER PATCH PLACE", "Move a patch in the order; 0 is applied first", "patch move config/base sysctls 0",
+	return p.newLayerChangeCommand("move LAYER PATCH PLACE", "Move a patch in the order; 0 is applied first", "patch move cluster/prod sysctls 0",
 		func(contents *client.ConfigContents, args []string) error {
 			position, err := parsePosition(args)
 			if err != nil {
@@ -226,7 +226,7 @@ func (p *program) patchMove() *cobra.Command {
 }
 
 func (p *program) patchOnOff(name string, off bool) *cobra.Command {
-	return p.newLayerChangeCommand(name+" LAYER PATCH", "Switch a patch "+name, "patch "+name+" config/base sysctls",
+	return p.newLayerChangeCommand(name+" LAYER PATCH", "Switch a patch "+name, "patch "+name+" cluster/prod sysctls",
 		func(contents *client.ConfigContents, args []string) error {
 			i, err := findPatchIndex(contents, args[0])
 			if err == nil {
@@ -240,7 +240,7 @@ func (p *program) patchOnOff(name string, off bool) *cobra.Command {
 }
 
 func (p *program) patchRemove() *cobra.Command {
-	cmd := p.newLayerChangeCommand("remove LAYER PATCH", "Remove a patch; the history keeps it", "patch remove config/base sysctls",
+	cmd := p.newLayerChangeCommand("remove LAYER PATCH", "Remove a patch; the history keeps it", "patch remove cluster/prod sysctls",
 		func(contents *client.ConfigContents, args []string) error {
 			i, err := findPatchIndex(contents, args[0])
 			if err == nil {
@@ -257,7 +257,7 @@ func (p *program) patchRemove() *cobra.Command {
 
 func (p *program) variableCommand() *cobra.Command {
 	return p.newGroupCommand("variable", "Your own variables for patches",
-		"Patches can use your variables as ${name}. Every server has some more. Variables belong to layers.\n"+layersHelp,
+		"Patches can use your variables as ${name}. They belong to layers. Each server also has built-in ones, such as ${hostname}.\n"+layersHelp,
 		p.variableList(), p.variableSet(), p.variableUnset())
 }
 

@@ -16,8 +16,8 @@ import (
 )
 
 func (p *program) logCommand() *cobra.Command {
-	return p.newGroupCommand("log", "What nodes log", `Logs of the nodes' services and kernels. The manager stores them if it was started with --node-logs-listen, and if the machine configs send them
-there: see the recipes manager-logs and docs/logs.md.`, p.logSearch(), p.logStatus())
+	return p.newGroupCommand("log", "Search the stored logs of nodes", `Logs of the nodes' services and kernels. The manager stores them if it was started with --node-logs-listen, and if the machine configs send them
+there: see the recipe manager-logs and docs/logs.md.`, p.logSearch(), p.logStatus())
 }
 
 // maxLogLines is the manager's limit per request.
@@ -52,7 +52,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "lines", "")
+			p.noteIfNoMatch(len(l.Items), "lines", "")
 			if l.More && p.output == "table" {
 				more := ""
 				if f.Limit < maxLogLines {
@@ -131,9 +131,9 @@ func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client
 	return c.FollowNodeLog(ctx, f, func(n client.NodeLogNews) {
 		switch {
 		case n.Lost != nil:
-			p.notef("the connection is lost, and made again: %v", n.Lost)
+			p.notef("connection lost, reconnecting: %v", n.Lost)
 		case n.Missed > 0:
-			p.notef("%d lines came faster than they could be shown: choose fewer, with --node, --service or --level", n.Missed)
+			p.notef("%d lines came faster than they could be shown: narrow the search with --node, --service or --level", n.Missed)
 		case p.output == "json":
 			must(enc.Encode(n.Line))
 		case p.output == "yaml":

@@ -13,11 +13,11 @@ import (
 func (p *program) serverAdd() *cobra.Command {
 	var probe bool
 	cmd := &cobra.Command{
-		Use: "add NAME ADDRESS", Short: "Add a server of any make by its address",
-		Long: `Add a server that no account lists. It needs a rescue system with root SSH, or Talos in maintenance mode. Everything works
-but power: you restart it and boot its rescue system yourself. Its rescue system must accept the key that "talos-manager
+		Use: "add NAME ADDRESS", Short: "Add a server of another provider by its address",
+		Long: `Add a server that no account lists. It needs a rescue system with root SSH, or Talos in maintenance mode. The manager
+cannot control its power: you restart it and boot its rescue system yourself. Its rescue system must accept the key that "talos-manager
 ssh-key show" prints. The address is an IP address, with a port if SSH is not on 22.`,
-		Example: `  talos-manager server add rack-7 198.51.100.7 --host-key SHA256:tz…
+		Example: `  talos-manager server add rack-7 198.51.100.7 --host-key SHA256:FINGERPRINT
   talos-manager server add edge-1 '[2001:db8::7]:2222' --architecture arm64 --probe`,
 		Args: expectArgs("NAME", "ADDRESS"),
 	}
@@ -44,7 +44,7 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 func (p *program) serverProbe() *cobra.Command {
 	return &cobra.Command{
 		Use: "probe SERVER", Short: "Check what answers at the address of a server that you added by hand",
-		Long:    "Check what answers at the address of a server that you added by hand. A rescue system, or Talos in maintenance mode, tells\nthe hardware. Nothing changes on the machine.",
+		Long:    "Check what answers at the address of a server that you added by hand. A rescue system, or Talos in maintenance mode, reports\nthe hardware. Nothing changes on the machine.",
 		Example: "  talos-manager server probe rack-7", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

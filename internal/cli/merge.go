@@ -121,7 +121,7 @@ func keepingCurrentContext(merge mergeFunc) mergeFunc {
 }
 
 func nameConflictError(name string) error {
-	return fleet.Errorf(fleet.Refused, "it has another cluster that is called %s", name).WithHint("name another file, or replace that cluster in it with --force")
+	return fleet.Errorf(fleet.Refused, "it has another cluster named %s", name).WithHint("name another file, or replace that cluster in it with --force")
 }
 
 // prepareConfigPath returns the file that kubectl or talosctl reads: the first path in envVar, or else homePath in the home

@@ -11,13 +11,13 @@ import (
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
-	return p.newGroupCommand("mirror", "Images of registries that nodes get from the manager", `A cache of container images for nodes. The manager fetches each image once if it was started with --mirror-listen, and if the machine configs point there:
-see the recipe manager-mirror and docs/mirror.md.`, p.mirrorStatus())
+	return p.newGroupCommand("mirror", "The registry cache for nodes", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
+machine configs at it: see the recipe manager-mirror and docs/registry-cache.md.`, p.mirrorStatus())
 }
 
 func (p *program) mirrorStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show which images nodes got, and which they did not get", Example: "  talos-manager mirror status", Args: expectArgs(),
+		Use: "status", Short: "Show the images that nodes have pulled, and failed pulls", Example: "  talos-manager mirror status", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.Mirror(ctx)
 			if err != nil {
@@ -35,7 +35,7 @@ func writeMirrorStatus(t *table, s client.MirrorStatus) {
 	}
 	t.field("registries", strings.Join(names, ", "))
 	t.field("on disk", fmt.Sprintf("%s of %s", formatBytes(s.Bytes), formatBytes(s.MaxBytes)))
-	t.field("given to nodes", formatBytes(s.Given))
+	t.field("served to nodes", formatBytes(s.Given))
 	t.field("from registries", formatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
 	for i, image := range s.Images {
 		if i == 0 {
@@ -51,7 +51,7 @@ func writeMirrorStatus(t *table, s client.MirrorStatus) {
 	for i, x := range s.Strangers {
 		if i == 0 {
 			fmt.Fprintln(t.w)
-			fmt.Fprintln(t.w, "These got nothing: no known node has their addresses. If they are yours, add them to --mirror-from.")
+			fmt.Fprintln(t.w, "These clients were refused: no known node has their addresses. If they are yours, add them to --mirror-from.")
 			t.row("ADDRESS", "REQUESTS", "LAST")
 		}
 		t.row(x.Address, fmt.Sprint(x.Requests), t.age(x.Last))

@@ -77,7 +77,7 @@ func (p *program) writeModernised(file, version string, result *modernise.Result
 	}
 
 	if result.ControlPlane != "" && controlPlaneFile == "" && output.path != "-" {
-		return &usageError{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or say for whom the patch is: --role"}
+		return &usageError{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or name the role that gets the patch: --role"}
 	}
 	if output.path != "-" && !output.force {
 		if err := checkNotExists(output.path); err != nil {

@@ -222,7 +222,7 @@ func (p *program) nodeLogs() *cobra.Command {
 func (p *program) nodeDmesg() *cobra.Command {
 	o := client.NodeLogOptions{Source: "kernel"}
 	cmd := &cobra.Command{
-		Use: "dmesg NODE...", Short: "Print what the kernel of nodes has logged", Example: "  talos-manager node dmesg worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "dmesg NODE...", Short: "Print the kernel log of nodes", Example: "  talos-manager node dmesg worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error { return p.printLogs(ctx, c, args, o) }),
 	}
 	addNodeLogFlags(cmd, &o)
@@ -233,7 +233,7 @@ func (p *program) nodeDmesg() *cobra.Command {
 func (p *program) nodeEvents() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "events NODE...", Short: "Print what has happened on nodes", Example: "  talos-manager node events worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "events NODE...", Short: "Print the Talos events of nodes", Example: "  talos-manager node events worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if follow {
 				return p.printLogs(ctx, c, args, client.NodeLogOptions{Source: "events", Follow: true})
@@ -292,7 +292,7 @@ func (p *program) nodeService() *cobra.Command {
 		Example: "  talos-manager node service worker-1 restart kubelet\n  talos-manager node service worker-1 stop ext-tailscale",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if !slices.Contains([]string{"start", "stop", "restart"}, args[1]) {
-				return &usageError{text: fmt.Sprintf("%q is nothing that can be done to a service", args[1]), hint: "write start, stop or restart"}
+				return &usageError{text: fmt.Sprintf("%q is not an action for a service", args[1]), hint: "write start, stop or restart"}
 			}
 			if err := c.ChangeService(ctx, args[0], args[2], args[1]); err != nil {
 				return err
@@ -322,13 +322,13 @@ func (p *program) nodeSupport() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use: "support NODE...", Short: "Collect a support bundle for troubleshooting nodes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
-		Long: `Write a ZIP file with the logs of nodes, what they run, the resources of Talos, and what Kubernetes says. The secrets of clusters and patches are taken
-out, but names and addresses are in it: review it before you share it.`,
+		Long: `Collect logs, Talos resources and Kubernetes state in a ZIP file, for a bug report. It has names and addresses, but no
+secrets of clusters or patches. Review it before you share it.`,
 		Example: "  talos-manager node support control-plane-1 worker-1 -f support.zip",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return &usageError{text: file + " is there already", hint: "name another file with -f"}
+				return &usageError{text: file + " exists already", hint: "name another file with -f"}
 			}
 			if err != nil {
 				return err

@@ -10,17 +10,17 @@ import (
 )
 
 func (p *program) notifierCommand() *cobra.Command {
-	return p.newGroupCommand("notifier", "Notifications: chat, e-mail, ntfy, webhook", `Notifiers report what needs a person, and when it is resolved: operations that ask or stopped, unhealthy clusters, accounts that cannot be read.
-Each problem is reported once, and similar problems share a line.`, p.notifierAdd(), p.notifierList(), p.notifierUpdate(), p.notifierTest(), p.notifierRemove())
+	return p.newGroupCommand("notifier", "Alert channels: chat, e-mail, ntfy, webhook", `Alert channels get a message when a problem begins and when it ends: unhealthy clusters, operations that ask or have
+stopped, accounts that cannot be read. Similar problems share a line.`, p.notifierAdd(), p.notifierList(), p.notifierUpdate(), p.notifierTest(), p.notifierRemove())
 }
 
 func (p *program) notifierAdd() *cobra.Command {
 	var n client.NewNotifier
 	var stdin bool
 	cmd := &cobra.Command{
-		Use: "add NAME --kind KIND", Short: "Send a test message, and add a notifier if it was accepted",
-		Long: `Send a test message, and add a notifier if it was accepted. The command asks for its address if you do not give it, because anyone who knows the address of a chat can
-write there.`,
+		Use: "add NAME --kind KIND", Short: "Add an alert channel, after a test message",
+		Long: `Send a test message, and add the alert channel if it is accepted. The address of a chat's webhook is a secret: leave out
+--address, and the command asks for it.`,
 		Example: `  talos-manager notifier add ops --kind slack
   talos-manager notifier add anna --kind email --address anna@example.com --urgent-only
   talos-manager notifier add phone --kind ntfy --address https://ntfy.sh/TOPIC --quiet 'daily 22:00-07:00' --time-zone Europe/Berlin`,
@@ -28,7 +28,7 @@ write there.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			n.Name = args[0]
 			if n.Address == "" {
-				if n.Address, err = p.readSecret(ctx, "address-stdin", "address of the notifier"); err != nil {
+				if n.Address, err = p.readSecret(ctx, "address-stdin", "address of the alert channel"); err != nil {
 					return err
 				}
 			}
@@ -36,7 +36,7 @@ write there.`,
 			if err != nil {
 				return err
 			}
-			p.notef("notifier %s was sent a test message, and is told what needs a person from now on", added.Name)
+			p.notef("alert channel %s added; it accepted a test message", added.Name)
 			return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{added}}, added)
 		}),
 	}
@@ -54,7 +54,7 @@ write there.`,
 
 // showNotifiers prints l as a table, or v as JSON or YAML.
 func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
-	p.noteIfEmpty(len(l.Items), "notifiers", "talos-manager notifier add NAME --kind slack")
+	p.noteIfEmpty(len(l.Items), "alert channels", "talos-manager notifier add NAME --kind slack")
 	return p.show(v, func(t *table) {
 		for i, n := range l.Items {
 			if i == 0 {
@@ -71,7 +71,7 @@ func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
 
 func (p *program) notifierList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the notifiers", Example: "  talos-manager notifier list", Args: expectArgs(),
+		Use: "list", Aliases: []string{"ls"}, Short: "List the alert channels", Example: "  talos-manager notifier list", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Notifiers(ctx)
 			if err != nil {
@@ -86,7 +86,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 	var stdin, urgent bool
 	var quiet []string
 	cmd := &cobra.Command{
-		Use: "update NOTIFIER", Short: "Change a notifier; a new address must accept a test message",
+		Use: "update NOTIFIER", Short: "Change an alert channel; a new address is tested first",
 		Example: `  talos-manager notifier update phone --quiet 'daily 23:00-06:00'
   talos-manager notifier update ops --address-stdin < address
   talos-manager notifier update anna --urgent-only=false --quiet ''`,
@@ -96,7 +96,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		u := client.NotifierUpdate{Name: optionalStringFlag(f, "name"), Address: optionalStringFlag(f, "address"), TimeZone: optionalStringFlag(f, "time-zone")}
 		if stdin {
-			address, err := p.readSecret(ctx, "address-stdin", "address of the notifier")
+			address, err := p.readSecret(ctx, "address-stdin", "address of the alert channel")
 			if err != nil {
 				return err
 			}
@@ -129,14 +129,14 @@ func (p *program) notifierUpdate() *cobra.Command {
 
 func (p *program) notifierTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test NOTIFIER", Short: "Send a test message to a notifier", Example: "  talos-manager notifier test ops", Args: expectArgs("NOTIFIER"),
+		Use: "test NOTIFIER", Short: "Send a test message to an alert channel", Example: "  talos-manager notifier test ops", Args: expectArgs("NOTIFIER"),
 		ValidArgsFunction: p.completeArgs(notifierNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.TestNotifier(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			p.notef("notifier %s has taken a test message", n.Name)
+			p.notef("alert channel %s accepted a test message", n.Name)
 			return nil
 		}),
 	}
@@ -144,13 +144,13 @@ func (p *program) notifierTest() *cobra.Command {
 
 func (p *program) notifierRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NOTIFIER", Aliases: []string{"rm", "delete"}, Short: "Forget a notifier", Example: "  talos-manager notifier remove ops", Args: expectArgs("NOTIFIER"),
+		Use: "remove NOTIFIER", Aliases: []string{"rm", "delete"}, Short: "Remove an alert channel", Example: "  talos-manager notifier remove ops", Args: expectArgs("NOTIFIER"),
 		ValidArgsFunction: p.completeArgs(notifierNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveNotifier(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("notifier %s removed", args[0])
+			p.notef("alert channel %s removed", args[0])
 			return nil
 		}),
 	}

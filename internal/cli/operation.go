@@ -15,7 +15,7 @@ import (
 )
 
 func (p *program) operationCommand() *cobra.Command {
-	return p.newGroupCommand("operation", "Work on machines, step by step", "",
+	return p.newGroupCommand("operation", "Operations, such as installs: follow, answer, retry, cancel", "",
 		p.operationList(), p.operationShow(), p.operationLogs(), p.operationCancel(), p.operationRetry(), p.operationSkip(), p.operationApprove())
 }
 
@@ -29,7 +29,7 @@ func (p *program) operationList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "operations", "")
+			p.noteIfNoMatch(len(l.Items), "operations", "")
 			if err := p.showOperations(l, l); err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func formatPercent(o client.Operation) string {
 
 func (p *program) operationShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show OPERATION", Short: "Show an operation with its steps", Example: "  talos-manager operation show d0f3k2…", Args: expectArgs("OPERATION"),
+		Use: "show OPERATION", Short: "Show an operation with its steps", Example: "  talos-manager operation show ID", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o, err := c.Operation(ctx, args[0])
@@ -117,13 +117,13 @@ func writeOperationDetails(t *table, o client.Operation, similarCount int) {
 	t.field("server", refName(o.Server))
 	t.field("cluster", refName(o.Cluster))
 	t.field("part of", o.Parent)
-	t.field("asked for by", o.Actor)
+	t.field("started by", o.Actor)
 	t.field("state", o.State)
 
 	if o.State == client.Waiting {
 		t.field("waits for", o.WaitingFor)
 		if wait := o.WaitUntil.Sub(t.now); wait > time.Minute {
-			t.field("looks again in", formatDuration(wait))
+			t.field("checks again in", formatDuration(wait))
 		}
 	}
 
@@ -149,7 +149,7 @@ func writeOperationDetails(t *table, o client.Operation, similarCount int) {
 	t.block("hint", wrapText(o.Hint, maxTextWidth-2))
 
 	for _, w := range suggestedCommands(o) {
-		t.field("go on with", w.Command)
+		t.field("continue with", w.Command)
 	}
 	if o.State == client.Failed || o.State == client.Cancelled {
 		t.field("retry it with", "talos-manager operation retry "+o.ID)
@@ -232,7 +232,7 @@ func (p *program) operationLogs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "logs OPERATION", Aliases: []string{"log"}, Short: "Print the log of an operation",
 		Long:    "Print the log of an operation. --follow continues until the operation is over, even if the manager restarts. With -o json it\nprints one line of JSON for each line of the log.",
-		Example: "  talos-manager operation logs d0f3k2… --follow", Args: expectArgs("OPERATION"),
+		Example: "  talos-manager operation logs ID --follow", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if follow {
@@ -296,7 +296,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 
 func (p *program) operationCancel() *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel OPERATION", Short: "Stop an operation; the machine stays as it is", Example: "  talos-manager operation cancel d0f3k2…", Args: expectArgs("OPERATION"),
+		Use: "cancel OPERATION", Short: "Stop an operation; nothing is undone", Example: "  talos-manager operation cancel ID", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o, err := c.CancelOperation(ctx, args[0])
@@ -315,7 +315,7 @@ func (p *program) operationSkip() *cobra.Command {
 		Use: "skip OPERATION", Short: "Skip the step at which an operation waits or failed",
 		Long: "Continue an operation without the step at which it waits or failed. You can skip only steps that protect nothing and that no later\n" +
 			"step needs. talos-manager operation show says what is then not done.",
-		Example: "  talos-manager operation skip d0f3k2… --step 'label the node'", Args: expectArgs("OPERATION"),
+		Example: "  talos-manager operation skip ID --step 'label the node'", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if step == "" {

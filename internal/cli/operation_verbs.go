@@ -33,6 +33,9 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	if v.Target() == verb.Cluster {
 		target, names, example = "CLUSTER...", clusterNames, "prod"
 	}
+	if v.Kind == verb.RenewEtcd.Kind {
+		example = "control-plane-1"
+	}
 
 	arguments, positional := []string{target}, v.PositionalOption()
 	optional := len(positional.Values) == 0
@@ -51,12 +54,12 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		}
 	}
 
-	about := strings.Join(append(v.Does, "What is lost: "+v.Loses), " ")
+	about := v.Short + ".\n\n" + strings.Join(v.Does, " ") + "\n\nWhat is lost: " + v.Loses
 	if v.NeedsConfirmation() {
-		about += "\nYou confirm it by its name, or with --yes."
+		about += "\n\nIt asks you to type the name before it begins. Scripts add --yes."
 	}
 	cmd := &cobra.Command{
-		Use: v.Command()[strings.LastIndex(v.Command(), " ")+1:] + " " + strings.Join(arguments, " "), Short: v.Short, Long: wrapText(about, 120), Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
+		Use: v.Command()[strings.LastIndex(v.Command(), " ")+1:] + " " + strings.Join(arguments, " "), Short: v.Short, Long: about, Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
 		Example: "  talos-manager " + v.Command() + " " + example + " --wait\n  talos-manager " + v.Command() + " " + example + " --dry-run",
 	}
 	if v.Alias != "" {

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -206,6 +208,21 @@ func (p *program) noteIfEmpty(count int, what, hint string) {
 	if hint != "" {
 		fmt.Fprintf(p.err, "hint: %s\n", hint)
 	}
+}
+
+// noteIfNoMatch is like noteIfEmpty for a list whose flags are filters. If any is given, it names them instead of the hint,
+// because records may well exist.
+func (p *program) noteIfNoMatch(count int, what, hint string) {
+	var filters []string
+	p.cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && !slices.Contains([]string{"limit", "sort", "missing"}, f.Name) { // these hide no record
+			filters = append(filters, "--"+f.Name)
+		}
+	})
+	if len(filters) > 0 {
+		what, hint = what+" match "+strings.Join(filters, " and "), ""
+	}
+	p.noteIfEmpty(count, what, hint)
 }
 
 // defaultPageSize is the manager's default limit for lists without a total.

@@ -14,7 +14,7 @@ func (p *program) patchModernise() *cobra.Command {
 	var request client.PatchModernise
 	var save *client.LayerSave
 	var dryRun *bool
-	cmd := p.newLayerCommand("modernise LAYER PATCH", "Update an old patch for a Talos version", "patch modernise config/base all --talos-version v1.14.1 --draft",
+	cmd := p.newLayerCommand("modernise LAYER PATCH", "Update an old patch for a Talos version", "patch modernise cluster/prod sysctls --talos-version v1.14.1 --draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			request.LayerSave, request.DryRun = *save, *dryRun
 			result, err := c.ModernisePatch(ctx, l, args[0], request)

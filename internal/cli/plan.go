@@ -17,11 +17,11 @@ func (p *program) planCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan [SERVER...]", Short: "Show what would change in machine configs",
 		Long: `Show what would change in the machine config of each server, and whether a node must reboot for it. Nothing changes. If a
-save would be refused, the command ends with its exit code.
+save would be refused, the exit code is 3.
 
 --running compares the settings with what the nodes run. --publish shows what the draft of a layer would change. The
 commands that change layers and assignments do the same with --dry-run.`,
-		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish config/base", Args: expectArgs("[SERVER...]"),
+		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish cluster/prod", Args: expectArgs("[SERVER...]"),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			r := client.PlanRequest{Servers: args, Running: running}
@@ -33,7 +33,7 @@ commands that change layers and assignments do the same with --dry-run.`,
 				r.Publish = append(r.Publish, l)
 			}
 			if !running && len(publish) == 0 {
-				return &usageError{text: "plan: say what to compare", hint: "plan --running, or plan --publish config/NAME"}
+				return &usageError{text: "plan: --running or --publish is missing", hint: "plan --running, or plan --publish config/NAME"}
 			}
 			if !exitCode {
 				return p.runPlan(ctx, c, r)
@@ -72,14 +72,14 @@ func planDifferenceError(plan client.Plan, running bool) error {
 
 	switch {
 	case len(names) > 0 && running:
-		return fleet.Errorf(fleet.Conflict, "these nodes run something else than the settings say: %s", strings.Join(names, ", ")).
+		return fleet.Errorf(fleet.Conflict, "these nodes differ from their settings: %s", strings.Join(names, ", ")).
 			WithHint("%s", fleet.Command("server apply", strings.Join(names, " ")))
 	case len(names) > 0:
 		return fleet.Errorf(fleet.Conflict, "the machine configs of these servers change: %s", strings.Join(names, ", "))
 	case len(broken) > 0:
-		return fleet.Errorf(fleet.Invalid, "the machine configs of these servers cannot be made: %s", strings.Join(broken, ", "))
+		return fleet.Errorf(fleet.Invalid, "the machine configs of these servers cannot be rendered: %s", strings.Join(broken, ", "))
 	case len(unreachable) > 0:
-		return fleet.Errorf(fleet.Unavailable, "these nodes did not say what they run: %s", strings.Join(unreachable, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
+		return fleet.Errorf(fleet.Unavailable, "these nodes did not return their running config: %s", strings.Join(unreachable, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (p *program) showPlan(plan client.Plan, saved bool) error {
 		if i > 0 {
 			fmt.Fprintln(p.out)
 		}
-		fmt.Fprintf(p.out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config so far"}[g.From])
+		fmt.Fprintf(p.out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config yet"}[g.From])
 		for line := range strings.Lines(g.Text) {
 			fmt.Fprint(p.out, "  "+stripControlChars(line))
 		}

@@ -13,7 +13,7 @@ import (
 func (p *program) clusterPolicy() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "policy CLUSTER", Short: "Show or set how a cluster upgrades Talos by itself",
-		Long: `Show how a cluster upgrades Talos by itself, and what happens next. Flags change the policy; the rest of it stays.
+		Long: `Show how a cluster upgrades Talos by itself, and what happens next. Flags change only what they name.
 In maintenance windows, it does what cluster upgrade does. When a window ends, the current node finishes; the next window continues. If a node
 or a gate fails, it stops and asks you. A stopped policy resumes when you set it again.`,
 		Example: `  talos-manager cluster policy prod

@@ -16,7 +16,7 @@ import (
 
 func (p *program) recipeCommand() *cobra.Command {
 	return p.newGroupCommand("recipe", "Patches for common needs",
-		`Recipes are ready patches for common needs. They fit each Talos version, and say what to add to the schematic and what else
+		`Recipes are ready-made patches for common needs. They fit each Talos version, and say what to add to the schematic and what else
 to do. You need a manager only to save them in a layer.`,
 		p.recipeList(), p.recipeShow(), p.recipeApply())
 }
@@ -163,7 +163,7 @@ func (p *program) recipeApply() *cobra.Command {
 to the schematic and what else to do. --layer saves the patches in a layer of the manager and replaces those of an earlier
 use. The Talos version then comes from the clusters that use the layer.`,
 		Example: "  talos-manager recipe apply kubespan --talos-version v1.13.9 --set mtu=1320\n" +
-			"  talos-manager recipe apply registry-auth --layer config/base --set registry=registry.example.com --set username=ci --set password=@password",
+			"  talos-manager recipe apply registry-auth --layer cluster/prod --set registry=registry.example.com --set username=ci --set password=@password",
 		Args: expectArgs("RECIPE"), ValidArgs: recipeNames(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			params, err := p.parseSetFlags(set)

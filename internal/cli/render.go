@@ -65,7 +65,7 @@ line.`,
 				}
 			}
 			if modern {
-				in.Patches = modernisePatches(in, func(patch, part string) { p.notef("%s: %s belongs into the schematic", patch, part) })
+				in.Patches = modernisePatches(in, func(patch, part string) { p.notef("%s: %s belongs in the schematic", patch, part) })
 			}
 			return suggestModernise(in, p.writeRenderedConfig(in, output, explain, redact))
 		},

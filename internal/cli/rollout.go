@@ -15,7 +15,7 @@ import (
 func (p *program) rolloutCommand() *cobra.Command {
 	return p.newGroupCommand("rollout", "Pause, resume and stop roll-outs",
 		"Pause, resume and stop roll-outs. A roll-out handles the nodes of a cluster one after the other: an upgrade, new machine configs, reboots.\nName the cluster or the operation.",
-		p.newRolloutActionCommand("pause", "Start no further node until it is resumed", (*client.Client).PauseOperation),
+		p.newRolloutActionCommand("pause", "Pause a roll-out: start no further node", (*client.Client).PauseOperation),
 		p.newRolloutActionCommand("resume", "Continue with the next node", (*client.Client).ResumeOperation),
 		p.newRolloutActionCommand("stop", "Stop after the nodes in progress have finished", (*client.Client).StopOperation),
 		p.rolloutSkip(),

@@ -16,28 +16,31 @@ Start a manager with "serve", or see one at work on a simulated Hetzner with "de
 none; all others talk to a running manager. They find it by --url and --token, by TALOS_MANAGER_URL and
 TALOS_MANAGER_TOKEN, or by the context that "talos-manager context add" made.
 
-Tables leave columns out that do not fit into the terminal. A pipe gets them all, -o json and -o yaml everything.
+Tables leave out columns that do not fit the terminal. A pipe gets all columns; -o json and -o yaml print every field.
 
-Exit codes: 0 success, 1 other error, 2 wrong usage, 3 invalid, 4 not found, 5 conflict, 6 refused because it would do harm,
-7 not logged in or not allowed, 8 no answer or still no end after --timeout, 9 no calls left at the provider, 10 an
-operation failed.`)
+Exit codes:
+   0  success                  6  refused, because it would do harm
+   1  other error              7  not logged in, or not allowed
+   2  wrong usage              8  no answer, or --timeout expired
+   3  invalid                  9  the provider's rate limit is used up
+   4  not found               10  an operation failed
+   5  conflict`)
 	root.Version = p.build.Version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.Example = `  # see it work, without an account
   talos-manager demo
 
-  # start a manager, then log in to it
-  talos-manager serve --host manager.example.com
-  talos-manager context add prod --url https://manager.example.com
+  # start a manager; in a second terminal, log in to it
+  talos-manager serve
+  talos-manager context add laptop --url http://localhost:8080
 
-  # the first cluster
+  # a cluster, step by step
   talos-manager account add --name cloud
-  talos-manager server sync
   talos-manager cluster create prod --endpoint https://203.0.113.10:6443
   talos-manager server assign control-plane-1 --cluster prod --role controlplane
   talos-manager server assign worker-1 --cluster prod --role worker
   talos-manager server install control-plane-1 worker-1 --wait
-  talos-manager cluster kubeconfig prod -f kubeconfig`
+  talos-manager cluster kubeconfig prod --merge`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
@@ -70,6 +73,8 @@ operation failed.`)
 	}
 	root.SetHelpCommandGroupID("manager")
 	root.SetCompletionCommandGroupID("manager")
+	addUsualWords(root)
+	p.setHelp(root)
 	return root
 }
 
@@ -98,5 +103,5 @@ func (p *program) checkOutputFormat() error {
 	case "table", "json", "yaml":
 		return nil
 	}
-	return &usageError{text: fmt.Sprintf("--output: %q is none of table, json and yaml", p.output), hint: "-o json"}
+	return &usageError{text: fmt.Sprintf("--output: %q is not table, json or yaml", p.output), hint: "-o json"}
 }

@@ -16,7 +16,7 @@ import (
 
 func (p *program) ruleCommand() *cobra.Command {
 	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
-		"A rule puts labels and taints on nodes, by a text in the names of their servers or by what they have in common, and keeps them there. If two\nrules set the same key, the newer one wins.",
+		"A rule puts labels and taints on nodes, and keeps them there. It matches part of a server's name,\nor a selector such as role=worker. If two\nrules set the same key, the newer one wins.",
 		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleDelete())
 }
 
@@ -40,7 +40,7 @@ func (p *program) ruleCreate() *cobra.Command {
 		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
 	})
 	f := cmd.Flags()
-	f.StringVar(&n.Match, "match", "", "part of the names of the servers, or what they have in common: role=worker,location=fsn1")
+	f.StringVar(&n.Match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
 	f.StringVar(&n.Cluster, "cluster", "", "only in this cluster; the default is every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT, may be given several times")
@@ -65,8 +65,8 @@ func (p *program) ruleUpdate() *cobra.Command {
 		Use: "update RULE", Short: "Change a rule; it keeps its place in the list",
 		Long: `Change a rule: add labels and taints, replace them by their key, or remove them. Running nodes get the new ones, and
 lose labels and taints that no rule sets any more.`,
-		Example: `  talos-manager rule update d0f3k2… --label tier=db --remove gpu
-  talos-manager rule update d0f3k2… --match worker --cluster ""`, Args: expectArgs("RULE"),
+		Example: `  talos-manager rule update ID --label tier=db --remove gpu
+  talos-manager rule update ID --match worker --cluster ""`, Args: expectArgs("RULE"),
 		ValidArgsFunction: p.completeArgs(ruleIDs, false),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -96,7 +96,7 @@ lose labels and taints that no rule sets any more.`,
 		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
 	})
 	f := cmd.Flags()
-	f.StringVar(&match, "match", "", "part of the names of the servers, or what they have in common: role=worker,location=fsn1")
+	f.StringVar(&match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
 	f.StringVar(&cluster, "cluster", "", "only in this cluster; empty: every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace, may be given several times")
@@ -142,7 +142,7 @@ func mergeLabelsAndTaints(ctx context.Context, c *client.Client, id string, u *c
 
 // showRules prints l as a table, or v as JSON or YAML.
 func (p *program) showRules(l client.List[client.Rule], v any) error {
-	p.noteIfEmpty(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
+	p.noteIfNoMatch(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
 	return p.show(v, func(t *table) {
 		for i, r := range l.Items {
 			if i == 0 {
@@ -180,7 +180,7 @@ func (p *program) ruleList() *cobra.Command {
 
 func (p *program) ruleDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose what it put on them", Example: "  talos-manager rule delete d0f3k2…", Args: expectArgs("RULE"),
+		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose its labels and taints", Example: "  talos-manager rule delete ID", Args: expectArgs("RULE"),
 		ValidArgsFunction: p.completeArgs(ruleIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteRule(ctx, args[0]); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) schematicCommand() *cobra.Command {
-	return p.newGroupCommand("schematic", "What the image factory builds images from: extensions, kernel arguments",
+	return p.newGroupCommand("schematic", "System extensions and kernel arguments for Talos images",
 		`A schematic lists what the Talos image factory adds to an image: system extensions, kernel arguments, META, an overlay.
 Anybody who knows its id can read it there, so it must not contain secrets.`,
 		p.schematicCreate(), p.schematicList(), p.schematicShow(), p.schematicUpdate(), p.schematicCheck(), p.schematicExtensions(),
@@ -120,8 +120,8 @@ func (p *program) schematicShow() *cobra.Command {
 func (p *program) schematicUpdate() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
-		Use: "update SCHEMATIC", Short: "Change a schematic; machines keep what they run",
-		Long: `Change a schematic: add, replace or remove parts, or replace all of it with --file or --yaml. Machines keep what they run;
+		Use: "update SCHEMATIC", Short: "Change a schematic, for future installs and upgrades",
+		Long: `Change a schematic: add, replace or remove parts, or replace all of it with --file or --yaml. Nodes keep what they run;
 future installs and upgrades get the new one. The factory must have the extensions and overlays for the Talos versions of
 the clusters that use it.`,
 		Example: `  talos-manager schematic update storage --extension drbd --remove-extension zfs

@@ -10,13 +10,13 @@ import (
 
 func (p *program) sealKeyCommand() *cobra.Command {
 	change := &cobra.Command{
-		Use: "change", Short: "Seal all secrets in the database with a new key, while the manager runs",
-		Long: `Seal all secrets in the database with a new key, while the manager runs.
+		Use: "change", Short: "Encrypt all secrets with a new key, while the manager runs",
+		Long: `Encrypt all secrets with a new key, while the manager runs.
 
-If the key is in a file and the database is SQLite, the manager makes a new key and writes it into the file. Else put the new key before the old one where
-the manager gets it (NEW,OLD), and run this command: it seals with the first key.
+If the key is in a file and the database is SQLite, the manager makes a new key and writes it into the file. Otherwise
+give the manager both keys, the new one first (NEW,OLD), and run this command: it encrypts with the first key.
 
-Several managers have to know the new key before one of them uses it. Put it last for all of them (OLD,NEW), then first for all of them (NEW,OLD), then run
+All replicas must know the new key before one of them uses it. Put it last for all of them (OLD,NEW), then first for all of them (NEW,OLD), then run
 this command. If the keys are in SEAL_KEY, restart all managers after each change.
 
 Earlier backups need the old key: keep it as long as you keep them.`,
@@ -26,12 +26,12 @@ Earlier backups need the old key: keep it as long as you keep them.`,
 			if err != nil {
 				return err
 			}
-			p.notef("%d secrets are sealed with the new key %s: keep a copy of %s at another place", k.Sealed, k.ID, k.Place)
+			p.notef("%d secrets are encrypted with the new key %s: keep a copy of %s elsewhere", k.Sealed, k.ID, k.Place)
 			return p.show(k, func(t *table) {
 				t.field("key", k.ID)
 				t.field("is in", k.Place)
 			})
 		}),
 	}
-	return p.newGroupCommand("seal-key", "The key that encrypts secrets in the database", "", change)
+	return p.newGroupCommand("seal-key", "The encryption key of the secrets in the database", "", change)
 }

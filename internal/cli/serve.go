@@ -36,7 +36,7 @@ variables over the file.`,
 	}
 	addSettingFlags(cmd, &file)
 	f := cmd.Flags()
-	f.BoolVar(&accept, "accept-database", false, "start with an empty or older database, even if this manager had another one before")
+	f.BoolVar(&accept, "accept-database", false, "start even with an empty database, or an older one than this manager had before")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)
 		if err != nil {
@@ -53,7 +53,7 @@ variables over the file.`,
 func addSettingFlags(cmd *cobra.Command, file *string, only ...string) {
 	f := cmd.Flags()
 	if file != nil {
-		f.StringVar(file, "config", "", "file with settings, YAML")
+		f.StringVar(file, "config", "", "YAML file with settings")
 		must(cmd.MarkFlagFilename("config", "yaml", "yml"))
 	}
 	for _, s := range app.List {

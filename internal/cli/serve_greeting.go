@@ -14,7 +14,7 @@ import (
 func (p *program) greet(a *app.App, url string) {
 	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, url)
 	if a.NewDatabase {
-		fmt.Fprintf(p.out, "Data: %s\n  It is new and empty. If you expected clusters, check DATA_DIR and DATABASE_URL.\n", describeDataLocation(a.Settings))
+		fmt.Fprintf(p.out, "Data: %s\n  It is new and empty. Expected your clusters? Check DATA_DIR and DATABASE_URL.\n", describeDataLocation(a.Settings))
 	} else {
 		fmt.Fprintf(p.out, "Data: %s\n", describeDataLocation(a.Settings))
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) serverCommand() *cobra.Command {
-	return p.newGroupCommand("server", "Rented servers: list, assign, install", "", append(p.verbCommands("server"),
+	return p.newGroupCommand("server", "Servers: list, assign, install, upgrade, reboot", "", append(p.verbCommands("server"),
 		p.serverList(), p.serverShow(), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(), p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(), p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), p.serverRemove(),
 		p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
 }
@@ -31,7 +31,7 @@ func (p *program) serverList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
+			p.noteIfNoMatch(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
 			if err := p.show(l, func(t *table) { writeServerTable(t, l.Items) }); err != nil {
 				return err
 			}
@@ -49,10 +49,10 @@ func (p *program) serverList() *cobra.Command {
 	fs.StringSliceVar(&f.Conditions, "condition", nil, "only servers in these conditions: "+strings.Join(conditionCodes, ", "))
 	fs.StringVar(&f.Role, "role", "", "only servers with this role: controlplane or worker")
 	fs.StringVar(&f.Location, "location", "", "only servers at this location: FSN1-DC8, fsn1, …")
-	fs.StringVar(&f.Problem, "problem", "", "only servers with this problem: uuid (missing, placeholder or duplicate), gone (missing or cancelled, but in a cluster), draft, config (its node runs something else than the settings say), or reboot (its node has settings that wait for its reboot)")
+	fs.StringVar(&f.Problem, "problem", "", "only servers with this problem: uuid (missing, placeholder or duplicate), gone (missing or cancelled, but in a cluster), draft, config (its node differs from its settings) or reboot (changes wait for a reboot)")
 	fs.StringVar(&f.Search, "search", "", "only servers with this text in name, address, product, location or number")
 	fs.BoolVar(&f.Missing, "missing", false, "also servers that their accounts no longer list")
-	fs.StringVar(&f.Sort, "sort", "", "name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; with - in front for the other order")
+	fs.StringVar(&f.Sort, "sort", "", "name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; a leading - reverses the order")
 	fs.IntVar(&f.Limit, "limit", 0, "maximum number; 0 is all")
 	fs.IntVar(&f.Offset, "offset", 0, "skip this many")
 	p.completeFlag(cmd, "account", accountNames)
@@ -245,7 +245,7 @@ func (p *program) serverVSwitch() *cobra.Command {
 	return &cobra.Command{
 		Use: "vswitch SERVER VSWITCH", Short: "Move a dedicated server into a vSwitch, or out of all",
 		Long:    "Move a dedicated server into a vSwitch; none removes it from all. Robot needs one or two minutes.",
-		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 cg1hs5...", Args: expectArgs("SERVER", "VSWITCH"),
+		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 VSWITCH-ID", Args: expectArgs("SERVER", "VSWITCH"),
 		ValidArgsFunction: p.completePositional(serverNames, vswitchIDsAndNone),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id := args[1]
@@ -263,7 +263,7 @@ func (p *program) serverVSwitch() *cobra.Command {
 }
 
 func (p *program) vswitchCommand() *cobra.Command {
-	return p.newGroupCommand("vswitch", "Layer-2 networks of dedicated servers", "",
+	return p.newGroupCommand("vswitch", "vSwitches: private networks of dedicated servers", "",
 		&cobra.Command{
 			Use: "list", Aliases: []string{"ls"}, Short: "List the vSwitches of all Robot accounts", Example: "  talos-manager vswitch list", Args: expectArgs(),
 			RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {

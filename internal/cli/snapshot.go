@@ -18,9 +18,8 @@ import (
 func (p *program) etcdSnapshots() *cobra.Command {
 	var save, id string
 	cmd := &cobra.Command{
-		Use: "snapshots CLUSTER", Short: "List the snapshots of etcd that the manager keeps, or save one",
-		Long: `List the snapshots of etcd that the manager keeps of a cluster. With --save, the newest snapshot, or the snapshot named by --id, is written to a file. It
-has secrets of the cluster.`,
+		Use: "snapshots CLUSTER", Short: "List the stored etcd snapshots, or save one to a file",
+		Long:    `List the snapshots of etcd that the manager keeps of a cluster. With --save, the newest snapshot, or the snapshot named by --id, is written to a file. It contains the cluster's secrets.`,
 		Example: "  talos-manager etcd snapshots prod\n  talos-manager etcd snapshots prod --save etcd.db", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := c.EtcdSnapshots(ctx, args[0])
@@ -44,7 +43,7 @@ has secrets of the cluster.`,
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&save, "save", "", "write a snapshot to this file, which must not be there yet")
+	cmd.Flags().StringVar(&save, "save", "", "write a snapshot to this file, which must not exist")
 	cmd.Flags().StringVar(&id, "id", "", "id of the snapshot to save; the newest by default")
 	return cmd
 }

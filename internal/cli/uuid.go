@@ -35,8 +35,8 @@ func (p *program) serverRecoverUUID() *cobra.Command {
 	w := waitFlags{single: true}
 	var r client.UUIDRecovery
 	cmd := &cobra.Command{
-		Use: "recover-uuid SERVER", Short: "Restore the UUID of a node after a new mainboard",
-		Long: `Restore the old UUID of a node after a new mainboard. With another UUID, Talos cannot open the disks that it encrypted. The
+		Use: "recover-uuid SERVER", Short: "Restore the UUID of a node after a mainboard swap",
+		Long: `Restore the old UUID of a node after a mainboard swap. With another UUID, Talos cannot open the disks that it encrypted. The
 server boots into the rescue system, META on its disk gets the old UUID, and the node boots again. Nothing else on the disk
 changes.`,
 		Example: "  talos-manager server recover-uuid worker-7 --wait", Args: expectArgs("SERVER"),

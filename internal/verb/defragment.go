@@ -5,7 +5,7 @@ import "time"
 // Defragment shrinks the databases of etcd's members.
 var Defragment = Verb{
 	Kind: "cluster.etcd.defragment", Title: "Defragment etcd", ProgressTitle: "Defragmenting etcd", Noun: "defragmentation", Part: "etcd",
-	Short:   "Free the disk space that the databases of etcd do not use",
+	Short:   "Free unused space in the etcd databases",
 	Options: DefragmentOptions{},
 	Does: []string{
 		"One member of etcd after the other frees the space that its database does not use. The leader is last.",

@@ -9,7 +9,7 @@ import (
 // RotateCA replaces a cluster's certificate authorities.
 var RotateCA = Verb{
 	Kind: "cluster.rotate-ca", Title: "Exchange the certificate authorities", ProgressTitle: "Exchanging the certificate authorities", Noun: "exchange of authorities", Part: "authorities", Reconfigures: true,
-	Short:   "Exchange the certificate authorities of Talos and Kubernetes",
+	Short:   "Rotate the Talos and Kubernetes certificate authorities (CA rotation)",
 	Options: RotateCAOptions{},
 	Does: []string{
 		"All nodes first trust the new certificate authorities, then get certificates from them, and then drop the old ones, workers first. No node reboots.",

@@ -51,7 +51,7 @@ func (s *site) login(w http.ResponseWriter, r *http.Request) error {
 func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error) {
 	if err != nil {
 		n := page.ErrorNotice(err)
-		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
+		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, page.Capitalize(n.Hint)}, "\n"))
 		next = "/login?" + url.Values{"next": {next}}.Encode()
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)

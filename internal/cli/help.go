@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Cobra's help does not wrap, and shows text in backquotes as a flag's type. So the help is laid out here.
+
+const (
+	maxHelpWidth = 120 // longer lines are hard to read
+	// maxHelpTermWidth limits the column of commands and flags. The text of a longer one begins on the next line.
+	maxHelpTermWidth = 24
+)
+
+// setHelp makes the help of root and its subcommands fit the terminal.
+func (p *program) setHelp(root *cobra.Command) {
+	width := min(cmp.Or(terminalWidth(p.out), maxTextWidth), maxHelpWidth)
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd, width) })
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		writeHelp(cmd.OutOrStderr(), cmd, width)
+		return nil
+	})
+}
+
+func writeHelp(w io.Writer, cmd *cobra.Command, width int) {
+	fmt.Fprintln(w, reflow(cmp.Or(cmd.Long, cmd.Short+"."), width))
+	section := func(title, text string) {
+		if text != "" {
+			fmt.Fprintf(w, "\n%s\n%s\n", title, text)
+		}
+	}
+
+	usage := cmd.UseLine()
+	if cmd.HasAvailableSubCommands() {
+		usage = cmd.CommandPath() + " COMMAND"
+	}
+	section("Usage:", "  "+strings.ReplaceAll(wrapText(usage, width-4), "\n", "\n    "))
+	if len(cmd.Aliases) > 0 {
+		section("Aliases:", "  "+cmd.NameAndAliases())
+	}
+	section("Examples:", wrapExamples(cmd.Example, width))
+	for _, g := range append(slices.Clone(cmd.Groups()), &cobra.Group{Title: "Available Commands:"}) {
+		section(g.Title, formatHelpList(commandItems(cmd, g.ID), width))
+	}
+	section("Flags:", formatHelpList(flagItems(cmd.LocalFlags()), width))
+	section("Global Flags:", formatHelpList(flagItems(cmd.InheritedFlags()), width))
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(w, "\nMore about a command: %s COMMAND --help\n", cmd.CommandPath())
+	}
+}
+
+// reflow wraps each paragraph anew. A paragraph with indented lines, such as a list or a command, stays as it is.
+func reflow(text string, width int) string {
+	paragraphs := strings.Split(strings.TrimSpace(text), "\n\n")
+	for i, paragraph := range paragraphs {
+		if !strings.Contains("\n"+strings.ReplaceAll(paragraph, "\t", " "), "\n ") {
+			paragraphs[i] = wrapText(strings.ReplaceAll(paragraph, "\n", " "), width)
+		}
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
+
+// exampleWordPattern matches a shell word together with the quotes and command substitutions in it.
+var exampleWordPattern = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\$\([^)]*\)|\S)+`)
+
+// wrapExamples continues long commands with a backslash, so that they can still be pasted.
+func wrapExamples(examples string, width int) string {
+	var out []string
+	for line := range strings.SplitSeq(examples, "\n") {
+		if utf8.RuneCountInString(line) <= width || strings.Contains(line, "# ") { // a comment cannot be continued
+			out = append(out, line)
+			continue
+		}
+		wrapped := wrapWords(line, width-len(`     \`), splitKeepingFlagValues)
+		out = append(out, "  "+strings.ReplaceAll(wrapped, "\n", " \\\n    "))
+	}
+	return strings.Join(out, "\n")
+}
+
+// splitKeepingFlagValues splits a command line into words, but treats a flag and its value as one.
+func splitKeepingFlagValues(line string) (words []string) {
+	afterFlag := false
+	for _, word := range exampleWordPattern.FindAllString(line, -1) {
+		isFlag := strings.HasPrefix(word, "-")
+		if afterFlag && !isFlag {
+			words[len(words)-1] += " " + word
+		} else {
+			words = append(words, word)
+		}
+		afterFlag = isFlag
+	}
+	return words
+}
+
+// helpItem is a command or a flag, and what it does.
+type helpItem struct{ term, text string }
+
+func commandItems(parent *cobra.Command, group string) (items []helpItem) {
+	for _, c := range parent.Commands() {
+		if c.GroupID != group || !c.IsAvailableCommand() && c.Name() != "help" {
+			continue
+		}
+		text := c.Short
+		if word := c.Annotations[usualWordAnnotation]; word != "" {
+			text += " (alias: " + word + ")"
+		}
+		items = append(items, helpItem{c.Name(), text})
+	}
+	return items
+}
+
+func flagItems(flags *pflag.FlagSet) (items []helpItem) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		item := helpItem{strings.TrimSpace("--" + f.Name + " " + flagTypeName(f)), f.Usage}
+		if f.Shorthand != "" {
+			item.term = "-" + f.Shorthand + ", " + item.term
+		}
+		if !slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue) {
+			item.text += " (default " + strings.ReplaceAll(strings.Trim(f.DefValue, "[]"), ",", ", ") + ")"
+		}
+		items = append(items, item)
+	})
+	return items
+}
+
+func flagTypeName(f *pflag.Flag) string {
+	switch name := f.Value.Type(); name {
+	case "bool":
+		return ""
+	case "stringArray", "stringSlice", "stringToString":
+		return "strings"
+	default:
+		return strings.TrimSuffix(strings.TrimPrefix(name, "u"), "64") // uint64 is shown as int
+	}
+}
+
+// formatHelpList lays items out in two columns.
+func formatHelpList(items []helpItem, width int) string {
+	column := 0
+	for _, item := range items {
+		column = max(column, min(len(item.term), maxHelpTermWidth))
+	}
+	indent := "\n" + strings.Repeat(" ", column+4)
+
+	var lines []string
+	for _, item := range items {
+		line := fmt.Sprintf("  %-*s  ", column, item.term)
+		if len(item.term) > column {
+			line = "  " + item.term + indent
+		}
+		lines = append(lines, line+strings.ReplaceAll(wrapText(item.text, width-column-4), "\n", indent))
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// usualWordAnnotation is the key of a command's annotation that holds its usual word.
+const usualWordAnnotation = "usual-word"
+
+// addUsualWords gives commands with a name of our own the word that people know from other tools, as an alias. Unlike
+// abbreviations such as ls, these aliases are listed in the help of the parent command, and completed.
+func addUsualWords(root *cobra.Command) {
+	for path, word := range map[string]string{
+		"cluster backup drill": "test",
+		"config":               "patch-set",
+		"mirror":               "registry-cache",
+		"notifier":             "alert-channel",
+		"seal-key":             "encryption-key",
+	} {
+		cmd, _, err := root.Find(strings.Fields(path))
+		must(err)
+		cmd.Aliases = append(cmd.Aliases, word)
+		cmd.Annotations = map[string]string{usualWordAnnotation: word}
+		cmd.Parent().ValidArgsFunction = completeUsualWords
+	}
+}
+
+// completeUsualWords adds to cobra's completions, which have only the names of subcommands.
+func completeUsualWords(parent *cobra.Command, args []string, prefix string) (all []cobra.Completion, _ cobra.ShellCompDirective) {
+	for _, c := range parent.Commands() {
+		if word := c.Annotations[usualWordAnnotation]; word != "" && len(args) == 0 && strings.HasPrefix(word, prefix) {
+			all = append(all, cobra.CompletionWithDesc(word, c.Short))
+		}
+	}
+	return all, cobra.ShellCompDirectiveNoFileComp
+}
