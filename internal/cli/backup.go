@@ -52,6 +52,9 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			if err != nil {
 				return err
 			}
+			if settings.DatabaseURL == "" {
+				settings.DataDir = p.existingDataDir(settings)
+			}
 			settings.Stdin = p.in
 			if identity != "" {
 				if settings.BackupIdentity, err = readIdentityFile(identity); err != nil {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -25,7 +26,7 @@ func (p *program) localDataDir() (string, error) {
 		return dir, nil
 	}
 
-	if info, err := os.Stat(serveDataDir); err == nil && info.IsDir() {
+	if isDir(serveDataDir) {
 		return filepath.Abs(serveDataDir)
 	}
 	if dir := os.Getenv("XDG_DATA_HOME"); dir != "" {
@@ -36,4 +37,21 @@ func (p *program) localDataDir() (string, error) {
 		return "", fleet.Errorf(fleet.Invalid, "find the manager's data folder: %w", err).WithHint("set DATA_DIR to a folder")
 	}
 	return filepath.Join(home, ".local", "share", "talos-manager"), nil
+}
+
+// existingDataDir returns the data directory for a command that opens the database itself: the one that serve would use. If
+// nobody named it and it does not exist, the directory of a manager that up has started takes its place.
+func (p *program) existingDataDir(s app.Settings) string {
+	if s.Explicit["data-dir"] || isDir(s.DataDir) {
+		return s.DataDir
+	}
+	if dir, err := p.localDataDir(); err == nil && isDir(dir) {
+		return dir
+	}
+	return s.DataDir
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
