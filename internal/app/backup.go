@@ -41,6 +41,9 @@ const encryptedSuffix = ".age"
 
 // CreateBackup backs up the configured database to file, whether or not a manager is running on it.
 func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) {
+	if err := checkDatabaseIsHere(s); err != nil {
+		return Backup{}, err
+	}
 	if s.DatabaseURL == "" {
 		if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err != nil {
 			return Backup{}, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).
@@ -57,6 +60,20 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 	}
 	defer from.Close()
 	return writeBackup(ctx, s, from, file)
+}
+
+// checkDatabaseIsHere refuses the data directory of a manager that has moved to a server. A move in progress passes, because it
+// takes a backup itself.
+func checkDatabaseIsHere(s Settings) error {
+	if s.DatabaseURL != "" {
+		return nil
+	}
+	m, err := ReadMoveMark(s.DataDir)
+	if err != nil || m.State != MoveDone {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "the manager of %s has moved to %s", s.DataDir, m.Server).
+		WithHint("run this command there as root, with --data-dir /var/lib/talos-manager")
 }
 
 // writeBackup writes a backup, verifies it, and encrypts it if a recipient is configured.
@@ -143,6 +160,9 @@ func CheckBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 // RestoreBackup restores a backup into the configured database, which must be empty.
 func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 	b := Backup{File: file, KeyLocation: sealKeyLocation(s)}
+	if err := checkDatabaseIsHere(s); err != nil {
+		return b, err
+	}
 	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
 		if b.Summary, err = from.CheckIntegrity(ctx); err != nil {
 			return err
