@@ -56,7 +56,10 @@ func CheckNotMoved(dataDir string) error {
 	case m.State == MoveDone:
 		return fleet.Errorf(fleet.Refused, "the manager of %s has moved to %s, and does not start here again", dataDir, m.Server).
 			WithHint("use it at %s. For another, empty manager, set DATA_DIR to a new folder", m.URL)
+	case m.State == MoveHandedOver:
+		return fleet.Errorf(fleet.Refused, "the manager of %s is moving to %s, may run there already, and does not start here again", dataDir, m.Server).
+			WithHint("finish the move: talos-manager move %s --host %s", m.Server, m.URL)
 	}
 	return fleet.Errorf(fleet.Refused, "the manager of %s is moving to %s, and does not start here", dataDir, m.Server).
-		WithHint("if that `talos-manager move` was interrupted, repeat it. The manager will be at %s", m.URL)
+		WithHint("if that `talos-manager move` was interrupted, repeat it. To keep the manager here instead, answer its question with no")
 }

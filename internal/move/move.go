@@ -188,15 +188,15 @@ func (m *Move) Start(ctx context.Context, timeout time.Duration) error {
 // explainNoAnswer adds the state of the service and the errors in its log to err, the last error at the public name.
 func (m *Move) explainNoAnswer(ctx context.Context, err error) error {
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Unauthorized {
-		err = errors.New("another manager answers there")
+		err = fmt.Errorf("another manager answers at %s", m.url)
 	}
 	report, _ := m.server.run(ctx, "report", m.Mark.ID, nil) // without it, the first error must do
 
-	text := fmt.Sprintf("the manager has moved to %s, but does not answer at %s: %v", m.Server, m.url, err)
+	text := fmt.Sprintf("the manager has moved to %s, but is not reachable under its name: %v", m.Server, err)
 	switch state := report.get("state"); state {
 	case "":
 	case "active":
-		text = fmt.Sprintf("the manager runs on %s, but does not answer at %s: %v", m.Server, m.url, err)
+		text = fmt.Sprintf("the manager runs on %s, but is not reachable under its name: %v", m.Server, err)
 	default:
 		text = fmt.Sprintf("the manager has moved to %s, but its service does not stay up (%s)", m.Server, state)
 	}
