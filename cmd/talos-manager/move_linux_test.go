@@ -15,7 +15,7 @@ const remoteData = "/var/lib/private/talos-manager"
 func TestAManagerMovesWithAllItKnows(t *testing.T) {
 	t.Parallel()
 	const awkward = "a \"b\" 'c' $HOME `id` \\n \\\n# d"
-	key := []string{"SEAL_KEY=" + strings.Repeat("ab", 32)}
+	key := []string{"SEAL_KEY=" + strings.Repeat("ab", 32) + "," + strings.Repeat("00", 32)} // old backups need the second
 	r := newMoveRig(t, key[0], "BASIC_AUTH_PASSWORD="+awkward, "MAIL_SERVER=smtp://ops:mail-secret@127.0.0.1:1", "MAIL_FROM=ops@example.com")
 	var err error
 	if r.local.client, err = client.New(client.Options{URL: r.local.url, Password: awkward}); err != nil {
@@ -69,6 +69,12 @@ func TestAManagerMovesWithAllItKnows(t *testing.T) {
 	}
 	if env := r.read(r.root + "/etc/talos-manager/env"); !strings.Contains(env, "mail-secret") || !strings.Contains(env, "ROBOT_URL") {
 		t.Errorf("settings are lost:\n%s", env)
+	}
+	if keys := r.read(r.root + remoteData + "/seal.key"); !strings.Contains(keys, strings.Repeat("A", 43)) {
+		t.Errorf("the older key is lost:\n%s", keys)
+	}
+	if recorded := r.read(r.dataDir + "/last-settings.sealed"); recorded == "" || strings.Contains(recorded, "mail-secret") {
+		t.Errorf("the recorded settings are %q", recorded)
 	}
 	if info, err := os.Stat(r.root + "/etc/talos-manager/env"); err != nil || info.Mode().Perm() != 0o600 || r.read(r.root+remoteData+"/images/cached") != "" {
 		t.Errorf("others can read the settings, or a cache was copied: %v", err)
