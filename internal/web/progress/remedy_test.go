@@ -51,3 +51,12 @@ func TestAHintsCommandsLeadToPages(t *testing.T) {
 		}
 	}
 }
+
+// The button of a server that did not fetch its config must not start the same install again.
+func TestTheOfferToPushOpensAPlanThatPushes(t *testing.T) {
+	got := page.RemedyLinks([]fleet.Remedy{fleet.Command("server install", "db-2", "--delivery", "push", "--static-network")})
+	want := []page.Option{{Value: "/install/plan?delivery=push&server=db-2&staticNetwork=true", Name: "Install again, and send the config…"}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the buttons (-want +got):\n%s", diff)
+	}
+}
