@@ -15,13 +15,13 @@ func (p *program) backupCommand() *cobra.Command {
 	create := &cobra.Command{
 		Use: "create [FILE]", Short: "Create a backup, even while the manager runs",
 		Long: `Create a backup of the whole database in one file, even while the manager runs. The key that opens its secrets is not in it:
-keep a copy of seal.key at another place. Run this command where the manager runs, with the same settings. With serve
+keep a copy of seal.key elsewhere. Run this command where the manager runs, with the same settings. With serve
 --backup-dir, the manager creates a backup each day.
 
 FILE "-" is stdout, to get a backup out of a container: kubectl exec … > today.db.
 
 With --backup-recipient, the whole file is encrypted to an age or SSH public key. To read it, pass the secret key with --identity.`,
-		Example: "  talos-manager backup create\n  talos-manager backup create /mnt/backup/today.db --data-dir /var/lib/talos-manager\n  talos-manager backup create --backup-recipient age1…\n" +
+		Example: "  talos-manager backup create\n  talos-manager backup create /mnt/backup/today.db --data-dir /var/lib/talos-manager\n  talos-manager backup create --backup-recipient \"$(age-keygen -y backups.key)\"\n" +
 			"  kubectl exec deploy/talos-manager -- /talos-manager backup create - > today.db",
 		Args: expectArgs("[FILE]"),
 	}
@@ -45,7 +45,7 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 		if cmd == create {
 			addSettingFlags(cmd, nil, "backup-recipient")
 		} else {
-			cmd.Flags().StringVar(&identity, "identity", "", "FILE with the secret key of the recipient, if the backup is encrypted")
+			cmd.Flags().StringVar(&identity, "identity", "", "file with the secret key of the recipient, if the backup is encrypted")
 		}
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			settings, err := app.Read(givenSettingFlags(cmd.Flags()), os.Getenv, config)
@@ -104,7 +104,7 @@ func (t *table) writeBackupSummary(b app.Backup, command string) {
 	}
 	switch {
 	case command == "create":
-		t.field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy at another place")
+		t.field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy elsewhere")
 	case command == "restore" && b.Unfinished > 0:
 		t.field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
 	default:

@@ -188,7 +188,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	d.addBackup(t, "good.tar.age", data, config)
 	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is whole", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "does this machine reach the registry?"})
 	says("another key", 6, "", []string{"this key does not open the backup"}, "--identity", other)
-	says("no key", 3, "", []string{"name the file that age-keygen has made"}, "--identity", "nowhere.key")
+	says("no key", 3, "", []string{"name the key file from age-keygen"}, "--identity", "nowhere.key")
 	says("a folder that cannot be", 1, "", []string{"not a directory"}, "--cache-dir", filepath.Join(other, "x"))
 
 	d.addBackup(t, "foreign.tar.age", foreign, config)
