@@ -2,8 +2,6 @@ package manage
 
 import (
 	"net/netip"
-	"strconv"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -39,7 +37,7 @@ func ProposeAssignments(c fleet.Cluster, members, servers []fleet.Server) []Prop
 		if a.ClusterID == c.ID {
 			all[i] = Proposal{Role: a.Role, Hostname: s.Hostname(), PrivateIP: a.PrivateIP}
 		} else {
-			all[i] = Proposal{Role: fleet.GuessRole(s.Name), Hostname: freeHostname(names, s.Name), PrivateIP: freeAddress(c.PrivateNetwork, addresses)}
+			all[i] = Proposal{Role: fleet.GuessRole(s.Name), Hostname: fleet.FreeNodeName(names, s.Name), PrivateIP: freeAddress(c.PrivateNetwork, addresses)}
 		}
 		take(all[i].Hostname, all[i].PrivateIP, all[i].Role)
 	}
@@ -51,22 +49,6 @@ func ProposeAssignments(c fleet.Cluster, members, servers []fleet.Server) []Prop
 		}
 	}
 	return all
-}
-
-// freeHostname derives a DNS label that is not taken from a server's name.
-func freeHostname(taken map[string]bool, server string) string {
-	name := ""
-	for _, name = range fleet.NodeNameCandidates(server) {
-		if !taken[name] {
-			return name
-		}
-	}
-	name = strings.TrimRight(name[:min(len(name), 60)], "-")
-	free := name
-	for n := 2; taken[free]; n++ {
-		free = name + "-" + strconv.Itoa(n)
-	}
-	return free
 }
 
 // freeAddress returns the address after the highest taken one, or else the lowest free one. It skips the network's first

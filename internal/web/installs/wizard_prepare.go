@@ -88,13 +88,13 @@ func (s *Site) chooseClusterAndRoles(r *http.Request, servers []fleet.Server) (c
 		return c, nil, err
 	}
 
-	roles = defaultRoles(servers, hasPlanes) // servers on other pages of the list have no field
+	roles = fleet.DefaultRoles(servers, hasPlanes) // servers on other pages of the list have no field
 	for i, v := range servers {
 		if role := r.PostFormValue("role-" + v.ID); role != "" {
 			roles[i] = fleet.Role(role)
 		}
 	}
-	resolveRoles(roles, hasPlanes)
+	fleet.ResolveRoles(roles, hasPlanes)
 	if c.ID != "" {
 		return c, roles, nil
 	}

@@ -74,7 +74,7 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 		}
 	}
 	hasPlanes, err := s.hasControlPlanes(ctx, d.Cluster, d.Servers)
-	d.Roles = defaultRoles(d.Servers, hasPlanes)
+	d.Roles = fleet.DefaultRoles(d.Servers, hasPlanes)
 
 	address := serversURL(serversPath, refs)
 	if d.List != nil {

@@ -388,7 +388,7 @@ func serverRows(d serversData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if slices.Contains(d.Roles, automaticRole) {
+		if slices.Contains(d.Roles, fleet.AutomaticRole) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 31, "<p class=\"hint\">With the role “Automatic”, the first three ticked servers become control planes. Of one or two, the first does.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
