@@ -22,6 +22,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "sync-servers", "POST /servers/sync", "Read the servers of all accounts from their providers now", a.syncServers)
 	addRoute(a, h, "resolve-servers", "POST /servers/resolve", "Show which servers names, addresses and short ids mean", a.resolveServers)
 	addRoute(a, h, "add-server", "POST /servers", "Add a server of any make by its address", a.addServer, statusCreated)
+	addRoute(a, h, "find-foreign-nodes", "POST /servers/find-foreign-nodes", "Find servers without a cluster where a configured Talos answers", a.findForeignNodes)
 	addRoute(a, h, "show-server", "GET /servers/{ref}", "Show a server", a.showServer)
 	addRoute(a, h, "change-server", "PATCH /servers/{ref}", "Change a server at its provider", a.changeServer)
 	addRoute(a, h, "remove-server", "DELETE /servers/{ref}", "Remove a server that no account lists", a.removeServer)
