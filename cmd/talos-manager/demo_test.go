@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -128,18 +129,22 @@ func (d *demoProcess) readEnv() map[string]string {
 
 const staysUpMessage = "It stays up"
 
+// occupyDefaultPort holds port 8080 until the tests end, so that programs must find another one.
+var occupyDefaultPort = sync.OnceValue(func() net.Listener {
+	for range 100 { // a demo may hold the port and then release it
+		if l, err := net.Listen("tcp", "127.0.0.1:8080"); err == nil {
+			return l
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return nil
+})
+
 // A demo creates its cluster with port 8080 taken, no environment and no privileges. It listens on the manager's socket only,
 // and Ctrl-C ends it.
 func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 	t.Parallel()
-	for range 100 { // another demo may hold the port and then release it
-		l, err := net.Listen("tcp", "127.0.0.1:8080")
-		if err == nil {
-			defer l.Close()
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	occupyDefaultPort()
 	d := startDemo(t, "--speed", "40")
 	output := d.waitForOutput(40*time.Second, staysUpMessage)
 	url := d.readEnv()["TALOS_MANAGER_URL"]

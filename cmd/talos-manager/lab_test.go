@@ -60,6 +60,14 @@ func newLab(t *testing.T, dedicated, cloud int) *lab {
 	return l
 }
 
+// managerEnv returns the variables that point a manager at the simulator.
+func (l *lab) managerEnv() []string {
+	return []string{
+		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
+		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprintf("PACE=%d", pace),
+	}
+}
+
 // addAccounts adds and syncs the accounts that have servers.
 func (l *lab) addAccounts(ctx context.Context, c *client.Client) {
 	l.t.Helper()

@@ -99,10 +99,7 @@ func (b *syncBuffer) String() string {
 // newSimulatedManager prepares `talos-manager serve` against a simulated Hetzner on real sockets. env overrides the defaults.
 func newSimulatedManager(t *testing.T, l *lab, env ...string) *managerProcess {
 	t.Helper()
-	return newManagerProcess(t, append([]string{
-		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
-		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprintf("PACE=%d", pace),
-	}, env...)...)
+	return newManagerProcess(t, append(l.managerEnv(), env...)...)
 }
 
 // newManagerProcess prepares `talos-manager serve` with an empty database, without starting it.

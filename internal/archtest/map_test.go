@@ -105,7 +105,7 @@ var allowedImports = map[string][]string{
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "verb"},
+	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "verb", "wait"},
 	// wiring
 	"internal/app": {
 		"access", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",

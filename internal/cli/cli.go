@@ -1,5 +1,5 @@
 // Package cli implements the command line, talos-manager NOUN VERB, with one file per noun. Commands talk to a running manager
-// through package client, except serve and demo, which run one.
+// through package client, except serve and demo, which run one; up may start one first.
 //
 // Results go to stdout and everything else to stderr. -o json and -o yaml print the stable types of package client, while tables
 // are for people. An error ends with a hint where possible, and the exit code reflects its kind (see exitCode). The package
@@ -114,13 +114,16 @@ func (p *program) suggestCommand(err error) string {
 func (p *program) commandLineWith(flags ...string) string {
 	words := []string{"talos-manager"}
 	for _, a := range slices.Concat(p.args, flags) {
-		a = p.redactArg(a)
-		if a == "" || strings.ContainsAny(a, " \t\n'\"\\$`{}[]()<>|&;*?#~!") {
-			a = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
-		}
-		words = append(words, a)
+		words = append(words, quoteForShell(p.redactArg(a)))
 	}
 	return strings.Join(words, " ")
+}
+
+func quoteForShell(word string) string {
+	if word == "" || strings.ContainsAny(word, " \t\n'\"\\$`{}[]()<>|&;*?#~!") {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	return word
 }
 
 // redactArg replaces possibly secret texts in arg with a placeholder, which the user fills in again.

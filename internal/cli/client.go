@@ -57,7 +57,7 @@ func (p *program) withClient(f func(ctx context.Context, c *client.Client, args 
 		if err = p.chooseServersOfCommand(cmd.Context(), c, cmd, args); err == nil {
 			err = f(cmd.Context(), c, args)
 		}
-		return p.addTokenSourceHint(addCLIHint(err))
+		return p.addStoppedManagerHint(p.addTokenSourceHint(addCLIHint(err)))
 	}
 }
 

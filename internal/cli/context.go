@@ -104,7 +104,7 @@ func (p *program) currentContext() (managerContext, error) {
 	if chosen == "" {
 		return managerContext{}, &usageError{
 			text: "which manager?",
-			hint: "log in once: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN",
+			hint: "log in once: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
 		}
 	}
 	return all.find(chosen)

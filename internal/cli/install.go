@@ -68,11 +68,7 @@ func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, s
 	if len(unassigned) == 0 {
 		return nil
 	}
-	answer, err := p.prompt(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue? [y/N] ")
-	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
-		return &usageError{text: "nothing was done"}
-	}
-	return err
+	return p.confirmYes(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue?")
 }
 
 func (p *program) serverInstall() *cobra.Command {
@@ -185,7 +181,7 @@ func (p *program) startOperations(ctx context.Context, c *client.Client, refs []
 
 // continueOperation calls resume on an existing operation and follows only the new log lines.
 func (p *program) continueOperation(ctx context.Context, c *client.Client, id string, w waitFlags, resume func(context.Context, string) (client.Operation, error)) error {
-	log, err := c.OperationLog(ctx, id, 0)
+	seq, err := lastLogSeq(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -193,11 +189,7 @@ func (p *program) continueOperation(ctx context.Context, c *client.Client, id st
 	if err != nil {
 		return err
 	}
-	op := watchedOperation{Operation: o}
-	if n := len(log.Items); n > 0 {
-		op.afterSeq = log.Items[n-1].Seq
-	}
-	return p.awaitAndShow(ctx, c, []watchedOperation{op}, w)
+	return p.awaitAndShow(ctx, c, []watchedOperation{{Operation: o, afterSeq: seq}}, w)
 }
 
 // awaitAndShow prints the operations. With --wait it first follows them to their end.

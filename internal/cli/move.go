@@ -138,11 +138,7 @@ func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (p
 	if !p.isInteractive() {
 		return nil, fleet.Errorf(fleet.Refused, "nobody is at a terminal to confirm the move").WithHint("add --yes if you want that")
 	}
-	answer, err := p.prompt(ctx, "Move it? [y/N] ")
-	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
-		err = &usageError{text: "nothing was done"}
-	}
-	return plan, err
+	return plan, p.confirmYes(ctx, "Move it?")
 }
 
 func (t *table) writeMovePlan(dataDir string, plan *move.Plan) {

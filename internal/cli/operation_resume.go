@@ -113,13 +113,11 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 		if _, known := lastSeq[id]; known || !w.wait {
 			continue
 		}
-		log, err := c.OperationLog(ctx, id, 0)
+		seq, err := lastLogSeq(ctx, c, id)
 		if err != nil {
 			return err
 		}
-		if lastSeq[id] = 0; len(log.Items) > 0 {
-			lastSeq[id] = log.Items[len(log.Items)-1].Seq
-		}
+		lastSeq[id] = seq
 	}
 
 	all, err := resume(ctx, ids)

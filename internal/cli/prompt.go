@@ -20,20 +20,39 @@ func (p *program) isInteractive() bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// prompt prints a question and reads one line from the terminal.
+// prompt prints a question and reads one line from the terminal. An empty answer is an error.
 func (p *program) prompt(ctx context.Context, question string) (string, error) {
+	return requireAnswer(p.promptOptional(ctx, question))
+}
+
+// promptOptional is like prompt, but returns "" for Enter. Ctrl-D is still an error, so that it never accepts a default.
+func (p *program) promptOptional(ctx context.Context, question string) (string, error) {
 	fmt.Fprint(p.err, stripControlChars(question))
 	return p.awaitAnswer(ctx, func() (string, error) {
-		line, err := bufio.NewReader(p.in).ReadString('\n')
-		if line != "" || errors.Is(err, io.EOF) { // text typed before Ctrl-D counts as an answer
-			err = nil
+		line, err := bufio.NewReader(p.in).ReadString('\n') // a terminal passes one line at a time, so no input is lost
+		switch {
+		case line != "": // text typed before Ctrl-D counts as an answer
+			return line, nil
+		case errors.Is(err, io.EOF):
+			return requireAnswer("", nil)
 		}
-		return line, err
+		return "", err
 	})
 }
 
-// promptSecret reads a line from the terminal without echo.
+func requireAnswer(text string, err error) (string, error) {
+	if text == "" && err == nil {
+		err = &usageError{text: "no answer, nothing was done"}
+	}
+	return text, err
+}
+
+// promptSecret reads a line from the terminal without echo. An empty answer is an error.
 func (p *program) promptSecret(ctx context.Context, question string) (string, error) {
+	return requireAnswer(p.promptOptionalSecret(ctx, question))
+}
+
+func (p *program) promptOptionalSecret(ctx context.Context, question string) (string, error) {
 	fd := int(p.in.(*os.File).Fd())
 	before, err := term.MakeRaw(fd) // before the prompt, so that fast typing is not echoed either
 	if err != nil {
@@ -55,16 +74,13 @@ func (p *program) promptSecret(ctx context.Context, question string) (string, er
 	return text, err
 }
 
-// awaitAnswer calls read and returns the trimmed text. Ctrl-C interrupts it, and an empty answer is an error.
+// awaitAnswer calls read and returns the trimmed text. Ctrl-C interrupts it.
 func (p *program) awaitAnswer(ctx context.Context, read func() (string, error)) (string, error) {
 	text, err := readInterruptibly(ctx.Done(), read)
 	if errors.Is(err, context.Canceled) {
 		fmt.Fprintln(p.err)
 	}
-	if text = strings.TrimSpace(text); text == "" && err == nil {
-		err = &usageError{text: "no answer, nothing was done"}
-	}
-	return text, err
+	return strings.TrimSpace(text), err
 }
 
 func (p *program) readAllStdin() ([]byte, error) {
@@ -96,6 +112,15 @@ func readInterruptibly[T any](stopped <-chan struct{}, read func() (T, error)) (
 	case r := <-done:
 		return r.read, r.err
 	}
+}
+
+// confirmYes asks a yes-or-no question at a terminal. Any answer but yes is an error.
+func (p *program) confirmYes(ctx context.Context, question string) error {
+	answer, err := p.prompt(ctx, question+" [y/N] ")
+	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
+		return &usageError{text: "nothing was done"}
+	}
+	return err
 }
 
 // confirmLoss states what will be lost and has the user type its name, which check judges. Without a terminal it requires --yes.

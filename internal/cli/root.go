@@ -12,9 +12,9 @@ func (p *program) root() *cobra.Command {
 	root := p.newGroupCommand("talos-manager", "From rented servers to healthy Talos clusters",
 		`Talos Manager turns rented Hetzner servers into healthy Talos Linux clusters.
 
-Start a manager with "serve", or see one at work on a simulated Hetzner with "demo". Commands that work on files need
-none; all others talk to a running manager. They find it by --url and --token, by TALOS_MANAGER_URL and
-TALOS_MANAGER_TOKEN, or by the context that "talos-manager context add" made.
+"up" leads from nothing to a first cluster, and starts a manager on this computer. "serve" runs one with your own settings,
+"demo" one on a simulated Hetzner. Commands that work on files need no manager. All others find it by --url and --token, by
+TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN, or by the context that "up" or "context add" saved.
 
 Tables leave out columns that do not fit the terminal. A pipe gets all columns; -o json and -o yaml print every field.
 
@@ -27,20 +27,16 @@ Exit codes:
    5  conflict`)
 	root.Version = p.build.Version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
-	root.Example = `  # see it work, without an account
+	root.Example = `  # the first cluster: it asks for what it needs
+  talos-manager up
+  kubectl get nodes
+
+  # see it work, without an account
   talos-manager demo
 
-  # start a manager; in a second terminal, log in to it
-  talos-manager serve
-  talos-manager context add laptop --url http://localhost:8080
-
-  # a cluster, step by step
-  talos-manager account add --name cloud
-  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
-  talos-manager server assign control-plane-1 --cluster prod --role controlplane
-  talos-manager server assign worker-1 --cluster prod --role worker
-  talos-manager server install control-plane-1 worker-1 --wait
-  talos-manager cluster kubeconfig prod --merge`
+  # log in to your team's manager
+  talos-manager context add prod --url https://manager.example.com
+  talos-manager cluster list`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
@@ -60,10 +56,11 @@ Exit codes:
 		id, title string
 		commands  []*cobra.Command
 	}{
+		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.demoCommand()}},
 		{"servers", "Servers:", []*cobra.Command{p.accountCommand(), p.serverCommand(), p.vswitchCommand(), p.sshKeyCommand()}},
 		{"clusters", "Clusters:", []*cobra.Command{p.clusterCommand(), p.nodeCommand(), p.etcdCommand(), p.gateCommand(), p.configCommand(), p.layerCommand(), p.patchCommand(), p.variableCommand(), p.planCommand(), p.machineConfigCommand(), p.secretsCommand(), p.recipeCommand(), p.schematicCommand(), p.extensionCommand(), p.ruleCommand()}},
 		{"work", "Operations and events:", []*cobra.Command{p.operationCommand(), p.rolloutCommand(), p.eventCommand(), p.logCommand(), p.mirrorCommand(), p.notifierCommand()}},
-		{"manager", "The manager itself:", []*cobra.Command{p.serveCommand(), p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.demoCommand(), p.addressCommand(), p.contextCommand(), p.tokenCommand(), p.versionCommand()}},
+		{"manager", "The manager itself:", []*cobra.Command{p.serveCommand(), p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.addressCommand(), p.contextCommand(), p.tokenCommand(), p.versionCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {

@@ -19,42 +19,33 @@ type watchedOperation struct {
 	afterSeq int64
 }
 
+// lastLogSeq returns the number of an operation's last log line, or 0.
+func lastLogSeq(ctx context.Context, c *client.Client, id string) (int64, error) {
+	log, err := c.OperationLog(ctx, id, 0)
+	if err != nil || len(log.Items) == 0 {
+		return 0, err
+	}
+	return log.Items[len(log.Items)-1].Seq, nil
+}
+
 // watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
 func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []watchedOperation) error {
-	view := newProgressView(p.err)
-	for _, o := range ops {
-		view.subjectWidth = max(view.subjectWidth, len(o.Subject()))
-	}
-	problems := make([]error, len(ops))
-	var followers sync.WaitGroup
-	for i := range ops {
-		followers.Go(func() {
-			id, subject := ops[i].ID, ops[i].Subject()
-			problems[i] = c.Follow(ctx, id, ops[i].afterSeq, func(e client.Event) {
-				if e.Operation != nil {
-					ops[i].Operation = *e.Operation
-				}
-				view.handleEvent(id, subject, e)
-			})
-		})
-	}
-
-	followers.Wait()
-	view.close()
+	err := newProgressView(p.err).follow(ctx, c, ops, func(client.Event) {})
 	if ctx.Err() != nil {
 		if _, timedOut := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !timedOut {
 			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ops))
 		}
 		return context.Cause(ctx)
 	}
-	return errors.Join(problems...)
+	return err
 }
 
 // progressView prints the progress of operations as permanent lines. On a terminal it also keeps a status line below them.
 type progressView struct {
-	w            io.Writer
-	isTerminal   bool
-	subjectWidth int // of the column of subjects
+	w              io.Writer
+	isTerminal     bool
+	subjectWidth   int  // of the column of subjects
+	hidesQuestions bool // the caller presents them
 
 	mu        sync.Mutex
 	lastState map[string]client.Operation
@@ -73,6 +64,35 @@ func newProgressView(w io.Writer) *progressView {
 	return v
 }
 
+// follow shows operations until they or ctx end, and passes each event to onEvent, concurrently. It updates ops, so that another
+// call continues where this one ended.
+func (v *progressView) follow(ctx context.Context, c *client.Client, ops []watchedOperation, onEvent func(client.Event)) error {
+	for _, o := range ops {
+		v.subjectWidth = max(v.subjectWidth, len(o.Subject()))
+	}
+	problems := make([]error, len(ops))
+	var followers sync.WaitGroup
+	for i := range ops {
+		followers.Go(func() {
+			id, subject := ops[i].ID, ops[i].Subject()
+			problems[i] = c.Follow(ctx, id, ops[i].afterSeq, func(e client.Event) {
+				if e.Operation != nil {
+					ops[i].Operation = *e.Operation
+				}
+				if e.Line != nil {
+					ops[i].afterSeq = e.Line.Seq
+				}
+				v.handleEvent(id, subject, e)
+				onEvent(e)
+			})
+		})
+	}
+
+	followers.Wait()
+	v.close()
+	return errors.Join(problems...)
+}
+
 func (v *progressView) handleEvent(id, subject string, e client.Event) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,6 +100,7 @@ func (v *progressView) handleEvent(id, subject string, e client.Event) {
 		v.printLine(time.Now(), "", message)
 	}
 	switch {
+	case e.Line != nil && v.hidesQuestions && strings.HasPrefix(e.Line.Text, questionPrefix):
 	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, questionPrefix)):
 		v.flushHeldLine(id, subject)
 		v.heldLines[id] = *e.Line
@@ -152,7 +173,7 @@ func (v *progressView) printStateChange(id, subject string, o client.Operation) 
 		v.printLine(at, subject, "— "+o.Step)
 	}
 	switch {
-	case o.State == client.Asking && (previous.State != o.State || previous.Question != o.Question):
+	case o.State == client.Asking && !v.hidesQuestions && (previous.State != o.State || previous.Question != o.Question):
 		v.printLine(at, subject, "asks: "+o.Question)
 		v.printLine(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
 	case o.Final() && previous.State != o.State:

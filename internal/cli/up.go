@@ -1,0 +1,268 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/filelock"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/wait"
+)
+
+const defaultClusterName = "first"
+
+// upFlags hold the answers to the questions of up.
+type upFlags struct {
+	stdin                  credentialsInput
+	user                   string
+	servers, controlPlanes []string
+	answers                []string
+	diskPolicy             string
+	yes                    bool
+	timeout                time.Duration
+}
+
+// upRun is one run of up. It keeps no state between runs: each one reads from the manager what is left to do.
+type upRun struct {
+	*program
+	flags   upFlags
+	local   *localManager // nil for a manager that up does not start
+	client  *client.Client
+	cluster client.Cluster // without an ID until it is created
+	answers installAnswers
+
+	foreignNodes []client.Ref // set by listFreeServers
+}
+
+func (p *program) upCommand() *cobra.Command {
+	u := &upRun{program: p}
+	cmd := &cobra.Command{
+		Use: "up [CLUSTER]", Short: "Turn rented servers into a healthy cluster, with a kubeconfig",
+		Long: `Turn rented Hetzner servers into a healthy cluster, and add it to the kubeconfig
+of kubectl. The command asks for what is missing, and shows what it will do
+before any server restarts. Without CLUSTER, it takes the manager's only
+cluster, or calls a new one "first".
+
+It uses the manager of --url or of the current context. Without one, it starts a
+manager in the background that only this computer can reach.
+
+Run it again at any time: it starts that manager if it has stopped, continues
+unfinished installs, and shows the health of the cluster.
+
+Without a terminal, flags give the answers. --yes never deletes data: that needs
+--answer with the disk's serial number, or --disk-policy.`,
+		Example: `  talos-manager up
+  HCLOUD_TOKEN=… talos-manager up prod --servers cp-1,worker-1 --yes
+  talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,
+		Args: expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				u.cluster.Name = args[0]
+			}
+			if err := u.checkFlags(); err != nil {
+				return err
+			}
+			return p.addTokenSourceHint(addCLIHint(u.run(cmd.Context())))
+		},
+	}
+	u.flags.add(cmd)
+	p.completeFlag(cmd, "servers", serverNames)
+	p.completeFlag(cmd, "control-planes", serverNames)
+	return cmd
+}
+
+func (o *upFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&o.stdin.token, "token-stdin", false, "read the token of a Cloud project from stdin (or set HCLOUD_TOKEN)")
+	f.StringVar(&o.user, "user", "", "Robot webservice user (HETZNER_WEBSERVICE_USER)")
+	f.BoolVar(&o.stdin.password, "password-stdin", false, "read its password from stdin (or set HETZNER_WEBSERVICE_PASSWORD)")
+	f.StringSliceVar(&o.servers, "servers", nil, "servers to install; for a new cluster also a pattern like 'worker-*', or all")
+	f.StringSliceVar(&o.controlPlanes, "control-planes", nil, "servers that become control planes; default: by their names, else the first one or three")
+	f.StringArrayVar(&o.answers, "answer", nil, "answer to an install's question: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which chooses that disk and deletes its data")
+	f.StringVar(&o.diskPolicy, "disk-policy", "", "what new installs overwrite without a question: clean-only, wipe-ours or wipe-all")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before the servers restart")
+	f.DurationVar(&o.timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the work continues; 0 is never")
+	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
+	cmd.MarkFlagsMutuallyExclusive("token-stdin", "password-stdin")
+	cmd.MarkFlagsMutuallyExclusive("token-stdin", "user")
+}
+
+func (o *upFlags) namesServers() bool { return len(o.servers)+len(o.controlPlanes) > 0 }
+
+// checkFlags refuses mistakes that show without a manager.
+func (u *upRun) checkFlags() (err error) {
+	if u.token != "" && !strings.HasPrefix(u.token, "tm_") {
+		return &usageError{text: "up: --token is for the API token of a manager, which begins with tm_", hint: "give the token of a Cloud project by HCLOUD_TOKEN or --token-stdin"}
+	}
+	if u.answers, err = parseInstallAnswers(u.flags.answers); err != nil {
+		return err
+	}
+	return cmp.Or(fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)), fleet.DiskPolicy(u.flags.diskPolicy).Check())
+}
+
+// checkAnswersForNewManager lists everything that a script must add, before a manager is started for nothing.
+func (u *upRun) checkAnswersForNewManager() error {
+	if u.isInteractive() {
+		return nil
+	}
+	problems := []error{u.checkCredentialsGiven()}
+	if !u.flags.namesServers() {
+		problems = append(problems, missingServers())
+	}
+	if !u.flags.yes {
+		problems = append(problems, missingConfirmation())
+	}
+	return errors.Join(problems...)
+}
+
+func missingAnswer(what, hint string) error {
+	return &usageError{text: "up: nobody is at a terminal to name " + what, hint: hint}
+}
+
+func missingServers() error {
+	return missingAnswer("the servers", "add --servers NAME,NAME or --servers all")
+}
+
+func missingConfirmation() error {
+	return fleet.Errorf(fleet.Refused, "up: servers will restart, and nobody is at a terminal to confirm it").WithHint("add --yes if you want that")
+}
+
+func (u *upRun) run(ctx context.Context) error {
+	unlock, err := u.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := u.connect(ctx); err != nil {
+		return err
+	}
+	clusters, err := u.client.Clusters(ctx)
+	if err != nil {
+		return err
+	}
+	if u.cluster.Name == "" && len(clusters.Items) > 1 {
+		return u.listClusters(clusters)
+	}
+	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
+
+	installs, err := u.startInstalls(ctx)
+	if err != nil {
+		return err
+	}
+	unlock()
+	health, err := u.awaitCluster(ctx, installs)
+	if err != nil {
+		return err
+	}
+	return u.finish(ctx, health)
+}
+
+// lock keeps two runs of one user from starting the same things. Without a writable folder there is no lock; the manager still
+// refuses a second install on a server. unlock may be called twice.
+func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
+	f, err := openUpLock()
+	if err != nil {
+		return func() {}, nil //nolint:nilerr // see above
+	}
+	if !filelock.TryLock(f) {
+		u.notef("waiting for another talos-manager up on this computer; it may have a question")
+		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return filelock.TryLock(f), nil })
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return func() { f.Close() }, nil
+}
+
+func openUpLock() (*os.File, error) {
+	file, err := contextFilePath()
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(file+".lock", os.O_RDWR|os.O_CREATE, 0o600)
+}
+
+// chooseCluster returns the named cluster, or the only one if name is empty. A cluster that does not exist has only its name.
+func chooseCluster(all []client.Cluster, name string) client.Cluster {
+	if i := slices.IndexFunc(all, func(c client.Cluster) bool { return name == "" || c.Name == name || c.ID == name }); i >= 0 {
+		return all[i]
+	}
+	return client.Cluster{Name: cmp.Or(name, defaultClusterName)}
+}
+
+func (u *upRun) listClusters(all client.List[client.Cluster]) error {
+	if u.flags.namesServers() {
+		names := mapSlice(all.Items, func(c client.Cluster) string { return c.Name })
+		return &usageError{text: "up: which cluster? There are " + summarizeNames(names), hint: u.commandLineWith("CLUSTER")}
+	}
+	defer u.notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
+	return u.showClusters(all, all)
+}
+
+// finish saves the kubeconfig if Kubernetes answers, and reports the cluster's health.
+func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) {
+	if u.cluster, err = u.client.Cluster(ctx, u.cluster.ID); err != nil {
+		return err
+	}
+	kubectl := ""
+	if h.Kubernetes.Version != "" {
+		kubectl, err = u.ensureKubeconfig(ctx)
+	}
+	if !isHealthy(h) {
+		problem := fmt.Errorf("cluster %s is not healthy:\n  %s", u.cluster.Name, strings.Join(healthProblems(h), "\n  "))
+		return errors.Join(u.show(u.cluster, func(t *table) { writeHealthTable(t, h); writeCauses(t, h.Causes) }), problem, err)
+	}
+	if err != nil {
+		return err
+	}
+
+	return u.show(u.cluster, func(t *table) {
+		fmt.Fprintf(t.w, "Cluster %s is healthy: %s, Kubernetes %s.\n", u.cluster.Name, formatCount(len(h.Nodes), "node"), stripControlChars(h.Kubernetes.Version))
+		fmt.Fprintf(t.w, "  use it\t%s get nodes\n", kubectl)
+		fmt.Fprintf(t.w, "  look at it\t%s\n", u.client.URL())
+		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s --servers NAME\n", u.cluster.Name)
+		if u.local != nil {
+			fmt.Fprintf(t.w, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
+			fmt.Fprintf(t.w, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
+		}
+	})
+}
+
+func isHealthy(h client.ClusterHealth) bool { return len(healthProblems(h)) == 0 }
+
+// healthProblems also counts nodes that are still joining, which the health check only notes.
+func healthProblems(h client.ClusterHealth) []string {
+	if len(h.Problems) > 0 {
+		return h.Problems
+	}
+	var problems []string
+	for _, n := range h.Nodes {
+		if !slices.ContainsFunc(h.Kubernetes.Nodes, func(k client.KubernetesNode) bool { return k.Name == n.Hostname && k.Ready }) {
+			problems = append(problems, "node "+n.Hostname+" is not Ready")
+		}
+	}
+	if len(h.Nodes) == 0 {
+		problems = append(problems, "it has no nodes")
+	}
+	return problems
+}
+
+func formatCount(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"os"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+// givenAccount returns the account that flags and variables describe, without secrets from stdin. Provider is "" if they
+// describe none. Flags win over variables, and the Cloud over Robot.
+func (u *upRun) givenAccount() client.NewAccount {
+	cloud := client.NewAccount{Name: "cloud", Provider: client.HetznerCloud}
+	robot := client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: u.flags.user}
+	fillCredentialsFromEnv(&cloud, os.Getenv)
+	fillCredentialsFromEnv(&robot, os.Getenv)
+	switch {
+	case u.flags.user != "" || u.flags.stdin.password:
+		return robot
+	case u.flags.stdin.token || cloud.Token != "":
+		return cloud
+	case robot.User != "" || robot.Password != "":
+		return robot
+	}
+	return client.NewAccount{}
+}
+
+// checkCredentialsGiven returns what a script must add to name an account.
+func (u *upRun) checkCredentialsGiven() error {
+	n := u.givenAccount()
+	switch {
+	case n.Provider == "":
+		return missingAnswer("the Hetzner account", "set HCLOUD_TOKEN, or add --token-stdin. For Robot, add --user USER --password-stdin")
+	case n.Provider == client.HetznerRobot && n.User == "":
+		return missingAnswer("the Robot user", "add --user USER")
+	case n.Provider == client.HetznerRobot && n.Password == "" && !u.flags.stdin.password:
+		return missingAnswer("the Robot password", "set HETZNER_WEBSERVICE_PASSWORD, or add --password-stdin")
+	}
+	return nil
+}
+
+// ensureAccount adds an account if the manager has none. Otherwise it reads the accounts' servers, which may be minutes old.
+func (u *upRun) ensureAccount(ctx context.Context) error {
+	accounts, err := u.client.Accounts(ctx)
+	if err != nil {
+		return err
+	}
+	if len(accounts.Items) > 0 {
+		synced, err := u.client.SyncServers(ctx)
+		for _, s := range synced.Items {
+			if s.Error != nil {
+				u.notef("warning: %s\nhint: %s", stripControlChars(s.Error.Message), stripControlChars(s.Error.Hint))
+			}
+		}
+		return err
+	}
+
+	n, err := u.askForAccount(ctx)
+	if err != nil {
+		return err
+	}
+	a, err := u.client.AddAccount(ctx, n)
+	if err != nil {
+		return err
+	}
+	if a.Problem != "" {
+		u.notef("warning: account %s: %s", a.Name, stripControlChars(a.Problem))
+	}
+	return nil
+}
+
+func (u *upRun) askForAccount(ctx context.Context) (n client.NewAccount, err error) {
+	if err := u.checkCredentialsGiven(); err != nil && !u.isInteractive() {
+		return n, err
+	}
+
+	n = u.givenAccount()
+	switch {
+	case n.Token != "" && !u.flags.stdin.token:
+		u.notef("The token of the Cloud project comes from %s.", cmp.Or(nameIfSet("HCLOUD_TOKEN"), "HETZNER_CLOUD_API_TOKEN"))
+	case n.Password != "" && !u.flags.stdin.password:
+		u.notef("The Robot password comes from HETZNER_WEBSERVICE_PASSWORD.")
+	case n.Provider == "":
+		u.notef("Create a token in your Cloud project: Security, API tokens, Read & Write.\nFor dedicated servers, press Enter instead.")
+		n = client.NewAccount{Name: "cloud", Provider: client.HetznerCloud}
+		if n.Token, err = u.promptOptionalSecret(ctx, "API token (not shown): "); err != nil {
+			return n, err
+		}
+		if n.Token == "" {
+			u.notef("Create a user in Robot: Settings, Web service and app settings.")
+			n = client.NewAccount{Name: "robot", Provider: client.HetznerRobot}
+		}
+	}
+	err = u.flags.stdin.read(ctx, u.program, &n, true)
+	return n, err
+}
+
+func nameIfSet(variable string) string {
+	if os.Getenv(variable) == "" {
+		return ""
+	}
+	return variable
+}

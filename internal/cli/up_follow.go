@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/wait"
+)
+
+const (
+	healthPollInterval = 2 * time.Second
+	healthTimeout      = 10 * time.Minute // after the last install
+)
+
+// awaitCluster follows the installs to their end, waits until the cluster is healthy, and returns its last health. Without
+// installs it only checks once.
+func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (h client.ClusterHealth, err error) {
+	if len(installs) == 0 {
+		return u.client.ClusterHealth(ctx, u.cluster.ID)
+	}
+	if u.flags.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, u.flags.timeout,
+			fleet.Errorf(fleet.Unavailable, "cluster %s is not ready after %s", u.cluster.Name, u.flags.timeout).WithHint("the work continues; %s", u.continueHint()))
+		defer cancel()
+	}
+
+	if err = u.followInstalls(ctx, installs); err == nil {
+		u.notef("")
+		deadline := u.now().Add(healthTimeout)
+		err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (done bool, err error) {
+			h, err = u.client.ClusterHealth(ctx, u.cluster.ID)
+			return isHealthy(h) || u.now().After(deadline), err
+		})
+	}
+	select {
+	case <-u.interrupted:
+		u.notef("the work continues; %s", u.continueHint())
+	default:
+	}
+	return h, err
+}
+
+func (u *upRun) continueHint() string { return "to continue here: " + u.commandLineWith() }
+
+// followInstalls shows the progress and interrupts it for questions. A failed install ends it only if the others depend on it.
+func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation) error {
+	planes, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Role: client.ControlPlane})
+	if err != nil {
+		return err
+	}
+	blocksOthers := func(o client.Operation) bool {
+		return o.Err() != nil && u.cluster.BootstrappedAt.IsZero() && containsServer(planes.Items, client.Server{ID: o.Server.ID})
+	}
+	view := newProgressView(u.err)
+	view.hidesQuestions = true
+
+	for {
+		if err := u.followUntil(ctx, view, installs, func(o client.Operation) bool { return o.State == client.Asking || blocksOthers(o) }); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(installs, func(o watchedOperation) bool { return blocksOthers(o.Operation) }) ||
+			!slices.ContainsFunc(installs, func(o watchedOperation) bool { return !o.Final() }) {
+			return u.joinFailures(installs)
+		}
+		if err := u.answerQuestions(ctx, installs); err != nil {
+			return errors.Join(err, u.joinFailures(installs))
+		}
+	}
+}
+
+// followUntil shows the installs until all have ended, or stop accepts one of them.
+func (u *upRun) followUntil(ctx context.Context, view *progressView, installs []watchedOperation, stop func(client.Operation) bool) error {
+	errStopped := errors.New("stopped")
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	err := view.follow(ctx, u.client, installs, func(e client.Event) {
+		if e.Operation != nil && stop(*e.Operation) {
+			cancel(errStopped)
+		}
+		if e.Lost != nil && u.local != nil { // nobody else would start it again
+			if _, runs := app.FindRunning(u.local.DataDir); !runs {
+				cancel(fleet.Errorf(fleet.Unavailable, "the manager has stopped").WithHint("nothing is lost; %s", u.continueHint()))
+			}
+		}
+	})
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, errStopped):
+		return nil
+	case cause != nil:
+		return cause
+	}
+	return err
+}
+
+// joinFailures returns the errors of the failed installs, and says how to continue.
+func (u *upRun) joinFailures(installs []watchedOperation) error {
+	var failures []error
+	var last *client.Error
+	for _, o := range installs {
+		if e, failed := errors.AsType[*client.Error](o.Err()); failed {
+			failures, last = append(failures, e), e
+		}
+	}
+	if last != nil {
+		last.Hint += "\nTo try again and finish the cluster: " + u.commandLineWith()
+	}
+	return errors.Join(failures...)
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"k8s.io/client-go/discovery"
+	"k8s.io/client-go/tools/clientcmd"
+	kubeconfig "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// ensureKubeconfig adds the cluster to kubectl's file as its current context, unless a context opens it already. It returns the
+// kubectl command for the cluster.
+func (u *upRun) ensureKubeconfig(ctx context.Context) (kubectl string, err error) {
+	unlock, err := u.lock(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	file, err := prepareConfigPath("KUBECONFIG", ".kube", "config")
+	if err != nil {
+		return "", err
+	}
+	files := append([]string{file}, filepath.SplitList(os.Getenv("KUBECONFIG"))...)
+	existing, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
+	if err != nil {
+		return "", fleet.Errorf(fleet.Invalid, "cluster %s runs, but its kubeconfig is not saved: %w", u.cluster.Name, err).
+			WithHint("repair that file, or set KUBECONFIG to another one; then run this again")
+	}
+
+	switch name := findWorkingContext(existing, u.cluster.Endpoint); name {
+	case "":
+		return "kubectl", u.addKubeconfig(ctx, file, existing)
+	case existing.CurrentContext:
+		return "kubectl", nil
+	default:
+		return "kubectl --context " + quoteForShell(name), nil
+	}
+}
+
+// findWorkingContext returns a context whose certificates the endpoint accepts, or "". The address alone proves nothing: an
+// earlier cluster may have had it.
+func findWorkingContext(all *kubeconfig.Config, endpoint string) string {
+	for _, name := range slices.Compact(append([]string{all.CurrentContext}, slices.Sorted(maps.Keys(all.Contexts))...)) {
+		config, err := clientcmd.NewNonInteractiveClientConfig(*all, name, &clientcmd.ConfigOverrides{}, nil).ClientConfig()
+		if err != nil || config.Host != endpoint || len(config.CertData) == 0 {
+			continue
+		}
+		config.Timeout = 5 * time.Second
+		if c, err := discovery.NewDiscoveryClientForConfig(config); err == nil {
+			if _, err := c.ServerVersion(); err == nil {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeconfig.Config) error {
+	text, err := u.client.Kubeconfig(ctx, u.cluster.ID)
+	if err != nil {
+		return err
+	}
+	added, err := renameKubeconfig(text, existing, u.cluster.Name, u.cluster.FormerAuthorities)
+	if err != nil {
+		return err
+	}
+	if text, err = clientcmd.Write(*added); err != nil {
+		return err
+	}
+	if text, err = (credentialKind{merge: mergeKubeconfig}).mergeWithFile(file, text, true); err != nil { // the names are free or its own
+		return err
+	}
+	if err := savePrivateFile(file, text, true); err != nil {
+		return err
+	}
+
+	u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
+	if before := existing.CurrentContext; before != "" && before != added.CurrentContext {
+		u.notef("To switch back: kubectl config use-context %s", stripControlChars(quoteForShell(before)))
+	}
+	u.warnIfEndpointDown(ctx, u.client, u.cluster.ID)
+	return nil
+}
+
+// renameKubeconfig returns the current context of text under names that replace nothing of another cluster in existing: NAME and
+// admin@NAME as Talos has them, else NAME-2 and so on. formerCAs are the cluster's fingerprints before a CA rotation.
+func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, formerCAs []string) (*kubeconfig.Config, error) {
+	from, err := clientcmd.Load(text)
+	if err != nil {
+		return nil, err
+	}
+	if err := kubeconfig.MinifyConfig(from); err != nil {
+		return nil, err
+	}
+	current := from.Contexts[from.CurrentContext]
+	cluster, user := from.Clusters[current.Cluster], from.AuthInfos[current.AuthInfo]
+	ownCAs := append(fleet.CertificateFingerprints(cluster.CertificateAuthorityData), formerCAs...)
+
+	name = firstUsableName(name, func(name string) bool {
+		old := existing.Clusters[name]
+		if old == nil {
+			return existing.Contexts["admin@"+name] == nil && existing.AuthInfos["admin@"+name] == nil
+		}
+		return slices.ContainsFunc(fleet.CertificateFingerprints(old.CertificateAuthorityData), func(ca string) bool { return slices.Contains(ownCAs, ca) })
+	})
+	to := kubeconfig.NewConfig()
+	to.CurrentContext, current.Cluster, current.AuthInfo = "admin@"+name, name, "admin@"+name
+	to.Clusters[name], to.AuthInfos[current.AuthInfo], to.Contexts[to.CurrentContext] = cluster, user, current
+	return to, nil
+}

@@ -1,0 +1,275 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// serverChoice is what up adds to a cluster.
+type serverChoice struct {
+	members []client.Server // in the cluster already
+	free    []client.Server // offered, in the order of the numbered list
+	added   []client.Server
+	planes  []client.Server // the control planes among added
+}
+
+// chooseAdditions takes the servers and roles from the flags. It asks for them only while no install has begun in the cluster.
+func (u *upRun) chooseAdditions(ctx context.Context, members []client.Server, isNew bool) (c serverChoice, err error) {
+	c.members = members
+	asks := isNew && u.isInteractive() && !u.flags.namesServers()
+	if !asks && !u.flags.namesServers() {
+		if isNew && len(members) == 0 {
+			return c, missingServers()
+		}
+		return c, nil
+	}
+	if isNew || u.flags.namesNewServer(members) {
+		if c.free, err = u.listFreeServers(ctx); err != nil {
+			return c, err
+		}
+	}
+
+	if asks {
+		c.added, err = u.askForServers(ctx, c)
+	} else {
+		err = u.takeServersFromFlags(ctx, &c, isNew)
+	}
+	if err != nil || len(c.added) == 0 || len(u.flags.controlPlanes) > 0 {
+		return c, err
+	}
+
+	c.planes = proposeControlPlanes(members, c.added, isNew)
+	if isNew && u.isInteractive() && !u.flags.yes && len(members)+len(c.added) > 1 {
+		c.planes, err = u.askForControlPlanes(ctx, c, asks)
+	}
+	return c, err
+}
+
+// namesNewServer reports whether a flag may name a server that is not a member.
+func (o *upFlags) namesNewServer(members []client.Server) bool {
+	return slices.ContainsFunc(slices.Concat(o.servers, o.controlPlanes), func(name string) bool {
+		return !isPattern(name) && !slices.Contains(namesOf(members), name)
+	})
+}
+
+// takeServersFromFlags ignores patterns once a cluster has begun: a script that runs again must not take servers rented since.
+func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew bool) error {
+	names, planeNames := slices.Clone(u.flags.servers), slices.Clone(u.flags.controlPlanes)
+	if !isNew {
+		names, planeNames = slices.DeleteFunc(names, isPattern), slices.DeleteFunc(planeNames, isPattern)
+	}
+	servers, err := u.findServers(ctx, *c, names)
+	if err != nil {
+		return err
+	}
+	planes, err := u.findServers(ctx, *c, planeNames)
+	if err != nil {
+		return err
+	}
+	for _, s := range planes {
+		if s.Assignment != nil && s.Assignment.Role != client.ControlPlane {
+			return fleet.Errorf(fleet.Conflict, "server %s is a worker of cluster %s already", s.Name, u.cluster.Name).WithHint("take it out of --control-planes")
+		}
+	}
+
+	c.planes, c.added = withoutMembers(planes), withoutMembers(appendNew(servers, planes...))
+	return nil
+}
+
+func withoutMembers(servers []client.Server) []client.Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s client.Server) bool { return s.Assignment != nil })
+}
+
+func appendNew(to []client.Server, servers ...client.Server) []client.Server {
+	for _, s := range servers {
+		if !containsServer(to, s) {
+			to = append(to, s)
+		}
+	}
+	return to
+}
+
+func containsServer(all []client.Server, s client.Server) bool {
+	return slices.ContainsFunc(all, func(other client.Server) bool { return other.ID == s.ID })
+}
+
+func isPattern(name string) bool { return name == "all" || strings.Contains(name, "*") }
+
+// findServers returns the free servers and members that names and patterns mean, each once.
+func (u *upRun) findServers(ctx context.Context, c serverChoice, names []string) (servers []client.Server, err error) {
+	for _, name := range names {
+		if isPattern(name) {
+			found := matchServers(slices.Concat(c.members, c.free), name)
+			if len(found) == 0 {
+				return nil, fleet.Errorf(fleet.NotFound, "no free server matches %q", name).WithHint(rentHint)
+			}
+			servers = appendNew(servers, found...)
+			continue
+		}
+
+		s, err := u.findServer(ctx, name)
+		if err == nil && !containsServer(c.members, s) {
+			err = u.checkFree(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+		servers = appendNew(servers, s)
+	}
+	return servers, nil
+}
+
+// findServer lets the user choose if the name means several servers.
+func (u *upRun) findServer(ctx context.Context, name string) (client.Server, error) {
+	chosen, err := u.chooseServers(ctx, u.client, "", []string{name})
+	if err != nil {
+		return client.Server{}, err
+	}
+	return u.client.Server(ctx, chosen[0])
+}
+
+func matchServers(all []client.Server, pattern string) []client.Server {
+	return slices.DeleteFunc(slices.Clone(all), func(s client.Server) bool {
+		matches, _ := path.Match(pattern, s.Name) // an invalid pattern matches nothing
+		return !matches && pattern != "all"
+	})
+}
+
+// parseSelection splits a typed answer at commas and spaces, and replaces numbers and ranges with the IDs of the listed servers.
+func parseSelection(answer string, listed []client.Server) (names []string, err error) {
+	for _, word := range strings.Fields(strings.ReplaceAll(answer, ",", " ")) {
+		from, to, isRange := strings.Cut(word, "-")
+		if !isRange {
+			to = from
+		}
+		first, firstErr := strconv.Atoi(from)
+		last, lastErr := strconv.Atoi(to)
+		switch {
+		case firstErr != nil || lastErr != nil || len(listed) == 0:
+			names = append(names, word)
+		case first < 1 || last < first || last > len(listed):
+			return nil, fleet.Errorf(fleet.Invalid, "%s is not in the list, which goes from 1 to %d", word, len(listed))
+		default:
+			names = append(names, serverIDs(listed[first-1:last])...)
+		}
+	}
+	return names, nil
+}
+
+func serverIDs(servers []client.Server) []string {
+	return mapSlice(servers, func(s client.Server) string { return s.ID })
+}
+
+func namesOf(servers []client.Server) []string {
+	return mapSlice(servers, func(s client.Server) string { return s.Name })
+}
+
+func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Server, error) {
+	if len(c.free)+len(c.members) == 0 {
+		return nil, fleet.Errorf(fleet.NotFound, "there is no free server for cluster %s", u.cluster.Name).WithHint(rentHint)
+	}
+	if len(c.free) == 0 {
+		return nil, nil
+	}
+
+	u.notef("\nFree servers:")
+	t := &table{w: newTableWriter(u.err)}
+	t.row("  #", "NAME", "PRODUCT", "LOCATION", "ADDRESS")
+	for i, s := range c.free {
+		t.row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, s.Address())
+	}
+	if err := t.w.Flush(); err != nil {
+		return nil, err
+	}
+
+	question := "Servers for cluster " + u.cluster.Name + ": "
+	if len(c.members) > 0 {
+		u.notef("Cluster %s has %s already.", u.cluster.Name, stripControlChars(summarizeNames(namesOf(c.members))))
+		question = "More servers [none]: "
+	}
+	u.notef("Answer with numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
+	return u.askUntilValid(ctx, c, question, c.free, func(servers []client.Server) error {
+		if len(servers)+len(c.members) == 0 {
+			return errors.New("choose at least one, or stop with Ctrl-C")
+		}
+		return nil
+	})
+}
+
+// askForControlPlanes offers c.planes as the default. Numbers count only if the list was shown.
+func (u *upRun) askForControlPlanes(ctx context.Context, c serverChoice, listShown bool) ([]client.Server, error) {
+	listed := c.free
+	if !listShown {
+		listed = nil
+	}
+	c.free = c.added // all and patterns mean the chosen servers
+	proposal := summarizeNames(namesOf(c.planes))
+	if proposal == "" {
+		proposal = "no more"
+	}
+
+	u.notef("\nControl planes run the Kubernetes API. With three, one of them may fail.")
+	planes, err := u.askUntilValid(ctx, c, "Control planes ["+proposal+"]: ", listed, func(servers []client.Server) error {
+		if i := slices.IndexFunc(servers, func(s client.Server) bool { return !containsServer(c.added, s) }); i >= 0 {
+			return fmt.Errorf("%s is not among the servers that you chose", servers[i].Name)
+		}
+		return nil
+	})
+	if len(planes) == 0 {
+		return c.planes, err
+	}
+	return planes, err
+}
+
+// askUntilValid asks for servers that are not in the cluster yet, again after each mistake.
+func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question string, listed []client.Server, check func([]client.Server) error) ([]client.Server, error) {
+	for {
+		answer, err := u.promptOptional(ctx, question)
+		if err != nil {
+			return nil, err
+		}
+
+		var servers []client.Server
+		names, err := parseSelection(answer, listed)
+		if err == nil {
+			servers, err = u.findServers(ctx, c, names)
+		}
+		if servers = withoutMembers(servers); err == nil {
+			err = check(servers)
+		}
+		if err == nil || ctx.Err() != nil || hasKind(err, client.Unavailable) {
+			return servers, err
+		}
+		u.notef("%s", stripControlChars(strings.TrimSpace(err.Error()+"\n"+hintOf(err))))
+	}
+}
+
+// proposeControlPlanes returns the added servers that become control planes by default. If an interrupted run has assigned only
+// some servers of a new cluster, it completes the proposal of that run.
+func proposeControlPlanes(members, added []client.Server, isNew bool) (planes []client.Server) {
+	assigned := mapSlice(members, func(s client.Server) fleet.Role { return fleet.Role(s.Assignment.Role) })
+	roles := proposeRoles(added, slices.Contains(assigned, fleet.ControlPlane))
+	if all := proposeRoles(slices.Concat(members, added), false); isNew && slices.Equal(all[:len(members)], assigned) {
+		roles = all[len(members):]
+	}
+	for i, s := range added {
+		if roles[i] == fleet.ControlPlane {
+			planes = append(planes, s)
+		}
+	}
+	return planes
+}
+
+func proposeRoles(servers []client.Server, hasPlanes bool) []fleet.Role {
+	roles := fleet.DefaultRoles(mapSlice(servers, func(s client.Server) fleet.Server { return fleet.Server{Name: s.Name} }), hasPlanes)
+	fleet.ResolveRoles(roles, hasPlanes)
+	return roles
+}

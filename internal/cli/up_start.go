@@ -1,0 +1,352 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// upWork is what is left to do in a cluster.
+type upWork struct {
+	serverChoice
+	unstarted []client.Server    // members that need an install
+	stopped   []client.Operation // installs to retry
+	running   []string           // IDs of installs
+}
+
+// startInstalls asks for what is missing, starts the installs that are left, and returns them with the running ones. It changes
+// no cluster and no server before the confirmation.
+func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation, err error) {
+	w, err := u.findWork(ctx)
+	if err != nil {
+		return nil, err
+	}
+	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == len(w.members)
+	if w.serverChoice, err = u.chooseAdditions(ctx, w.members, isNew); err != nil {
+		return nil, err
+	}
+	if err := u.resolveAnswers(ctx); err != nil {
+		return nil, err
+	}
+
+	for _, id := range w.running {
+		op, err := u.watchFromNow(ctx, id, u.client.Operation)
+		if err != nil {
+			return nil, err
+		}
+		installs = append(installs, op)
+	}
+	if len(w.added)+len(w.unstarted)+len(w.stopped) == 0 {
+		return installs, nil
+	}
+
+	if err := u.checkControlPlanes(w); err != nil {
+		return nil, err
+	}
+	if err := u.confirm(ctx, w); err != nil {
+		return nil, err
+	}
+	if err := u.assign(ctx, w); err != nil {
+		return nil, err
+	}
+	started, err := u.start(ctx, w)
+	return append(installs, started...), err
+}
+
+// findWork sorts the cluster's servers by the state of their installs. Nodes need nothing, whatever their health.
+func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
+	if u.cluster.ID == "" {
+		return w, nil
+	}
+	l, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID})
+	if err != nil {
+		return w, err
+	}
+	w.members = l.Items
+
+	for _, s := range w.members {
+		state := fleet.State(s.State)
+		if s.Operation != nil && s.Operation.Kind == verb.Install.Kind {
+			w.running = append(w.running, s.Operation.ID)
+			continue
+		}
+		if state == fleet.Ready || state == fleet.Unhealthy || s.Assignment.Draft || s.Condition != nil && s.Condition.Code == "runs-already" {
+			continue
+		}
+
+		last, err := u.client.Operations(ctx, client.OperationFilter{Server: s.ID, Limit: 1})
+		switch {
+		case err != nil:
+			return w, err
+		case len(last.Items) > 0 && u.isStoppedInstall(last.Items[0]):
+			w.stopped = append(w.stopped, last.Items[0])
+		case state != fleet.Configured:
+			w.unstarted = append(w.unstarted, s)
+		}
+	}
+	return w, nil
+}
+
+func (u *upRun) isStoppedInstall(o client.Operation) bool {
+	return o.Kind == verb.Install.Kind && o.Err() != nil && o.Cluster != nil && o.Cluster.ID == u.cluster.ID
+}
+
+// withRole returns the servers that are, or become, control planes or workers.
+func (w upWork) withRole(role string, servers ...[]client.Server) []client.Server {
+	return slices.DeleteFunc(slices.Concat(servers...), func(s client.Server) bool {
+		if s.Assignment != nil {
+			return s.Assignment.Role != role
+		}
+		return containsServer(w.planes, s) != (role == client.ControlPlane)
+	})
+}
+
+// toInstall returns the servers that get a new install, control planes first.
+func (w upWork) toInstall() []client.Server {
+	return slices.Concat(w.withRole(client.ControlPlane, w.unstarted, w.added), w.withRole(client.Worker, w.unstarted, w.added))
+}
+
+// checkControlPlanes refuses a new cluster that could not work, and sets the endpoint of one that does not exist yet.
+func (u *upRun) checkControlPlanes(w upWork) error {
+	if !u.cluster.BootstrappedAt.IsZero() {
+		return nil
+	}
+	planes := w.withRole(client.ControlPlane, w.members, w.added)
+	if len(planes) == 0 {
+		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("name a free server with --control-planes")
+	}
+	endpoint := "https://" + net.JoinHostPort(planes[0].Address(), "6443")
+	if u.cluster.ID == "" {
+		u.cluster.Endpoint = endpoint
+	}
+
+	current, err := url.Parse(u.cluster.Endpoint)
+	if err != nil {
+		return err
+	}
+	for _, s := range slices.Concat(w.members, w.free) {
+		if s.Address() == current.Hostname() && !containsServer(planes, s) {
+			return fleet.Errorf(fleet.Conflict, "the endpoint of cluster %s is the address of %s, which is not one of its control planes", u.cluster.Name, s.Name).
+				WithHint("make it one, or change the endpoint: talos-manager cluster endpoint %s %s", u.cluster.Name, endpoint)
+		}
+	}
+	return nil
+}
+
+func (u *upRun) planInstalls(ctx context.Context, servers []string) (client.InstallPlan, error) {
+	return u.client.PlanInstalls(ctx, u.installRequest(servers))
+}
+
+func (u *upRun) installRequest(servers []string) client.InstallPlanRequest {
+	return client.InstallPlanRequest{Servers: servers, InstallOptions: client.InstallOptions{DiskPolicy: u.flags.diskPolicy}}
+}
+
+// confirm shows what will happen, and asks once.
+func (u *upRun) confirm(ctx context.Context, w upWork) error {
+	servers := append(serverIDs(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
+	plan, err := u.planInstalls(ctx, servers)
+	if err != nil {
+		return err
+	}
+	note := "" // the plan's own note leaves out servers that are not assigned yet
+	for _, s := range plan.Servers {
+		note = cmp.Or(note, fleet.Delivery(s.Delivery).Note())
+	}
+	u.notef("\n%s\n", stripControlChars(u.describeWork(w, note)))
+
+	switch {
+	case u.flags.yes:
+		return nil
+	case !u.isInteractive():
+		return missingConfirmation()
+	}
+	return u.confirmYes(ctx, "Install Talos on "+formatCount(len(servers), "server")+"?")
+}
+
+func (u *upRun) describeWork(w upWork, deliveryNote string) string {
+	lines := []string{"Cluster " + u.cluster.Name + ", at " + u.cluster.Endpoint}
+	if u.cluster.ID == "" {
+		lines[0] = "New cluster " + u.cluster.Name + ", at " + u.cluster.Endpoint
+	}
+	list := func(title string, names []string) {
+		const indent = 18
+		if text := wrapText(strings.Join(names, ", "), maxTextWidth-indent); text != "" {
+			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
+		}
+	}
+	list("control planes", namesOf(w.withRole(client.ControlPlane, w.toInstall())))
+	list("workers", namesOf(w.withRole(client.Worker, w.toInstall())))
+	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
+
+	paragraphs := []string{"These servers restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w), deliveryNote}
+	if len(w.withRole(client.ControlPlane, w.members, w.added)) == 2 {
+		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
+	}
+	if len(w.withRole(client.Worker, w.members, w.added)) == 0 {
+		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods.")
+	}
+	for _, text := range paragraphs {
+		if text != "" {
+			lines = append(lines, "", wrapText(text, maxTextWidth))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// describeDiskPolicy names the most permissive policy that may apply.
+func (u *upRun) describeDiskPolicy(w upWork) string {
+	policies := []string{u.flags.diskPolicy}
+	if u.flags.diskPolicy == "" {
+		policies = []string{u.cluster.DiskPolicy}
+		for _, s := range w.unstarted {
+			policies = append(policies, s.Assignment.DiskPolicy)
+		}
+	}
+	switch {
+	case slices.Contains(policies, client.WipeAll):
+		return "The disk policy wipe-all deletes data there without a question."
+	case slices.Contains(policies, client.WipeOurs):
+		return "The disk policy wipe-ours deletes an earlier Talos of this manager without a question; other data needs the disk's serial number."
+	case len(w.stopped) > 0:
+		return "An install that is tried again keeps the disk policy and the answers that it had."
+	}
+	return "If that disk has data, it is deleted only after you give its serial number."
+}
+
+// assign creates the cluster if necessary, and adds the chosen servers with free node names, control planes first.
+func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
+	if len(w.added) == 0 {
+		return nil
+	}
+	if err := u.checkStillFree(ctx, w.added); err != nil {
+		return err
+	}
+	if u.cluster.ID == "" {
+		if u.cluster, err = u.client.CreateCluster(ctx, client.NewCluster{Name: u.cluster.Name, Endpoint: u.cluster.Endpoint}); err != nil {
+			return err
+		}
+	}
+
+	taken := map[string]bool{}
+	for _, s := range w.members {
+		taken[s.Assignment.Hostname] = true
+	}
+	var notes []string
+	for _, role := range []string{client.ControlPlane, client.Worker} {
+		for _, s := range w.withRole(role, w.added) {
+			hostname := fleet.FreeNodeName(taken, s.Name)
+			taken[hostname] = true
+			assigned, err := u.client.AssignServer(ctx, s.ID, client.AssignmentChange{Cluster: &u.cluster.ID, Role: &role, Hostname: &hostname})
+			if err != nil {
+				return err
+			}
+			if note := assigned.Assignment.HostnameNote; note != "" {
+				notes = append(notes, note)
+			}
+		}
+	}
+
+	if len(notes) > 1 {
+		notes[0] += ". The same goes for " + formatCount(len(notes)-1, "more server")
+	}
+	if len(notes) > 0 {
+		u.notef("%s", wrapWords(stripControlChars("note: "+notes[0]), maxTextWidth, splitKeepingCommands))
+	}
+	return nil
+}
+
+// checkStillFree refuses servers that somebody else took while the question was open.
+func (u *upRun) checkStillFree(ctx context.Context, chosen []client.Server) error {
+	now, err := u.client.Servers(ctx, client.ServerFilter{Missing: true})
+	problems := []error{err}
+	for _, s := range now.Items {
+		if containsServer(chosen, s) {
+			problems = append(problems, u.checkFree(s))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// start starts nothing if the manager knows that a new install would be refused, or would ask a script something.
+func (u *upRun) start(ctx context.Context, w upWork) (started []watchedOperation, err error) {
+	servers := serverIDs(w.toInstall())
+	if err := u.checkPlan(ctx, servers); err != nil {
+		return nil, err
+	}
+
+	for _, o := range w.stopped {
+		op, err := u.watchFromNow(ctx, o.ID, u.client.RetryOperation)
+		if err != nil {
+			return nil, err
+		}
+		started = append(started, op)
+	}
+	if len(servers) == 0 {
+		return started, nil
+	}
+
+	l, err := u.client.InstallServers(ctx, u.installRequest(servers))
+	problems := []error{err}
+	for _, o := range l.Items {
+		if o.Error != nil {
+			problems = append(problems, o.Error)
+			continue
+		}
+		started = append(started, watchedOperation{Operation: *o.Operation})
+	}
+	return started, errors.Join(problems...)
+}
+
+func (u *upRun) checkPlan(ctx context.Context, servers []string) error {
+	if len(servers) == 0 {
+		return nil
+	}
+	plan, err := u.planInstalls(ctx, servers)
+	if err != nil {
+		return err
+	}
+
+	var problems []error
+	for _, s := range plan.Servers {
+		for _, problem := range s.Problems {
+			problems = append(problems, &client.Error{Kind: client.Refused, Message: problem.Text, Hint: problem.Hint})
+		}
+		if len(s.Questions) > 0 && len(s.Problems) == 0 && !u.isInteractive() && !u.answers.hasAnyFor(s.Server.ID) {
+			problems = append(problems, u.checkAsksNothing(ctx, s.Server))
+		}
+	}
+	if err := errors.Join(problems...); err != nil {
+		return err
+	}
+	if !plan.End.IsZero() {
+		u.notef("This takes about %s. Ctrl-C stops only this command, not the installs.", formatDuration(plan.End.Sub(plan.At)))
+	}
+	return nil
+}
+
+// checkAsksNothing returns the question that an install would ask, if the server's disks are known already.
+func (u *upRun) checkAsksNothing(ctx context.Context, server client.Ref) error {
+	v, err := u.client.PreviewInstall(ctx, server.ID, u.installRequest(nil).InstallOptions)
+	if err != nil || v.Question == "" {
+		return err
+	}
+	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+quoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question")
+}
+
+// watchFromNow calls get, which may also continue the operation, and prepares to follow only the new log lines.
+func (u *upRun) watchFromNow(ctx context.Context, id string, get func(context.Context, string) (client.Operation, error)) (op watchedOperation, err error) {
+	if op.afterSeq, err = lastLogSeq(ctx, u.client, id); err != nil {
+		return op, err
+	}
+	op.Operation, err = get(ctx, id)
+	return op, err
+}
