@@ -11,8 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// LoginCodeTTL is how long the code of a login link is valid.
-const LoginCodeTTL = 15 * time.Minute
+const loginCodeTTL = 15 * time.Minute
 
 // loginCode is kept only in memory, so a restart revokes it and no backup contains it.
 type loginCode struct {
@@ -20,11 +19,11 @@ type loginCode struct {
 	expiresAt time.Time
 }
 
-// NewLoginCode returns a code that starts one session at this replica. It revokes the previous code.
-func (a *Access) NewLoginCode() string {
-	code := rand.Text()
-	a.loginCode.Store(&loginCode{hash: sha256.Sum256([]byte(code)), expiresAt: a.now().Add(LoginCodeTTL)})
-	return code
+// NewLoginCode returns a code that starts one session at this replica, and how long it is valid. It revokes the previous code.
+func (a *Access) NewLoginCode() (code string, ttl time.Duration) {
+	code = rand.Text()
+	a.loginCode.Store(&loginCode{hash: sha256.Sum256([]byte(code)), expiresAt: a.now().Add(loginCodeTTL)})
+	return code, loginCodeTTL
 }
 
 // LoginWithCode uses up the code and starts a session. A request that has a session succeeds with any code, so that a second

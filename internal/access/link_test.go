@@ -33,7 +33,7 @@ func TestALinkLogsInOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.wantLinkRefused(t, "no code was made", "")
-	code := l.NewLoginCode()
+	code, _ := l.NewLoginCode()
 	l.wantLinkRefused(t, "an empty code", "")
 	l.wantLinkRefused(t, "a part of the code", code[1:])
 
@@ -53,21 +53,21 @@ func TestALinkLogsInOnce(t *testing.T) {
 		t.Errorf("events %+v, %v", events, err)
 	}
 
-	code = l.NewLoginCode()
+	code, _ = l.NewLoginCode()
 	if _, err := l.openLink(code, session...); err != nil {
 		t.Error(err)
 	}
 	l.wantLinkRefused(t, "a code in the history of a browser that was logged in", code)
 
-	code = l.NewLoginCode()
-	l.time = l.time.Add(LoginCodeTTL)
+	code, _ = l.NewLoginCode()
+	l.time = l.time.Add(loginCodeTTL)
 	l.wantLinkRefused(t, "an expired code", code)
 }
 
 func TestOnlyOneOfConcurrentVisitorsIsLoggedIn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	code := l.NewLoginCode()
+	code, _ := l.NewLoginCode()
 	var admitted atomic.Int32
 	var visitors sync.WaitGroup
 	for range 20 {

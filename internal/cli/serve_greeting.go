@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -23,8 +22,8 @@ func (p *program) greet(a *app.App, url string) {
 	}
 
 	if showsLoginLink(a.Settings, terminalWidth(p.out) > 0) && !isJournal(p.out) {
-		fmt.Fprintf(p.out, "\nOpen this link to log in. It works once, within %s:\n\n  %s/login?code=%s\n\n",
-			fleet.FormatDuration(access.LoginCodeTTL), url, a.Access.NewLoginCode())
+		code, ttl := a.Access.NewLoginCode()
+		fmt.Fprintf(p.out, "\nOpen this link to log in. It works once, within %s:\n\n  %s/login?code=%s\n\n", fleet.FormatDuration(ttl), url, code)
 	}
 }
 
