@@ -93,7 +93,7 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 	_, err = l.ApproveOperation(t.Context(), o.ID, "")
 	l.assertError(err, client.Invalid, 422, "answer", "")
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
-	l.assertError(err, client.Invalid, 422, "does not name", "answer with S1")
+	l.assertError(err, client.Invalid, 422, "is not exactly what", "answer with S1")
 	if o, err = l.ApproveOperation(t.Context(), o.ID, "S1"); err != nil || o.State != client.Pending || o.Question != "" || o.Asked != nil {
 		t.Fatalf("%+v %v", o, err)
 	}
@@ -227,7 +227,7 @@ func TestAStepIsSkipped(t *testing.T) {
 	l.assertError(err, client.NotFound, 404, "nonsense", "")
 
 	l.writeOperation(o.ID, workflow.Change{Step: &last, WaitingFor: &what, Steps: []fleet.OperationStep{begun}})
-	if o, err = l.Operation(t.Context(), o.ID); err != nil || !strings.Contains(o.Skippable, "Nobody waits for the Kubernetes API") {
+	if o, err = l.Operation(t.Context(), o.ID); err != nil || !strings.Contains(o.Skippable, "The manager does not wait for the Kubernetes API") {
 		t.Fatalf("%q, %v", o.Skippable, err)
 	}
 	if o, err = l.SkipStep(t.Context(), o.ID, last); err != nil || o.State != client.Pending || o.Steps[1].State != client.Skipped || o.Skippable != "" {

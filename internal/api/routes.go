@@ -21,7 +21,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "list-servers", "GET /servers", "List servers", a.listServers)
 	addRoute(a, h, "sync-servers", "POST /servers/sync", "Read the servers of all accounts from their providers now", a.syncServers)
 	addRoute(a, h, "resolve-servers", "POST /servers/resolve", "Show which servers names, addresses and short ids mean", a.resolveServers)
-	addRoute(a, h, "add-server", "POST /servers", "Add a server of any make by its address", a.addServer, statusCreated)
+	addRoute(a, h, "add-server", "POST /servers", "Add a server of another provider by its address", a.addServer, statusCreated)
 	addRoute(a, h, "find-foreign-nodes", "POST /servers/find-foreign-nodes", "Find servers without a cluster where a configured Talos answers", a.findForeignNodes)
 	addRoute(a, h, "show-server", "GET /servers/{ref}", "Show a server", a.showServer)
 	addRoute(a, h, "change-server", "PATCH /servers/{ref}", "Change a server at its provider", a.changeServer)

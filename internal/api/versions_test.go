@@ -28,7 +28,7 @@ func TestRunningAndWantedVersionsAreSeparateFields(t *testing.T) {
 	}
 	s, err = l.Server(l.Context(), "worker-1")
 	if err != nil || s.TalosVersion != "v1.13.9" || s.WantedTalosVersion != "v1.14.1" || s.KubernetesVersion != "v1.35.1" {
-		t.Errorf("its node runs %q and is to run %q, Kubernetes %q, %v", s.TalosVersion, s.WantedTalosVersion, s.KubernetesVersion, err)
+		t.Errorf("its node runs %q and should run %q, Kubernetes %q, %v", s.TalosVersion, s.WantedTalosVersion, s.KubernetesVersion, err)
 	}
 	if free, err := l.Server(l.Context(), "cp-1"); err != nil || free.TalosVersion+free.WantedTalosVersion != "" {
 		t.Errorf("a server that is no node runs %q, %v", free.TalosVersion, err)

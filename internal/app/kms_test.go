@@ -58,7 +58,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	}
 
 	node := addEncryptedServer(ctx, t, db, uuid, "203.0.113.7")
-	if _, err := seals(uuid); status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "127.0.0.1 is no address") {
+	if _, err := seals(uuid); status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "127.0.0.1 is not an address") {
 		t.Errorf("from another address it gets %v", err)
 	}
 	if err := db.AllowDiskUnlock(ctx, node.ID, time.Now().Add(time.Minute)); err != nil {

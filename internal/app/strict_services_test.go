@@ -91,7 +91,7 @@ func (l *lab) mailToNamedRecipients(box *mailbox) {
 	}
 
 	_, err = l.AddNotifier(l.Context(), client.NewNotifier{Name: "nobody", Kind: "email", Address: "Ops: ;"})
-	if err == nil || !strings.Contains(err.Error(), "are no e-mail addresses") {
+	if err == nil || !strings.Contains(err.Error(), "are not valid e-mail addresses") {
 		l.Errorf("an empty group: %v", err)
 	}
 }

@@ -43,7 +43,7 @@ func Decrypt(src io.Reader, key []byte) (io.Reader, error) {
 		return nil, fleet.Errorf(fleet.Refused, "this key does not open the backup").WithHint("use the key of the recipient that the backup was made for")
 	}
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "this is no backup, or a part of one: %w", err)
+		return nil, fleet.Errorf(fleet.Invalid, "this is not a backup, or it is truncated: %w", err)
 	}
 	return plain, nil
 }
@@ -78,7 +78,7 @@ func ReadArchive(src io.Reader, key []byte, visit func(File) error) error {
 			return nil
 		}
 		if err != nil {
-			return fleet.Errorf(fleet.Invalid, "the backup is not whole: %w", err)
+			return fleet.Errorf(fleet.Invalid, "the backup is incomplete: %w", err)
 		}
 		if err := visit(File{h.Name, h.Size, tr}); err != nil {
 			return err

@@ -92,8 +92,8 @@ func TestDestinationErrorsExplainTheCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	for to, hint := range map[string]string{
-		server.URL + "/nowhere": "make the bucket", strict.URL + "/backups": "refuses such a request",
-		blocked: "look at the folder", unmounted: "is its disk mounted?", "http://127.0.0.1:1/x": "can be reached", "/dev/full": "look at the folder",
+		server.URL + "/nowhere": "make the bucket", strict.URL + "/backups": "refuses the request",
+		blocked: "look at the folder", unmounted: "is its disk mounted?", "http://127.0.0.1:1/x": "can reach the storage", "/dev/full": "look at the folder",
 	} {
 		place, err := OpenDestination(fleet.BackupPlan{Destination: to, KeyID: "id", Secret: "secret", Region: "eu"})
 		if err != nil {
@@ -137,10 +137,10 @@ func TestABackupOpensForItsRecipientAlone(t *testing.T) {
 		t.Errorf("it has %q, %v", all, err)
 	}
 	for what, err := range map[string]error{
-		"does not open":               func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
-		"not whole":                   func() error { _, err := read(sealed.Bytes()[:sealed.Len()-20], who.String()); return err }(),
-		"no secret key":               func() error { _, err := read(sealed.Bytes(), who.Recipient().String()); return err }(),
-		"secret key of the recipient": func() error { _, err := ParseRecipient(who.String()); return err }(),
+		"does not open":                func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
+		"is incomplete":                func() error { _, err := read(sealed.Bytes()[:sealed.Len()-20], who.String()); return err }(),
+		"not an age or SSH secret key": func() error { _, err := read(sealed.Bytes(), who.Recipient().String()); return err }(),
+		"secret key of the recipient":  func() error { _, err := ParseRecipient(who.String()); return err }(),
 	} {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("it does not say %q: %v", what, err)
@@ -201,7 +201,7 @@ func TestAKeyIsReadAsPeopleSaveIt(t *testing.T) {
 			t.Errorf("%s: %v", why, err)
 		}
 	}
-	for text, want := range map[string]string{secret[:60]: "incomplete", secret[4:]: "no secret key", recipient: "no secret key"} {
+	for text, want := range map[string]string{secret[:60]: "incomplete", secret[4:]: "not an age or SSH secret key", recipient: "not an age or SSH secret key"} {
 		if err := CheckKey([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:40]) {
 			t.Errorf("want an error with %q that does not quote the key, got %v", want, err)
 		}

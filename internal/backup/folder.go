@@ -42,9 +42,9 @@ func (f folder) checkMounted() error {
 		if err := f.checkPersistent(); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.Unavailable, "folder for backups: %s is not what it was when the plan was made: it has no file %s", string(f), markerFile).
-			WithHint("is its disk mounted? If several managers run, all need the same folder, or a storage that speaks S3. "+
-				"If the folder is to be a new one, say so: %s", fleet.Command("cluster backup plan", fleet.NamePlaceholder, "--to="+string(f)))
+		return fleet.Errorf(fleet.Unavailable, "folder for backups: %s has changed since the plan was saved: it has no file %s", string(f), markerFile).
+			WithHint("is its disk mounted? If several managers run, all need the same folder, or S3 storage. "+
+				"To start over with this folder: %s", fleet.Command("cluster backup plan", fleet.NamePlaceholder, "--to="+string(f)))
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (f folder) checkSpace(size int64) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Exhausted, "the disk of %s is nearly full: %d MB are free, the backup needs %d MB, and %d MB must stay free for the manager's database",
-		string(f), free/1e6, (size+1e6-1)/1e6, int(reserveBytes/1e6)).WithHint("make room on that disk, or keep the backups in another place")
+		string(f), free/1e6, (size+1e6-1)/1e6, int(reserveBytes/1e6)).WithHint("free space on that disk, or store the backups elsewhere")
 }
 
 func (f folder) Put(ctx context.Context, name string, file *os.File, size int64) error {
@@ -100,7 +100,7 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, int64, erro
 		if err := f.checkMounted(); err != nil {
 			return nil, 0, err
 		}
-		return nil, 0, fleet.Errorf(fleet.NotFound, "%s is not in %s any more", name, string(f)).WithHint("somebody has deleted or moved it: take another one")
+		return nil, 0, fleet.Errorf(fleet.NotFound, "%s is not in %s any more", name, string(f)).WithHint("it was deleted or moved: use another backup")
 	}
 	if err != nil {
 		return nil, 0, f.wrapError(err)

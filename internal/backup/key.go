@@ -42,7 +42,7 @@ func ParseRecipient(text string) (age.Recipient, error) {
 	if strings.HasPrefix(text, "ssh-") {
 		r, err := agessh.ParseRecipient(text)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the recipient is no SSH key that age knows: %w", err).WithHint("use an ed25519 or RSA key, or one of age-keygen")
+			return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an SSH key that age supports: %w", err).WithHint("use an ed25519 or RSA key, or one of age-keygen")
 		}
 		return r, nil
 	}
@@ -51,7 +51,7 @@ func ParseRecipient(text string) (age.Recipient, error) {
 	}
 	all, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil || len(all) != 1 {
-		return nil, fleet.Errorf(fleet.Invalid, "the recipient is no public key of age").WithHint("it begins with age1: age-keygen -y backups.key")
+		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an age public key").WithHint("it begins with age1: age-keygen -y backups.key")
 	}
 	return all[0], nil
 }
@@ -77,7 +77,7 @@ func parseIdentities(key []byte) (all []age.Identity, err error) {
 	if bytes.Contains(key, []byte("PRIVATE KEY-----")) {
 		id, err := agessh.ParseIdentity(key)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the SSH key cannot be used: %w", err).WithHint("one with a passphrase has to be without it: ssh-keygen -p")
+			return nil, fleet.Errorf(fleet.Invalid, "the SSH key cannot be used: %w", err).WithHint("if it has a passphrase, remove that: ssh-keygen -p")
 		}
 		return []age.Identity{id}, nil
 	}
@@ -93,5 +93,5 @@ func parseIdentities(key []byte) (all []age.Identity, err error) {
 	case ContainsSecretKey(string(key)):
 		return nil, fleet.Errorf(fleet.Invalid, "the secret key is incomplete, or has a wrong character").WithHint("copy its whole line again")
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "this is no secret key of age or SSH").WithHint("use the saved key: it has a line that begins with AGE-SECRET-KEY-")
+	return nil, fleet.Errorf(fleet.Invalid, "this is not an age or SSH secret key").WithHint("use the saved key: it has a line that begins with AGE-SECRET-KEY-")
 }

@@ -20,7 +20,7 @@ func (f folder) checkPersistent() error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "folder for backups: Kubernetes deletes %s with the pod of the manager, at its next update", string(f)).
-		WithHint("use a storage that speaks S3, as https://fsn1.your-objectstorage.com/BUCKET, or a volume that all replicas of the manager mount")
+		WithHint("use S3 storage, as https://fsn1.your-objectstorage.com/BUCKET, or a volume that all replicas of the manager mount")
 }
 
 // isOnEmptyDir reports whether folder is on an emptyDir volume. mounts is in the format of proc_pid_mountinfo(5): the fourth

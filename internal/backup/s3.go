@@ -63,16 +63,16 @@ func (s *s3Storage) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
-	kind, hint := fleet.Unavailable, "look whether the storage can be reached from the manager"
+	kind, hint := fleet.Unavailable, "check that the manager can reach the storage"
 	switch minio.ToErrorResponse(err).Code {
 	case minio.NoSuchKey:
 		kind, hint = fleet.NotFound, "somebody has deleted it there"
 	case minio.NoSuchBucket, "InvalidBucketName":
 		kind, hint = fleet.Invalid, "make the bucket, or name another one"
 	case minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		kind, hint = fleet.Forbidden, "give the access key anew; it has to read, write and delete in the bucket"
+		kind, hint = fleet.Forbidden, "enter the access key again; it must be allowed to read, write and delete in the bucket"
 	case "InvalidRequest":
-		kind, hint = fleet.Invalid, "the storage answers, but refuses such a request: compare its words with the region of the plan and the settings of the bucket"
+		kind, hint = fleet.Invalid, "the storage answers, but refuses the request: check the region of the plan and the settings of the bucket"
 	case "ObjectLockedByBucketPolicy", "RetentionPolicyNotMet": // Cloudflare R2, Google Cloud Storage
 		err = fmt.Errorf("%w: %w", ErrLocked, err)
 		kind, hint = fleet.Refused, "it can be neither replaced nor deleted until its retention ends; a new backup gets a file of its own"

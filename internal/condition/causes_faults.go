@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	impactNoEndpoint = "works, but not at its address"
+	impactNoEndpoint = "works, but not at its endpoint"
 	impactForNow     = "works, for now"
 	dateLayout       = "2 January 2006"
 )
@@ -133,7 +133,7 @@ func (d *diagnosis) describeFirewall(c *Cause, faults []fleet.Fault, nodes []str
 		subject, c.Code = "its control planes", Degraded
 	}
 	c.Kind, c.Fact, c.Since = KindFirewall, "Talos Manager has not reached "+subject, faults[0].Since
-	c.Meaning = "Kubernetes sees nothing wrong, so a firewall keeps only Talos Manager out. Open port 50000 for it."
+	c.Meaning = "Kubernetes sees nothing wrong, so a firewall probably blocks Talos Manager. Open port 50000 for it."
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 }
 

@@ -94,7 +94,7 @@ func TestServerConditions(t *testing.T) {
 					t.Errorf("%s looks like %s", label, c.Level)
 				}
 				if c.Level == condition.OK && state != fleet.Ready {
-					t.Errorf("%s is said to be well", label)
+					t.Errorf("%s is said to be healthy", label)
 				}
 			}
 		}

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,7 +10,10 @@ import (
 )
 
 // stoppedWord returns the word for a failed operation of this kind: "Install stopped".
-func stoppedWord(kind string) string { return fleet.Capitalize(verb.ByKind(kind).Noun) + " stopped" }
+func stoppedWord(kind string) string {
+	v := verb.ByKind(kind)
+	return fleet.Capitalize(cmp.Or(v.ReleasedNoun, v.Noun)) + " stopped"
+}
 
 // OfOperation returns the condition of an operation.
 func OfOperation(op fleet.Operation) Condition {

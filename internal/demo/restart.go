@@ -83,7 +83,7 @@ func (r *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
 func (r *runner) waitForHealthy(ctx context.Context) (lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	err := wait.Until(ctx, "all nodes to be well", probeInterval, func(ctx context.Context) (bool, error) {
+	err := wait.Until(ctx, "all nodes to be healthy", probeInterval, func(ctx context.Context) (bool, error) {
 		lastErr = r.checkHealthy(ctx)
 		return lastErr == nil, nil
 	})

@@ -121,7 +121,7 @@ func explainListError(kind string, err error) error {
 	}
 	if strings.Contains(err.Error(), "transform") || strings.Contains(err.Error(), "decrypt") {
 		return fleet.Errorf(fleet.Invalid, "the %s in the snapshot do not open with the keys in the backup: %w", kind, err).
-			WithHint("compare them with those of the cluster, and take another backup once they are right: without them nobody can read these %s again", kind)
+			WithHint("compare them with those of the cluster, and take another backup once they are right: without them these %s cannot be read", kind)
 	}
 	return fleet.Errorf(fleet.Invalid, "Kubernetes cannot read the %s in the snapshot: %w", kind, err).WithHint("take another backup, and try that one")
 }

@@ -63,7 +63,7 @@ func ParseControlPlane(text []byte, versions Versions) (p ControlPlane, err erro
 }
 
 func invalidConfigError(reason string) error {
-	return fleet.Errorf(fleet.Invalid, "the machine config in the backup is of no use: %s", reason).WithHint("take another backup")
+	return fleet.Errorf(fleet.Invalid, "the machine config in the backup is unusable: %s", reason).WithHint("take another backup")
 }
 
 // imageRefs returns the images that the config names, or Talos's defaults.

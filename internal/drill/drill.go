@@ -106,7 +106,7 @@ type Result struct {
 // backup. All other errors are faults of this machine.
 func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapshot string) (result Result, err error) {
 	if runtime.GOOS != "linux" {
-		return result, fleet.Errorf(fleet.Unavailable, "the programs of a control plane run on Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
+		return result, fleet.Errorf(fleet.Unavailable, "a restore test needs Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
 	}
 	etcd, err := w.ensureBinaries(ctx, p.Etcd, "etcd", "etcdutl")
 	if err != nil {
@@ -123,7 +123,7 @@ func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapsho
 		if !errors.Is(err, errPortTaken) || attempt == 5 {
 			return result, err
 		}
-		w.Logf("%v: once more with others", err)
+		w.Logf("%v: retrying with other ports", err)
 	}
 }
 
@@ -142,5 +142,5 @@ func wrapDiskError(dir string, err error) error {
 
 func diskFullError(dir string) error {
 	return fleet.Errorf(fleet.Exhausted, "the disk of %s is full", dir).
-		WithHint("make room there, or name a folder on another disk with --cache-dir: a restore test needs 300 MB, and twice what the snapshot has")
+		WithHint("make room there, or name a folder on another disk with --cache-dir: a restore test needs 300 MB, plus twice the size of the snapshot")
 }

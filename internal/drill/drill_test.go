@@ -216,8 +216,8 @@ func TestOnlyVerifiedImagesAreRun(t *testing.T) {
 	via := strings.TrimPrefix(changed.URL, "http://")
 
 	for _, tc := range []struct{ why, ref, program, says string }{
-		{"a layer is another one", via + "/good:v1", "etcd", "not what its digest says"},
-		{"the manifest is another one", via + "/good@" + digest.String(), "etcd", "not what its digest says"},
+		{"a layer is another one", via + "/good:v1", "etcd", "does not match its digest"},
+		{"the manifest is another one", via + "/good@" + digest.String(), "etcd", "does not match its digest"},
 		{"there is none", at + "/other:v1", "etcd", "cannot be fetched"},
 		{"it lacks the program", at + "/good:v1", "etcdutl", "has no program etcdutl"},
 	} {

@@ -124,10 +124,10 @@ func pullError(imageRef string, err error) error {
 	case errors.Is(err, context.Canceled):
 		return err
 	case strings.Contains(text, "does not match requested digest"), strings.Contains(text, "error verifying"):
-		return fleet.Errorf(fleet.Unavailable, "what the registry gives as %s is not what its digest says: nothing of it was run: %w", imageRef, err).
-			WithHint("try again. If it stays so, somebody changes images on the way to this machine, or in the registry")
+		return fleet.Errorf(fleet.Unavailable, "image %s does not match its digest, and was not run: %w", imageRef, err).
+			WithHint("try again. If it happens again, images are being altered in transit or in the registry")
 	case strings.Contains(text, "no child with platform"):
-		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("try it on a machine of another kind")
+		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("try it on a machine with another architecture")
 	case ok && (registryErr.StatusCode == http.StatusUnauthorized || registryErr.StatusCode == http.StatusForbidden):
 		hint = "log in to the registry first, as for docker pull: docker login"
 	case ok && registryErr.StatusCode == http.StatusNotFound:

@@ -16,7 +16,7 @@ import (
 )
 
 // errPortTaken means that another process took a port after it was found free.
-var errPortTaken = errors.New("somebody else has taken its port")
+var errPortTaken = errors.New("its port is in use")
 
 // process is a program running in the workspace.
 type process struct {

@@ -137,7 +137,7 @@ func (w *Workspace) waitUntilReady(ctx context.Context, p *process, probe func(c
 	case <-p.ended:
 		return p.exitError(w.dir)
 	default:
-		return fleet.Errorf(fleet.Exhausted, "%s does not do its work after %s: %w", p.name, fleet.FormatDuration(startTimeout), last).WithHint("try it on a machine that is less busy")
+		return fleet.Errorf(fleet.Exhausted, "%s is not ready after %s: %w", p.name, fleet.FormatDuration(startTimeout), last).WithHint("try it on a machine that is less busy")
 	}
 }
 

@@ -55,17 +55,17 @@ func (p BackupPlan) Validate() error {
 	case p.Destination == "" && p.Interval == 0:
 		return nil
 	case isS3 && !strings.HasPrefix(p.Destination, "https://") && !strings.HasPrefix(p.Destination, "http://"), !isS3 && !filepath.IsAbs(p.Destination):
-		return Errorf(Invalid, "%q is no place for backups", p.Destination).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
+		return Errorf(Invalid, "%q is not a backup target", p.Destination).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
 	case isS3 && bucket == "":
 		return Errorf(Invalid, "%s names no bucket", p.Destination).WithHint("write it as https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
 	case isS3 && (p.KeyID == "" || p.Secret == ""):
-		return Errorf(Invalid, "a storage needs an access key").WithHint("give its ID and its secret")
+		return Errorf(Invalid, "S3 storage needs an access key").WithHint("give its ID and its secret")
 	case p.Recipient == "":
-		return Errorf(Invalid, "nobody could read the backups").WithHint("make a key on a machine outside of the cluster, keep it there, and give its public part: age-keygen -o backups.key")
+		return Errorf(Invalid, "the backups need a recipient: a public key to encrypt them with").WithHint("create a key outside the cluster, keep it there, and give its public key: age-keygen -o backups.key")
 	case p.Interval != 0 && p.Interval < minBackupInterval:
 		return Errorf(Invalid, "backups can be made every %s at most", FormatDuration(minBackupInterval))
 	case p.Keep < 0 || p.KeepFor < 0:
-		return Errorf(Invalid, "backups cannot be kept for less than nothing")
+		return Errorf(Invalid, "the number and age of backups to keep cannot be negative")
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ const ruleHint = "write it as rule:smallest,transport=nvme,size>=400GB,model=SAM
 func ParseDiskRule(text string) (DiskRule, error) {
 	body, ok := strings.CutPrefix(text, DiskRulePrefix)
 	if !ok {
-		return DiskRule{}, Errorf(Invalid, "%q is no rule for a disk", text).WithHint(ruleHint)
+		return DiskRule{}, Errorf(Invalid, "%q is not a disk rule", text).WithHint(ruleHint)
 	}
 	r := DiskRule{text: text}
 	for _, word := range strings.Split(body, ",") {
@@ -66,7 +66,7 @@ func (r *DiskRule) addTerm(term string) error {
 
 	m := conditionPattern.FindStringSubmatch(term)
 	if m == nil {
-		return fmt.Errorf("%q is no condition", term)
+		return fmt.Errorf("%q is not a condition", term)
 	}
 	c := diskCondition{field: m[1], op: m[2], value: strings.TrimSpace(m[3])}
 	if c.field != "size" && c.op != "=" {
@@ -86,7 +86,7 @@ func (r *DiskRule) addTerm(term string) error {
 		}
 	case "transport", "model", "serial", "wwid":
 		if _, err := path.Match(c.value, ""); err != nil {
-			return fmt.Errorf("%s: %q is no pattern", c.field, c.value)
+			return fmt.Errorf("%s: %q is not a valid pattern", c.field, c.value)
 		}
 	case "name", "path", "dev":
 		return fmt.Errorf("a disk's name changes between boots")
@@ -104,7 +104,7 @@ var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([KMGTP]?)(i?)B?$`)
 func parseSize(text string) (int64, error) {
 	m := sizePattern.FindStringSubmatch(text)
 	if m == nil || m[3] == "i" && m[2] == "" {
-		return 0, fmt.Errorf("%q is no size: write 400GB, 1.92TB or 512GiB", text)
+		return 0, fmt.Errorf("%q is not a size: write 400GB, 1.92TB or 512GiB", text)
 	}
 	base := 1000.0
 	if m[3] == "i" {
@@ -117,7 +117,7 @@ func parseSize(text string) (int64, error) {
 		}
 	}
 	if err != nil || n > 1<<62 {
-		return 0, fmt.Errorf("%q is no size", text)
+		return 0, fmt.Errorf("%q is not a size", text)
 	}
 	return int64(n), nil
 }

@@ -43,7 +43,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 {
-		return 0, Errorf(Invalid, "%q is no duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
+		return 0, Errorf(Invalid, "%q is not a duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
 	}
 	return d, nil
 }

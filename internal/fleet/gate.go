@@ -50,7 +50,7 @@ const (
 // Normalize fills in defaults and rejects a gate that could never pass. It does not parse the expression.
 func (g *Gate) Normalize() error {
 	if !dnsLabel.MatchString(g.Name) {
-		return Errorf(Invalid, "%q is no name for a gate", g.Name).WithHint("use small letters, digits and dashes: shop-answers")
+		return Errorf(Invalid, "%q is not a valid gate name", g.Name).WithHint("use lower-case letters, digits and dashes: shop-answers")
 	}
 	if g.Check == "" {
 		g.Check = g.inferCheck()
@@ -62,11 +62,11 @@ func (g *Gate) Normalize() error {
 		g.Timeout = max(DefaultGateTimeout, 2*g.StableFor)
 	}
 	if g.StableFor < 0 || g.Timeout <= g.StableFor || g.Timeout > maxGateTimeout {
-		return Errorf(Invalid, "gate %s cannot say yes for %s within %s", g.Name, FormatDuration(g.StableFor), FormatDuration(g.Timeout)).WithHint("the second has to be the longer one, and at most %s", FormatDuration(maxGateTimeout))
+		return Errorf(Invalid, "gate %s cannot pass for %s within a timeout of %s", g.Name, FormatDuration(g.StableFor), FormatDuration(g.Timeout)).WithHint("the timeout must be longer than that, and at most %s", FormatDuration(maxGateTimeout))
 	}
 	switch object, address := g.Kind+g.Namespace+g.Object+g.Selector+g.Expression != "", g.URL != "" || g.Status != 0; {
 	case object && g.Check != GateObject || address && g.Check != GateHTTP:
-		return Errorf(Invalid, "gate %s looks at %s: it takes no object or address for that", g.Name, g.Check).WithHint("give it the one or the other")
+		return Errorf(Invalid, "gate %s checks %s, and takes no object or address", g.Name, g.Check).WithHint("give it only one of them")
 	case g.Check == GateNodes || g.Check == GatePods || g.Check == GateEtcd:
 		return nil
 	case g.Check == GateObject:
@@ -74,7 +74,7 @@ func (g *Gate) Normalize() error {
 	case g.Check == GateHTTP:
 		return g.checkURL()
 	}
-	return Errorf(Invalid, "gate %s does not say what to look at", g.Name).WithHint("call it nodes, pods or etcd, or give it an object with an expression, or an address")
+	return Errorf(Invalid, "gate %s does not say what to check", g.Name).WithHint("call it nodes, pods or etcd, or give it an object with an expression, or an address")
 }
 
 // inferCheck derives the check from the fields that are set, or else from the gate's name.
@@ -90,7 +90,7 @@ func (g *Gate) inferCheck() GateCheck {
 
 func (g *Gate) checkObject() error {
 	if parts := strings.Split(g.Kind, "/"); len(parts) < 2 || len(parts) > 3 || strings.Contains("/"+g.Kind+"/", "//") {
-		return Errorf(Invalid, "%q is no kind of object", g.Kind).WithHint("write version and kind as manifests have them: apps/v1/Deployment, v1/Pod")
+		return Errorf(Invalid, "%q is not a kind of object", g.Kind).WithHint("write version and kind as manifests have them: apps/v1/Deployment, v1/Pod")
 	}
 	if g.Expression == "" {
 		return Errorf(Invalid, "gate %s does not say what has to be true of the object", g.Name).WithHint("for example object.status.readyReplicas == object.spec.replicas")
@@ -104,10 +104,10 @@ func (g *Gate) checkObject() error {
 func (g *Gate) checkURL() error {
 	u, err := url.Parse(g.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return Errorf(Invalid, "gate %s: this is no address of a website", g.Name).WithHint("write https://shop.example.com/health")
+		return Errorf(Invalid, "gate %s: this is not an http or https URL", g.Name).WithHint("write https://shop.example.com/health")
 	}
 	if u.User != nil {
-		return Errorf(Invalid, "gate %s: its address has a password, which everybody would read here", g.Name).WithHint("ask an address that needs none")
+		return Errorf(Invalid, "gate %s: its address contains a password, which every user could read", g.Name).WithHint("use an address without a password")
 	}
 	if g.Status == 0 {
 		g.Status = http.StatusOK

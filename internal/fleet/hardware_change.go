@@ -59,7 +59,7 @@ func compareBoard(old, new Facts, report func(string, string, ...any)) {
 		{"board's serial number", old.Board.Serial, new.Board.Serial},
 	} {
 		if v.was != "" && v.was != v.is {
-			report(ChangedBoard, "its %s was %s and is %s now: the mainboard was exchanged", v.name, v.was, cmp.Or(v.is, "missing"))
+			report(ChangedBoard, "its %s was %s and is %s now: the mainboard was replaced", v.name, v.was, cmp.Or(v.is, "missing"))
 			boardChanged = true
 		}
 	}
@@ -98,7 +98,7 @@ func compareDisks(old, new []Disk, report func(string, string, ...any)) {
 			report(ChangedDisk, "disk %s is gone", g.describe())
 			continue
 		}
-		report(ChangedDisk, "disk %s was exchanged for %s", g.describe(), added[i].describe())
+		report(ChangedDisk, "disk %s was replaced by %s", g.describe(), added[i].describe())
 		added = slices.Delete(added, i, i+1)
 	}
 	for _, c := range added {

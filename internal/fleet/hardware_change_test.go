@@ -44,7 +44,7 @@ func TestHardwareChangesAreReported(t *testing.T) {
 		}, nil},
 		{"a disk is gone", facts(func(*fleet.Facts) {}), func(f *fleet.Facts) { f.Disks = f.Disks[1:] }, []string{"disk: eui.A (SAMSUNG, 512 GB, serial number A) is gone"}},
 		{"a disk is new", facts(func(*fleet.Facts) {}), func(f *fleet.Facts) { f.Disks = append(f.Disks, disk("C", 4000e9)) }, []string{"disk: eui.C (SAMSUNG, 4000 GB, serial number C) is new"}},
-		{"a disk was exchanged", facts(func(*fleet.Facts) {}), func(f *fleet.Facts) { f.Disks[0] = disk("C", 512e9) }, []string{"disk: serial number A) was exchanged for eui.C"}},
+		{"a disk was exchanged", facts(func(*fleet.Facts) {}), func(f *fleet.Facts) { f.Disks[0] = disk("C", 512e9) }, []string{"disk: serial number A) was replaced by eui.C"}},
 		{"all are gone", facts(func(*fleet.Facts) {}), func(f *fleet.Facts) { f.Disks = nil }, []string{"disk: eui.A", "disk: eui.B"}},
 		{"a disk that had only a serial number has a WWID now", facts(func(f *fleet.Facts) { f.Disks[0].WWID = "" }), func(*fleet.Facts) {}, nil},
 		{"two of one serial number", facts(func(f *fleet.Facts) { f.Disks[1] = f.Disks[0] }), func(f *fleet.Facts) { f.Disks = f.Disks[:1] }, []string{"disk: eui.A"}},

@@ -22,7 +22,7 @@ func ParseNodeSelector(text string) (NodeSelector, error) {
 		case !isTerm:
 			sel.names = append(sel.names, part)
 		case key == "" || value == "" && slices.Contains(serverKeys, key):
-			return NodeSelector{}, Errorf(Invalid, "%q names no nodes", part).WithHint("write their names, or what they have in common: role=worker,location=fsn1")
+			return NodeSelector{}, Errorf(Invalid, "%q names no nodes", part).WithHint("write their names, or a selector: role=worker,location=fsn1")
 		default:
 			sel.terms[key] = append(sel.terms[key], value)
 		}
@@ -33,7 +33,7 @@ func ParseNodeSelector(text string) (NodeSelector, error) {
 		}
 	}
 	if len(sel.names) > 0 && len(sel.terms) > 0 {
-		return NodeSelector{}, Errorf(Invalid, "%q mixes names of nodes with what nodes have in common", text).WithHint("choose by one of the two")
+		return NodeSelector{}, Errorf(Invalid, "%q mixes node names with selectors", text).WithHint("use either names or selectors")
 	}
 	return sel, nil
 }

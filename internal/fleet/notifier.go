@@ -51,7 +51,7 @@ func (n *Notifier) Validate() error {
 	}
 	for _, text := range n.QuietHours {
 		if _, err := ParseWindow(text); err != nil {
-			return Errorf(Invalid, "%q are no quiet hours", text).WithHint("write days and times: daily 22:00-07:00, Sat-Sun 00:00-24:00")
+			return Errorf(Invalid, "%q are not valid quiet hours", text).WithHint("write days and times: daily 22:00-07:00, Sat-Sun 00:00-24:00")
 		}
 	}
 	return nil
@@ -60,13 +60,13 @@ func (n *Notifier) Validate() error {
 func (n *Notifier) checkAddress() error {
 	if n.Kind == Email {
 		if all, err := mail.ParseAddressList(n.Address); err != nil || len(all) == 0 {
-			return Errorf(Invalid, "%q are no e-mail addresses", n.Address).WithHint("write them as anna@example.com, ben@example.com")
+			return Errorf(Invalid, "%q are not valid e-mail addresses", n.Address).WithHint("write them as anna@example.com, ben@example.com")
 		}
 		return nil
 	}
 	u, err := url.Parse(n.Address)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-		return Errorf(Invalid, "the address of alert channel %s is no http or https address", n.Name).WithHint("copy it from the settings of the chat, as https://hooks.slack.com/services/…")
+		return Errorf(Invalid, "the address of alert channel %s is not an http or https URL", n.Name).WithHint("copy it from the settings of the chat, as https://hooks.slack.com/services/…")
 	}
 	if n.Kind == Ntfy && strings.Trim(u.Path, "/") == "" {
 		return Errorf(Invalid, "the address of alert channel %s has no topic", n.Name).WithHint("write it as https://ntfy.sh/TOPIC")

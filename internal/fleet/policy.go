@@ -71,13 +71,13 @@ func (p *Policy) Validate() error {
 		return Errorf(Invalid, "the policy has no maintenance window").WithHint("say when the cluster may be worked on: Sat 02:00-06:00")
 	}
 	if p.Nodes < 0 || p.Soak < 0 {
-		return Errorf(Invalid, "a policy has no negative numbers")
+		return Errorf(Invalid, "the numbers of a policy cannot be negative")
 	}
 	if _, err := ParseNodeSelector(p.Canary); err != nil {
 		return err
 	}
 	if p.Soak > 0 && p.Canary+p.CanaryCluster == "" {
-		return Errorf(Invalid, "the policy waits for %s, but for nobody", FormatDuration(p.Soak)).WithHint("say which nodes or which cluster go first")
+		return Errorf(Invalid, "the policy has a soak time of %s, but no canary", FormatDuration(p.Soak)).WithHint("say which nodes or which cluster go first")
 	}
 	return nil
 }

@@ -58,9 +58,9 @@ func TestAMalformedPolicyIsRejected(t *testing.T) {
 		"there is no day":       func(p *fleet.Policy) { p.Windows = []string{"Som 02:00-04:00"} },
 		"no such time":          func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-25:00"} },
 		"ends when it begins":   func(p *fleet.Policy) { p.Windows = []string{"Sat 02:00-02:00"} },
-		"is no day":             func(p *fleet.Policy) { p.Freeze = []string{"Christmas"} },
+		"is not a date":         func(p *fleet.Policy) { p.Freeze = []string{"Christmas"} },
 		"ends before it begins": func(p *fleet.Policy) { p.Freeze = []string{"2027-01-06..2026-12-20"} },
-		"but for nobody":        func(p *fleet.Policy) { p.Soak = time.Hour },
+		"but no canary":         func(p *fleet.Policy) { p.Soak = time.Hour },
 		"no role":               func(p *fleet.Policy) { p.Canary = "role=boss" },
 	} {
 		p := fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"}

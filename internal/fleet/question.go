@@ -109,8 +109,8 @@ func (q *Question) ResolveAnswer(answer string) (string, error) {
 	case !isBulk || slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, word) }):
 		return answer, q.CheckAnswer(answer)
 	case word != q.BulkAnswer():
-		return "", Errorf(Refused, "%q is for what loses nothing, and here data is lost", word).
-			WithHint("look at what is on the disks, then answer this server by itself with %s", q.describeAnswers())
+		return "", Errorf(Refused, "%q only applies if nothing is lost, and here data would be lost", word).
+			WithHint("look at what is on the disks, then answer for this server alone with %s", q.describeAnswers())
 	case word == AnswerSmallest:
 		return q.SmallestDisk().Name, nil
 	}
@@ -145,10 +145,10 @@ func (q *Question) CheckAnswer(answer string) error {
 	case len(q.Answers) == 0:
 		return nil
 	case q.RequireAll && !ListsExactly(answer, q.Answers):
-		return Errorf(Invalid, "%q does not name what the question is about, and nothing else", answer).
+		return Errorf(Invalid, "%q is not exactly what the question asks for", answer).
 			WithHint("answer with %s, or cancel the operation", q.describeAnswers())
 	case !q.RequireAll && !slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, answer) }):
-		return Errorf(Invalid, "%q is none of the answers that are accepted", answer).
+		return Errorf(Invalid, "%q is not an accepted answer", answer).
 			WithHint("answer with %s, or cancel the operation", q.describeAnswers())
 	}
 	return nil

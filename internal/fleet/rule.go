@@ -193,7 +193,7 @@ func (r *Rule) Validate() error {
 	if _, sel, err := r.parseMatch(); err != nil {
 		return err
 	} else if i := slices.IndexFunc(slices.Sorted(maps.Keys(r.Labels)), func(key string) bool { return sel.terms[key] != nil }); i >= 0 {
-		return Errorf(Invalid, "the rule sets label %s, and goes by it", slices.Sorted(maps.Keys(r.Labels))[i]).WithHint("use another label for one of the two")
+		return Errorf(Invalid, "the rule both sets label %s and matches on it", slices.Sorted(maps.Keys(r.Labels))[i]).WithHint("use another label for one of the two")
 	}
 	if len(r.Labels)+len(r.Taints) == 0 {
 		return Errorf(Invalid, "a rule needs labels or taints").WithHint("--label key=value, --taint key=value:NoSchedule")

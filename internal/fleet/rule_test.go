@@ -98,7 +98,7 @@ func TestARuleNeedsAMatchAndLabelsOrTaints(t *testing.T) {
 		{"labels alone are enough", func(r *fleet.Rule) { r.Taints = nil }, ""},
 		{"it would match every server", func(r *fleet.Rule) { r.Match = "" }, "needs a part of server names"},
 		{"an unknown role", func(r *fleet.Rule) { r.Match = "role=boss" }, `no role "boss"`},
-		{"it goes by what it sets", func(r *fleet.Rule) { r.Match, r.Labels = "tier=web", map[string]string{"tier": "db"} }, "sets label tier, and goes by it"},
+		{"it goes by what it sets", func(r *fleet.Rule) { r.Match, r.Labels = "tier=web", map[string]string{"tier": "db"} }, "sets label tier and matches on it"},
 		{"it would do nothing", func(r *fleet.Rule) { r.Labels, r.Taints = nil, nil }, "needs labels or taints"},
 		{"a bad label", func(r *fleet.Rule) { r.Labels = map[string]string{"a b": ""} }, "bad key"},
 		{"a bad taint", func(r *fleet.Rule) { r.Taints = []fleet.Taint{{Key: "a", Effect: "Never"}} }, "unknown effect"},

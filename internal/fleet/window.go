@@ -116,7 +116,7 @@ func ParseFreeze(text string) (f Freeze, err error) {
 	}
 	for _, d := range []string{first, last} {
 		if _, err := time.Parse(time.DateOnly, d); err != nil {
-			return f, Errorf(Invalid, "%q is no day", text).WithHint("write 2026-12-24, or the first and the last day: 2026-12-20..2027-01-06")
+			return f, Errorf(Invalid, "%q is not a date", text).WithHint("write 2026-12-24, or the first and the last day: 2026-12-20..2027-01-06")
 		}
 	}
 	if last < first {

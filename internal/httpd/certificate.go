@@ -35,7 +35,7 @@ func (f *CertFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, erro
 	defer f.mu.Unlock()
 	if time.Since(f.lastChecked) > reloadCheckInterval {
 		if err := f.reloadIfChanged(); err != nil { // perhaps only half written
-			f.Log.Warn("the certificate is not read again, the one before is used", "error", err)
+			f.Log.Warn("the certificate cannot be reloaded; the previous one stays in use", "error", err)
 		}
 	}
 	return f.current, nil

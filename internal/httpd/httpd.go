@@ -111,7 +111,7 @@ func WithBrowserSecurity(next http.Handler) http.Handler {
 	csrf := http.NewCrossOriginProtection()
 	csrf.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "A page of another site sent this request, so nothing was done.\n"+
-			"If it was a page of Talos Manager, the proxy before it changes the Host header: it must hand on the one that the browser sent.", http.StatusForbidden)
+			"If it was a page of Talos Manager, the proxy in front of it changes the Host header: it must forward the browser's header unchanged.", http.StatusForbidden)
 	}))
 	protected := csrf.Handler(next)
 	headers := map[string][]string{ // shared by all responses

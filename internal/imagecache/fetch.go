@@ -109,7 +109,7 @@ func (d *download) run(ctx context.Context) (err error) {
 		if failed+1 >= d.cache.timings.maxAttempts {
 			return err
 		}
-		d.cache.Log.Info("fetching an image goes on", "image", d.ref.String(), "bytes", d.offset, "error", err)
+		d.cache.Log.Info("resuming the download of an image", "image", d.ref.String(), "bytes", d.offset, "error", err)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)

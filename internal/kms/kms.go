@@ -191,7 +191,7 @@ func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine,
 		}
 	}
 	if len(matches) == 0 {
-		s.Log.Warn("a machine that nobody knows wants a disk opened", "uuid", uuid, "from", from)
+		s.Log.Warn("an unknown machine asks to open a disk", "uuid", uuid, "from", from)
 		return m, uuid, status.Error(codes.PermissionDenied, "no server of a cluster has this UUID")
 	}
 	s.Log.Warn("a server wants a disk opened from an address that is not its own", "server", matches[0].Name, "from", from)
@@ -205,10 +205,10 @@ func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine,
 	}
 	s.mu.Unlock()
 	if throttled { // repeated requests must not flood the events
-		return m, uuid, status.Errorf(codes.PermissionDenied, "%s is no address of this server", from)
+		return m, uuid, status.Errorf(codes.PermissionDenied, "%s is not an address of this server", from)
 	}
-	s.audit(ctx, auditEntry{matches[0], "disk.refuse", action + " of " + matches[0].Name + " refused: it came from " + from.String() + ", which is no address of it"})
-	return m, uuid, status.Errorf(codes.PermissionDenied, "%s is no address of this server", from)
+	s.audit(ctx, auditEntry{matches[0], "disk.refuse", action + " of " + matches[0].Name + " refused: it came from " + from.String() + ", which is not one of its addresses"})
+	return m, uuid, status.Errorf(codes.PermissionDenied, "%s is not an address of this server", from)
 }
 
 func (s *Server) lookupUUID(uuid string) (matches []Machine, cachedAt time.Time) {

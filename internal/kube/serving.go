@@ -66,7 +66,7 @@ func (c *Cluster) ApproveServingRequests(ctx context.Context, known map[string][
 		d := ServingDecision{Request: r.Name, Node: r.Node}
 		addresses, exists := known[r.Node]
 		if !exists {
-			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is of %q, which is no node of ours", r.Name, r.Node)
+			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is of %q, which is not a known node", r.Name, r.Node)
 		} else if d.Err = r.Check(addresses); d.Err == nil {
 			d.Err = c.approve(ctx, r)
 		}

@@ -67,7 +67,7 @@ func TestServingCertificatesAreApprovedForKnownNamesAndAddressesOnly(t *testing.
 		if err != nil {
 			l.Fatal(err)
 		}
-		for request, want := range map[string]string{"good": "", "foreign-address": "asks for 10.0.0.8", "unknown-node": "no node of ours"} {
+		for request, want := range map[string]string{"good": "", "foreign-address": "asks for 10.0.0.8", "unknown-node": "not a known node"} {
 			d := findDecision(decisions, request)
 			switch {
 			case want == "" && d.Err != nil:

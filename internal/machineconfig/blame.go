@@ -19,7 +19,7 @@ import (
 // then the smallest part whose removal solves it.
 
 // ErrNotDiagnosed means that a config is rejected and the caller cannot wait for the search for the cause.
-var ErrNotDiagnosed = errors.New("the config is refused, and nobody has looked for the reason yet")
+var ErrNotDiagnosed = errors.New("the config is refused, and the reason is not known yet")
 
 // maxSearchBytes limits how much patch text a search may parse, about ten seconds of CPU time. Every attempt parses the whole
 // patch. At the limit, the search reports the smallest part found so far.

@@ -20,7 +20,7 @@ func hintForError(text string, contract *config.VersionContract) string {
 	hasKubeDocuments := contract.Greater(config.TalosVersion1_13) // the form has the documents of Talos 1.14
 	switch {
 	case has(errNull.Error()):
-		return "leave it out, or write the value that it is to have"
+		return "leave it out, or give it a value"
 	case has(errNotJSON.Error()):
 		return "write it in quotes"
 	case has("can't be overridden"):

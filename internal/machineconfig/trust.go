@@ -88,10 +88,10 @@ func KubeconfigStaleReason(kubeconfig []byte, cluster *fleet.Cluster) (string, e
 	for _, entry := range c.Clusters {
 		trusted := splitPEM(entry.CertificateAuthorityData)
 		if t.kubernetesExtra != nil && !slices.ContainsFunc(trusted, func(crt []byte) bool { return bytes.Equal(crt, normalizePEM(t.kubernetesExtra)) }) {
-			return "it does not believe both authorities yet", nil
+			return "it does not trust both CAs yet", nil
 		}
 		if t.kubernetesExtra == nil && slices.ContainsFunc(trusted, t.isFormerCA) {
-			return "it still believes the old authority", nil
+			return "it still trusts the old CA", nil
 		}
 	}
 	return "", nil

@@ -254,7 +254,7 @@ func (l *diskLayout) shrinkHint(v volume, needsSize bool) string {
 	case IsNewerMinor("v1.12", l.talosVersion):
 		steps = append(steps, "before Talos 1.12 a partition keeps its size, so a node that has it must be installed again")
 	default:
-		steps = append(steps, "a node that has it must make it anew, which deletes its data: talos-manager server apply NAME, "+
+		steps = append(steps, "a node that has it must recreate it, which deletes its data: talos-manager server apply NAME, "+
 			"then talos-manager server reset NAME --volumes "+v.Label)
 	}
 	return strings.Join(steps, "; ")

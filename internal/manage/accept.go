@@ -48,7 +48,7 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, fetchRunning pa
 	}
 	out.Server = s
 	if !s.IsNode() || !s.Assignment.Assigned() || s.Assignment.Draft {
-		return out, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
+		return out, fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", s.Name).
 			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Ref()))
 	}
 
@@ -224,7 +224,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 		return err
 	}
 	if hidden[0] {
-		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
+		return fleet.Errorf(fleet.Refused, "the config that %s runs differs in a secret, which the manager does not save in a patch", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.refByID, Contents: contents}}, NextInstall: true}

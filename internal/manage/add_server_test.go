@@ -56,7 +56,7 @@ func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 		{"the address is taken, at another port", client.NewServer{Name: "db-2", Address: "192.0.2.10:2222"}, fleet.Conflict, "server db-1 has the address", "server show db-1"},
 		{"the address is a rented server's", client.NewServer{Name: "db-2", Address: rented.IPv4}, fleet.Conflict, "server rented has the address", "server show rented"},
 		{"a forwarded port is taken", client.NewServer{Name: "vm-3", Address: "127.0.0.1:2201"}, fleet.Conflict, "server vm-1 has the address", "server show vm-1"},
-		{"a DNS name", client.NewServer{Name: "db-2", Address: "db-2.example.com"}, fleet.Invalid, "is no address", "look its address up"},
+		{"a DNS name", client.NewServer{Name: "db-2", Address: "db-2.example.com"}, fleet.Invalid, "is not an IP address", "look up the address"},
 		{"an unknown architecture", client.NewServer{Name: "db-2", Address: "192.0.2.11", Architecture: "riscv64"}, fleet.Invalid, "riscv64", "amd64"},
 		{"a host key that is none", client.NewServer{Name: "db-2", Address: "192.0.2.11", HostKey: "MD5:16:27"}, fleet.Invalid, "MD5:16:27", "ssh-keygen"},
 		{"an account of Robot", client.NewServer{Name: "db-2", Address: "192.0.2.11", Account: "robot"}, fleet.Invalid, "account robot is at hetzner_robot", "provider manual"},

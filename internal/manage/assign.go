@@ -35,7 +35,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		leaves := change.Cluster != nil && *change.Cluster == ""
 		if err := m.checkAssignable(ctx, s, leaves); err != nil {
 			if onlyPatch := (client.AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
-				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("its patches are changed by themselves: talos-manager patch add server/%s NAME @FILE", s.Ref())
+				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("change its patches separately: talos-manager patch add server/%s NAME @FILE", s.Ref())
 			}
 			return nil, err
 		}

@@ -80,7 +80,7 @@ func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
 	if fleet.IsBucket(p.Destination) || p.Destination == "" || m.Store.SQLite() != nil {
 		return ""
 	}
-	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use a storage that speaks S3"
+	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use S3 storage"
 }
 
 func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
@@ -94,7 +94,7 @@ func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 	ctx, cancel := context.WithTimeout(ctx, destinationTimeout)
 	defer cancel()
 	localErr := func(err error) error {
-		return fleet.Errorf(fleet.Unavailable, "write a file to try the place with: %w", err).
+		return fleet.Errorf(fleet.Unavailable, "write a test file: %w", err).
 			WithHint("look at %s on the machine that the manager runs on: it may be full", os.TempDir())
 	}
 	file, err := os.CreateTemp("", "talos-manager-place-")
@@ -157,7 +157,7 @@ func (m *Manager) RecordDrill(ctx context.Context, actor, ref, backupID string, 
 		return d, err
 	}
 	if !slices.Contains(fleet.DrillResults(), d.Result) || d.Result != fleet.DrillPassed && d.Reason == "" {
-		return d, fleet.Errorf(fleet.Invalid, "%q is no result of a drill, or it does not say why", d.Result)
+		return d, fleet.Errorf(fleet.Invalid, "%q is not a result of a restore test, or its reason is missing", d.Result)
 	}
 	d.ID, d.ClusterID, d.At, d.BackupID, d.Name, d.Actor = fleet.NewID(), c.ID, m.Now(), b.ID, b.Name, actor
 	if err := m.Store.AddDrill(ctx, d); err != nil {

@@ -39,5 +39,5 @@ func TestAnUnusableTempDirIsNotBlamedOnTheDestination(t *testing.T) {
 	own := t.TempDir() + "/gone"
 	t.Setenv("TMPDIR", own)
 	_, err := l.SetBackupPlan(t.Context(), "test", "prod", plan)
-	assertRefused(t, "no folder", err, fleet.Unavailable, "write a file to try the place with", own)
+	assertRefused(t, "no folder", err, fleet.Unavailable, "write a test file", own)
 }

@@ -158,7 +158,7 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	}
 	if len(servers) > 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
-			WithHint("take them out first: %s. Without the cluster's secrets nobody can log in to its nodes", fleet.UnassignCommand(servers[0].Ref()))
+			WithHint("take them out first: %s. Without the cluster's secrets you cannot log in to its nodes", fleet.UnassignCommand(servers[0].Ref()))
 	}
 	if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {
 		return err

@@ -110,5 +110,5 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	if err != nil || len(remaining) == 0 {
 		return edits, err
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "no patch says exactly this: %s", remaining[0].Text).WithHint("write it another way, or take it back")
+	return nil, fleet.Errorf(fleet.Invalid, "no patch gives exactly this result: %s", remaining[0].Text).WithHint("write it another way, or take it back")
 }

@@ -34,7 +34,7 @@ func (m *Manager) IssueGrant(ctx context.Context, actor, ref string, req GrantRe
 		return nil, err
 	}
 	if req.Lifetime = cmp.Or(req.Lifetime, machineconfig.DefaultCredentialTTL); req.Lifetime < 0 || req.Lifetime > maxGrantLifetime {
-		return nil, fleet.Errorf(fleet.Invalid, "access can last for five years at most").WithHint("short is safe: nobody can take it back alone")
+		return nil, fleet.Errorf(fleet.Invalid, "access can last for five years at most").WithHint("keep it short: a single certificate cannot be revoked")
 	}
 	var config []byte
 	switch req.API {

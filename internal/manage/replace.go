@@ -126,7 +126,7 @@ func checkReplacement(oldServer, replacement fleet.Server, c fleet.Cluster, req 
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("take it out of that first: %s. Or %s", fleet.UnassignCommand(replacement.Ref()), chooseAnother)
 	case a.Assigned() && a.Role != oldServer.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s is assigned as a %s, and %s is a %s", replacement.Name, a.Role, oldServer.Name, oldServer.Assignment.Role).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("assign it anew: %s", fleet.Command("server assign", replacement.Ref(), "--role", string(oldServer.Assignment.Role)))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("assign it again: %s", fleet.Command("server assign", replacement.Ref(), "--role", string(oldServer.Assignment.Role)))
 	case replacement.Architecture != oldServer.Architecture:
 		return fleet.Errorf(fleet.Refused, "server %s has %s processors, and %s has %s: pods may not run there", replacement.Name, replacement.Architecture, oldServer.Name, oldServer.Architecture).
 			WithHint("%s. If they run on both, add it to the cluster as one more node: %s", chooseAnother, fleet.Command("server assign", replacement.Ref(), "--cluster", c.Name, "--role", string(oldServer.Assignment.Role)))

@@ -18,5 +18,5 @@ func (m *Manager) RotateSealKey(ctx context.Context, actor string) (SealKey, err
 	if err != nil {
 		return k, err
 	}
-	return k, m.Store.Audit(ctx, actor, "seal-key.change", "settings", k.ID, fmt.Sprintf("sealed %d secrets with key %s", k.Sealed, k.ID))
+	return k, m.Store.Audit(ctx, actor, "seal-key.change", "settings", k.ID, fmt.Sprintf("encrypted %d secrets with key %s", k.Sealed, k.ID))
 }

@@ -115,7 +115,7 @@ func layersFromConfig(c fleet.Cluster, config []byte, report *TakeoverReport) ([
 		case s.SkipReason != "":
 			report.Skipped = append(report.Skipped, s.Text+"\n"+s.SkipReason)
 		case s.Scope == fleet.ScopeServer:
-			report.Skipped = append(report.Skipped, s.Text+"\nthis is of one machine: it comes when you take its node over")
+			report.Skipped = append(report.Skipped, s.Text+"\nthis belongs to one server: it is added when you take its node over")
 		default:
 			byScope[s.Scope] = append(byScope[s.Scope], s)
 		}

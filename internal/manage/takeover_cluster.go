@@ -168,7 +168,7 @@ func (m *Manager) checkClusterIsNew(ctx context.Context, name string, bundle []b
 		case err != nil:
 			return err
 		case same:
-			return fleet.Errorf(fleet.Conflict, "this cluster is here already, as %s", c.Name).WithHint("take over nodes that it has beside the known ones: %s", fleet.Command("cluster adopt", c.Name))
+			return fleet.Errorf(fleet.Conflict, "this cluster is here already, as %s", c.Name).WithHint("take over its other nodes: %s", fleet.Command("cluster adopt", c.Name))
 		case c.Name == name:
 			return fleet.Errorf(fleet.Conflict, "there is another cluster %s already", name).WithHint("choose another name")
 		}

@@ -166,7 +166,7 @@ func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeo
 		}
 		for j := range all[i] {
 			if s := &all[i][j]; s.AffectsTrust && !s.IsAcceptedCA {
-				s.SkipReason = "its secrets are not those of the cluster here, and no patch may say them"
+				s.SkipReason = "its secrets are not those of the cluster here, and a patch must not contain them"
 			}
 		}
 	}

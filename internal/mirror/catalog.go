@@ -63,7 +63,7 @@ func openCatalog(dir string, log *slog.Logger) *catalog {
 		err = json.Unmarshal(text, &c.images)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("what was known of images is lost", "error", err)
+		log.Warn("the catalog of the registry cache is lost", "error", err)
 	}
 	if c.images == nil {
 		c.images = map[string]*catalogEntry{}
@@ -93,7 +93,7 @@ func (c *catalog) save() {
 		err = os.Rename(c.path+".new", c.path)
 	}
 	if err != nil {
-		c.log.Warn("what is known of images is not written down", "error", err)
+		c.log.Warn("the catalog of the registry cache cannot be saved", "error", err)
 	}
 }
 

@@ -55,7 +55,7 @@ func (l *Logins) authFor(r Registry, host string) authn.AuthConfig {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.reloadIfChanged(); err != nil {
-		l.log.Warn("logins of registries are not read again", "error", err)
+		l.log.Warn("registry logins cannot be reloaded", "error", err)
 	}
 	keys := []string{r.Name, host}
 	if r.Name == dockerHub {
@@ -64,7 +64,7 @@ func (l *Logins) authFor(r Registry, host string) authn.AuthConfig {
 	for _, key := range keys {
 		got, err := l.file.GetAuthConfig(key)
 		if err != nil {
-			l.log.Warn("a login of a registry is not read", "registry", r.Name, "error", err)
+			l.log.Warn("a registry login cannot be read", "registry", r.Name, "error", err)
 			continue
 		}
 		got.ServerAddress = "" // always set, so ignore it in the comparison

@@ -88,14 +88,14 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from := remoteIP(r)
 	if !m.IsAllowed(r.Context(), from) {
 		m.rejected.add(from, m.Now(), m.Log)
-		writeRegistryError(w, http.StatusForbidden, "DENIED", "this mirror gives images to the nodes of its clusters, and to addresses in the setting mirror-from")
+		writeRegistryError(w, http.StatusForbidden, "DENIED", "this registry cache serves only the nodes of its clusters, and addresses in the setting mirror-from")
 		return
 	}
 	w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 	path, ok := strings.CutPrefix(r.URL.Path, "/v2/")
 	if !ok || path == "" { // clients first check whether this is a registry
 		if !ok && r.URL.Path != "/v2" {
-			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a mirror of registries: it answers below /v2/")
+			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a registry cache: it answers below /v2/")
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -150,6 +150,6 @@ func (c *rejectedClients) add(from netip.Addr, now time.Time, log *slog.Logger) 
 	client.Requests, client.Last = client.Requests+1, now
 	if now.Sub(c.warnedAt) > time.Minute {
 		c.warnedAt = now
-		log.Warn("images are refused: no node has this address; to give them, add it to the setting mirror-from", "from", from)
+		log.Warn("images are refused: no node has this address; to allow it, add it to the setting mirror-from", "from", from)
 	}
 }

@@ -37,12 +37,12 @@ const (
 func (u *upstream) serve(w http.ResponseWriter, r *http.Request, path string) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		writeRegistryError(w, http.StatusMethodNotAllowed, "UNSUPPORTED", "this mirror accepts no pushes")
+		writeRegistryError(w, http.StatusMethodNotAllowed, "UNSUPPORTED", "this registry cache accepts no pushes")
 		return
 	}
 	parts := pullPath.FindStringSubmatch(path)
 	if parts == nil || len(parts[1]) > maxNameLength || parts[2] == "tags" && parts[3] != "list" {
-		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this mirror serves manifests, blobs, referrers and lists of tags")
+		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this registry cache serves manifests, blobs, referrers and lists of tags")
 		return
 	}
 
@@ -58,7 +58,7 @@ func (u *upstream) serve(w http.ResponseWriter, r *http.Request, path string) {
 		}
 		repo.serveManifest(w, r, tagged.Digest)
 	case !sha256Digest.MatchString(ref):
-		writeRegistryError(w, http.StatusBadRequest, "DIGEST_INVALID", "this mirror knows digests of sha256 only")
+		writeRegistryError(w, http.StatusBadRequest, "DIGEST_INVALID", "this registry cache supports only sha256 digests")
 	case kind == "manifests":
 		repo.serveManifest(w, r, digest.Digest(ref))
 	case kind == "blobs":

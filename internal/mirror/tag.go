@@ -50,7 +50,7 @@ func (repo upstreamRepo) cachedLookup(ctx context.Context, tag string, fetch fun
 		case cached.Digest == "" || kind == fleet.NotFound || kind == fleet.Forbidden:
 			return current, err
 		}
-		m.Log.Info("a registry does not answer: a tag means what it meant last", "image", repo.String()+":"+tag, "since", checkedAt, "error", err)
+		m.Log.Info("a registry does not answer: the last known image of the tag is used", "image", repo.String()+":"+tag, "since", checkedAt, "error", err)
 		return cached, nil
 	})
 }
@@ -95,9 +95,9 @@ func (repo upstreamRepo) classifyError(err error) error {
 	case httpErr.StatusCode == http.StatusNotFound:
 		return fleet.Errorf(fleet.NotFound, "%s does not have it", repo.upstream.Name)
 	case httpErr.StatusCode == http.StatusUnauthorized || httpErr.StatusCode == http.StatusForbidden:
-		return fleet.Errorf(fleet.Forbidden, "%s does not give it without a login, or to this one: see the setting mirror-logins", repo.upstream.Name)
+		return fleet.Errorf(fleet.Forbidden, "%s requires a login, or rejects this one: see the setting mirror-logins", repo.upstream.Name)
 	case httpErr.StatusCode == http.StatusTooManyRequests:
-		return fleet.Errorf(fleet.Unavailable, "%s was asked too often: a login in the setting mirror-logins may have more", repo.upstream.Name)
+		return fleet.Errorf(fleet.Unavailable, "%s limits the rate of requests: a login in the setting mirror-logins may raise the limit", repo.upstream.Name)
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s answers %d %s", repo.upstream.Name, httpErr.StatusCode, http.StatusText(httpErr.StatusCode))
 }

@@ -33,7 +33,7 @@ func ParseMail(server, from string) (Mail, error) {
 		return m, fmt.Errorf("it is not written as smtp://USER:PASSWORD@HOST:587")
 	}
 	if _, err := netmail.ParseAddress(from); err != nil {
-		return m, fmt.Errorf("mail-from is no address to send from: %q", from)
+		return m, fmt.Errorf("mail-from is not a valid sender address: %q", from)
 	}
 	return m, nil
 }

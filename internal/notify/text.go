@@ -80,7 +80,7 @@ type line struct{ text, remedy string }
 // lines returns a line for each notice. formatRemedy formats the remedy of a notice that has begun.
 func (m Message) lines(formatRemedy func(fleet.Notice) string) (out []line) {
 	if m.Test {
-		return []line{{text: "This is a test. You will be told what needs a person, and when it is over."}}
+		return []line{{text: "This is a test. You will get a message when a problem needs you, and when it is over."}}
 	}
 	for _, n := range sortUrgentFirst(m.Begun) {
 		l := line{text: describeBegun(n)}

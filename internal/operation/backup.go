@@ -92,7 +92,7 @@ func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string,
 	case fleet.Elapsed(now, passed) < maxDrillAge:
 		return "", fleet.FaultDetail{}
 	case passed.Equal(c.BootstrappedAt):
-		return "nobody has ever tried whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
+		return "no restore test has ever shown whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
 	}
-	return "nobody has tried since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
+	return "no restore test has shown since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
 }

@@ -36,5 +36,5 @@ func (r *Runner) NotReadyReasonAfterBoot(ctx context.Context, s fleet.Server, bo
 	if err != nil || node.BootID == bootID {
 		return "", err
 	}
-	return "its kubelet has not said anything since the reboot", nil
+	return "its kubelet has not reported since the reboot", nil
 }

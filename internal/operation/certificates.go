@@ -29,7 +29,7 @@ func servedCertificates() []servedCertificate {
 		{"50000", false, 6 * time.Hour, "Talos", talosHint},
 		{APIPort, true, 30 * 24 * time.Hour, "the Kubernetes API", talosHint},
 		{KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ NodeReport) fleet.Advice {
-			return fleet.Advicef("Talos has it renewed at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
+			return fleet.Advicef("Talos renews it at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
 		}},
 	}
 }
@@ -82,7 +82,7 @@ func (r *Runner) certificateFaults(ctx context.Context, report ClusterReport) (a
 			if left := until.Sub(r.Now()); known && left < c.warnBefore {
 				found[i] = append(found[i], fleet.Fault{
 					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.warnBefore/4,
-					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.service, until.UTC().Format("2006-01-02 15:04")),
+					Reason: fmt.Sprintf("the certificate of %s on it expires on %s: clients then refuse it", c.service, until.UTC().Format("2006-01-02 15:04")),
 					Hint:   c.hint(report.Cluster, *n),
 					Detail: fleet.FaultDetail{Code: fleet.CertExpiring, Name: c.service, At: until},
 				})

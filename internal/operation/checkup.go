@@ -60,7 +60,7 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.MountPoint, Urgent: f.UsedPercent >= 95,
 				Reason: fmt.Sprintf("%s is %d %% full", f.MountPoint, f.UsedPercent),
 				Detail: fleet.FaultDetail{Code: fleet.DiskFilling, Name: f.MountPoint, Percent: int(f.UsedPercent)},
-				Hint:   fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.MountPoint)),
+				Hint:   fleet.Advicef("see what uses the space: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.MountPoint)),
 			})
 		}
 	}
@@ -108,7 +108,7 @@ func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, er
 		if left := ca.NotAfter.Sub(now); left < caExpiryWarning {
 			all = append(all, fleet.Fault{
 				Check: fleet.FaultCertificate + " " + ca.Component, Urgent: left < caExpiryUrgent,
-				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
+				Reason: fmt.Sprintf("the certificate authority of %s expires on %s: nothing that it has signed is trusted then", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
 				Hint:   caRenewalHint(cluster, ca.Component),
 				Detail: fleet.FaultDetail{Code: fleet.CAExpiring, Name: ca.Component, At: ca.NotAfter},
 			})
@@ -120,7 +120,7 @@ func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, er
 func caRenewalHint(cluster fleet.Cluster, api string) fleet.Advice {
 	switch api {
 	case "Talos", "Kubernetes":
-		return fleet.Advicef("exchange it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(api)))
+		return fleet.Advicef("rotate it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(api)))
 	}
-	return fleet.Advicef("move to a new cluster before that day: Talos %s cannot exchange this one while the cluster runs", cluster.TalosVersion)
+	return fleet.Advicef("move to a new cluster before that day: Talos %s cannot rotate this one while the cluster runs", cluster.TalosVersion)
 }

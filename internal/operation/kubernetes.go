@@ -159,7 +159,7 @@ func (r *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version
 	if err := r.Store.SetKubernetesVersions(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
-	return r.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+previous)
+	return r.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", the records had "+previous)
 }
 
 // RecordTalosVersion records the Talos version that all nodes of a cluster run, however they got it, so that the next node gets
@@ -184,7 +184,7 @@ func (r *Runner) RecordTalosVersion(ctx context.Context, clusterID, version stri
 	if err := r.Store.PatchCluster(ctx, previous, cluster); err != nil {
 		return err
 	}
-	return r.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", our records had "+previous.TalosVersion)
+	return r.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", the records had "+previous.TalosVersion)
 }
 
 // stillWantedVersion returns wanted, or "" if the cluster already runs that version or a later minor.

@@ -69,7 +69,7 @@ func (r *Runner) waitForNodeLeftDown(ctx context.Context, run *workflow.Run, pre
 		return nil
 	}
 	return workflow.Wait(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(previous.Kind).Noun), r.Paced(lockPollInterval)).
-		WithNote("To go on without it, cancel this and order it again").WithTimeout(r.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
+		WithNote("To continue without it, cancel this and start it again").WithTimeout(r.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
 }
 
 // failedNodeTimeout is how long a person has to repair a node that a failed operation left down.
@@ -88,7 +88,7 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 
 	if last != nil && last.ID != run.ID() {
 		if !last.State.IsFinal() { // it may take long: a CA rotation waits for people
-			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) has its place", waitingFor, last.ID, verb.ByKind(last.Kind).Noun), r.Paced(lockPollInterval))
+			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) goes first", waitingFor, last.ID, verb.ByKind(last.Kind).Noun), r.Paced(lockPollInterval))
 		}
 		if err := checkPrevious(*last); err != nil {
 			return err

@@ -28,7 +28,7 @@ func CheckSerial(s fleet.Server, serial string) error {
 	case s.Provider != fleet.HetznerCloud || serial == s.ProviderID:
 		return nil
 	case serial == "":
-		return fleet.Errorf(fleet.Refused, "the machine that answers at %s does not say its number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
+		return fleet.Errorf(fleet.Refused, "the machine that answers at %s does not report its server number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 			WithHint("nothing was changed on it. Check whose address this is; if it is the server's, tell Hetzner that its SMBIOS serial number is empty")
 	}

@@ -24,7 +24,7 @@ func TestACloudServerWithoutASerialNumberIsRefused(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 
 		op := l.Wait(t, l.StartPushInstall(t, "worker-1").ID, time.Minute)
-		if op.State != fleet.Failed || op.Cause.Code != fleet.CodeOtherMachine || !strings.Contains(op.Error, "does not say its number") {
+		if op.State != fleet.Failed || op.Cause.Code != fleet.CodeOtherMachine || !strings.Contains(op.Error, "does not report its server number") {
 			t.Errorf("the install is %s: %s", op.State, op.Error)
 		}
 		if m.Disks[0].BytesWritten() != written || !l.Server(t, "worker-1").Facts.At.IsZero() {

@@ -33,7 +33,7 @@ func (r *Runner) WaitForNetworkCanary(ctx context.Context, run *workflow.Run, re
 	if err := run.Set(ctx, networkKey, changes); err != nil {
 		return err
 	}
-	return r.acquireLock(ctx, run, lockKey, "another node of "+req.Cluster.Name+" to prove the change of the network", func(last fleet.Operation) error {
+	return r.acquireLock(ctx, run, lockKey, "another node of "+req.Cluster.Name+" to confirm that the network change works", func(last fleet.Operation) error {
 		return r.checkCanaryResult(ctx, run, req, last)
 	})
 }
@@ -71,7 +71,7 @@ func (r *Runner) checkCanaryResult(ctx context.Context, run *workflow.Run, req R
 	if s, err := r.Store.Server(ctx, canary.ServerID); err == nil {
 		name = s.Name
 	}
-	return fleet.Errorf(fleet.Refused, "%s has not got the config: it changes the network, and %s, which went first, has not proven that", req.Server.Name, name).
+	return fleet.Errorf(fleet.Refused, "%s has not got the config: it changes the network, and %s, which went first, has not confirmed that it works", req.Server.Name, name).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{name}}).
-		WithHint("see what became of the first: %s. When that is mended: %s", fleet.Command("operation show", canary.ID), RetryCommand(run))
+		WithHint("see what became of the first: %s. When that is fixed: %s", fleet.Command("operation show", canary.ID), RetryCommand(run))
 }

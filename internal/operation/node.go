@@ -96,7 +96,7 @@ func (r *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 	if why != "" {
 		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+r.diagnosticsSuffix(ctx, s), r.Paced(NodePollInterval)).WithTimeout(r.Paced(NodeReadyTimeout)).
 			WithCause(fleet.Cause{Code: code}).
-			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
+			WithHint("%sAsk the node: %s. When the node is healthy: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos
 // connectIfNode is like Connect but refuses a server that is not a node.
 func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
-		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
+		return nil, fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Ref()))
 	}
 	return r.Connect(ctx, s)
@@ -71,7 +71,7 @@ func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Ref()))
 	}
 	if allowed := details.Services[i].Can; !slices.Contains(allowed, action) {
-		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, serviceID).WithHint("%s", serviceActionHint(s, allowed))
+		return fleet.Errorf(fleet.Refused, "Talos does not allow you to %s service %s", action, serviceID).WithHint("%s", serviceActionHint(s, allowed))
 	}
 	if err := node.ControlService(ctx, serviceID, action); err != nil {
 		return err
@@ -83,7 +83,7 @@ func serviceActionHint(s fleet.Server, allowed []string) fleet.Advice {
 	if len(allowed) > 0 {
 		return fleet.Advicef("it can be done: %s", strings.Join(allowed, ", "))
 	}
-	return fleet.Advicef("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Command("server reboot", s.Ref()))
+	return fleet.Advicef("Talos restarts it by itself if it fails. To restart all services: %s", fleet.Command("server reboot", s.Ref()))
 }
 
 // Only files without secrets may be read. The per-process directories in /proc lead to all other files.

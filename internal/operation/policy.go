@@ -130,7 +130,7 @@ func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, 
 func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
 	switch inputs.last.State {
 	case fleet.Failed, fleet.Cancelled:
-		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To go on: %s", p.Progress.Talos, inputs.last.State, fleet.Command("operation retry", inputs.last.ID))
+		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To continue: %s", p.Progress.Talos, inputs.last.State, fleet.Command("operation retry", inputs.last.ID))
 		return status
 	case fleet.Asking:
 		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Waits for your answer: %s", inputs.last.Question.Title)

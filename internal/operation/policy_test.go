@@ -149,7 +149,7 @@ func TestAPolicyStopsAfterAFailureAndReportsIt(t *testing.T) {
 		}
 		said := 0
 		for _, e := range events {
-			if e.Verb == "policy.stop" && strings.Contains(e.Text, "How to go on, while gate shop says no?") {
+			if e.Verb == "policy.stop" && strings.Contains(e.Text, "Gate shop does not pass. What should happen?") {
 				said++
 			}
 		}

@@ -58,7 +58,7 @@ func (r *Runner) CheckQuorumWithout(ctx context.Context, req Request, overrideHi
 func QuorumLostError(req Request, v etcd.Votes, overrideHint fleet.Advice) error {
 	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would not answer until it is back", req.Server.Name, req.Cluster.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
-		WithHint("look at the other control planes first: %s. To do it all the same: %s", fleet.Command("cluster health", req.Cluster.Name), overrideHint)
+		WithHint("look at the other control planes first: %s. To do it anyway: %s", fleet.Command("cluster health", req.Cluster.Name), overrideHint)
 }
 
 // hasNoLiveVote reports whether the control plane is not an etcd member or is already down. If that cannot be determined, it
@@ -115,7 +115,7 @@ func (r *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 		case v.LosesQuorum():
 			blocker = QuorumLostError(req, v, overrideHint)
 		default:
-			blocker = r.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })
+			blocker = r.waitForHealthyMembers(req, view, "to be healthy without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })
 		}
 	}
 	if blocker == nil {

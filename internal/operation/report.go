@@ -179,7 +179,7 @@ func (r *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	return report
 }
 
-const skippedMessage = "it was not asked any more: the others took too long"
+const skippedMessage = "it was not checked: the others took too long"
 
 func (r *NodeReport) recordServices(services []talos.Service) {
 	for _, s := range services {

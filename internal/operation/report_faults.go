@@ -81,7 +81,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	}
 	if r.areControlPlanesFirewalled() {
 		fault := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
-			fleet.Advicef("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
+			fleet.Advicef("see whether a firewall blocks the manager, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
 		fault.Urgent, fault.Detail.Code = false, fleet.Firewalled
 		all = append(all, fault)
 	}
@@ -136,14 +136,14 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	switch {
 	case n.Problem == "" || n.Skipped || r.isFirewalled(n) && r.areControlPlanesFirewalled(): // healthy, unknown, or reported for the whole cluster
 	case n.Server.IsLost():
-		add(fleet.FaultTalos, "it was given up as lost", fleet.Advicef("give it a successor: %s. Without one: %s",
+		add(fleet.FaultTalos, "it was given up as lost", fleet.Advicef("replace it: %s. Without one: %s",
 			fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost")))
 	case r.isFirewalled(n):
 		add(fleet.FaultTalos, n.Problem,
 			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
 		all[0].Urgent, all[0].Detail.Code = false, fleet.Firewalled
 	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
-		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall keeps the manager away from it, before you reboot a server: %s", fleet.Command("server show", name)))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall blocks the manager, before you reboot a server: %s", fleet.Command("server show", name)))
 		all[0].Detail.Code = fleet.CutOff
 	case n.Server.Provider == fleet.Manual:
 		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen: %s", fleet.Command("server show", name)))
@@ -157,7 +157,7 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 		all[0].CausedBy = r.downVoterServerIDs()
 	}
 	if n.Joining && !r.joinedRecently(n) {
-		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("have it join anew: %s", fleet.Command("server renew-etcd", name)))
+		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("let it join again: %s", fleet.Command("server renew-etcd", name)))
 	}
 	for _, service := range n.UnhealthyServices {
 		id, state, _ := strings.Cut(service, ": ")
@@ -223,7 +223,7 @@ func (r ClusterReport) etcdFaults() []fleet.Fault {
 	case h.Voters == 0 && (len(r.Nodes) == 0 || r.areControlPlanesFirewalled()):
 		return nil // nothing runs yet, or other faults report it as unreachable
 	case h.Voters == 0:
-		return newFault("no control plane told of members", statusHint)
+		return newFault("no control plane listed the members", statusHint)
 	case h.Split:
 		return newFault("control planes list different members, it may be split; restore none of them before you know why", statusHint)
 	case h.Running < h.Quorum:

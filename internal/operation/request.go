@@ -143,7 +143,7 @@ func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (
 func (r *Runner) loadRequest(ctx context.Context, kind, ref string, options []byte) (def Definition, req Request, err error) {
 	def, req.Kind, req.etcd = r.definitionOf(kind), kind, &etcdCache{}
 	if def.Steps == nil || def.HandWritten {
-		return def, req, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
+		return def, req, fleet.Errorf(fleet.NotFound, "operation %s cannot be started in this way", kind)
 	}
 	if req.Options, err = def.ParseOptions(options); err != nil {
 		return def, req, err
@@ -191,7 +191,7 @@ func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (
 		if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
 			return nil
 		}
-		q.Text += " To go on, answer " + q.ExampleAnswer()
+		q.Text += " To continue, answer " + q.ExampleAnswer()
 		return workflow.Ask(q)
 	}}
 }

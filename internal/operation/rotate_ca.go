@@ -20,7 +20,7 @@ func (r *Runner) caRotationFaults(ctx context.Context, cluster fleet.Cluster) ([
 		return nil, err
 	}
 	return []fleet.Fault{{
-		Check: fleet.FaultAccess + " authorities", Reason: "its certificate authorities are half exchanged: nodes believe the old and the new ones",
+		Check: fleet.FaultAccess + " authorities", Reason: "its CA rotation is not finished: nodes trust both the old and the new CAs",
 		Hint: fleet.Advicef("finish it: %s", FinishRotationCommand(cluster, unfinished)),
 	}}, nil
 }

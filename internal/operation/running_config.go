@@ -132,7 +132,7 @@ func (r *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, err
 		return nil, err
 	}
 	if same, err := patches.Equivalent(n.running, n.persistent); err != nil || !same {
-		refused := fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", s.Hostname())
+		refused := fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged, or on trial", s.Hostname())
 		const wait = "a trial ends by itself after a minute. If it does not, reboot the node: "
 		if !s.IsNode() { // it is about to be adopted
 			return nil, refused.WithHint(wait+"talosctl -n %s reboot", s.Address())

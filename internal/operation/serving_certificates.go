@@ -100,7 +100,7 @@ func (r *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster)
 		reported[csr.Node] = true
 		all = append(all, fleet.Fault{
 			ServerID: s.ID, Node: csr.Node, Check: unapprovedCSRCheck,
-			Reason: "nobody has approved the certificate that its kubelet wants, and logs of its pods may fail: the request " + why,
+			Reason: "the serving certificate of its kubelet is not approved, and logs of its pods may fail: the request " + why,
 			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", csr.Name)),
 		})
 	}

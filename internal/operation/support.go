@@ -27,7 +27,7 @@ func (r *Runner) WriteSupportBundle(ctx context.Context, actor string, servers [
 		return err
 	}
 	for _, s := range servers {
-		if err := r.Audit(ctx, actor, "server.support", "server", s.ID, "what helps others was collected from "+s.Name); err != nil {
+		if err := r.Audit(ctx, actor, "server.support", "server", s.ID, "a support bundle was collected from "+s.Name); err != nil {
 			return err
 		}
 	}

@@ -336,7 +336,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 			t.Errorf("nobody is told that Kubernetes does not answer: %+v", all)
 		}
 		etcd, err := l.app.Operations.Etcd.Status(t.Context(), c.ID)
-		if said := strings.Join(etcd.Problems(), "\n"); err != nil || !strings.Contains(said, "no control plane says how etcd does") || strings.Contains(said, "quorum") {
+		if said := strings.Join(etcd.Problems(), "\n"); err != nil || !strings.Contains(said, "no control plane reports the state of etcd") || strings.Contains(said, "quorum") {
 			t.Errorf("of etcd it is said %q, %v", said, err)
 		}
 		for _, one := range all {

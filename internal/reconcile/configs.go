@@ -84,7 +84,7 @@ func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server,
 			}
 			r.scheduleCompareRetry(s)
 			if fleet.KindOf(err) != fleet.Unavailable && ctx.Err() == nil {
-				r.Log.Warn("not known what a node runs", "server", s.ID, "error", talos.ErrorText(err))
+				r.Log.Warn("cannot read the running config of a node", "server", s.ID, "error", talos.ErrorText(err))
 			}
 		})
 	}

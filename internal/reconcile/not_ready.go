@@ -133,7 +133,7 @@ func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Drive
 			return err
 		}
 		if used, _ := budget.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, r.Now()); used*share >= g.Limit.Calls {
-			return errors.New("the calls that are left are kept for people")
+			return errors.New("the remaining API calls are reserved for users")
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import "context"
 func (r *Reconciler) Prune(ctx context.Context) error {
 	events, operations, err := r.Store.Prune(ctx, r.Now().Add(-r.HistoryMaxAge), r.HistoryMaxCount)
 	if events+operations > 0 {
-		r.Log.Info("deleted what is long over", "events", events, "operations", operations)
+		r.Log.Info("deleted old records", "events", events, "operations", operations)
 	}
 	return err
 }

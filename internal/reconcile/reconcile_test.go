@@ -243,7 +243,7 @@ func (l *lab) checkManualUpgrade(t *testing.T, c fleet.Cluster) {
 	if s := l.server(t, "control-plane-1"); s.TalosVersion != talos || s.KubernetesVersion != runs {
 		t.Errorf("its control plane runs Talos %s, Kubernetes %s", s.TalosVersion, s.KubernetesVersion)
 	}
-	if said := l.eventTexts(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", our records had v1.13.9" {
+	if said := l.eventTexts(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", the records had v1.13.9" {
 		t.Errorf("the events say %q", said)
 	}
 	if said := l.eventTexts(t, "cluster.kubernetes"); len(said) != 1 || !strings.Contains(said[0], runs) {

@@ -139,7 +139,7 @@ func (sr *syncRound) storeListing(ctx context.Context, a fleet.Account, listing 
 	sr.owners.update(a, listing, result)
 	if result.Empty {
 		err = fleet.Errorf(fleet.Refused, "account %s lists no servers, though some are known: nothing was changed", a.Name).
-			WithHint("if they were really all given back, remove them one by one; else look at the account's rights, and sync again")
+			WithHint("if they were really all given back, remove them one by one; otherwise check the account's permissions, and sync again")
 	}
 	return result, err
 }
@@ -181,7 +181,7 @@ func (r *Reconciler) checkNoSharedServers(ctx context.Context, a fleet.Account, 
 			if err != nil {
 				return err
 			}
-			return fleet.Errorf(fleet.Conflict, "account %s lists server %s, which is account %s's: nothing was changed", a.Name, s.Name, owner.Name).
+			return fleet.Errorf(fleet.Conflict, "account %s lists server %s, which belongs to account %s: nothing was changed", a.Name, s.Name, owner.Name).
 				WithHint("if both are the same login or project, remove one: %s; if the server was moved, sync %s first", fleet.Command("account remove", a.Name), owner.Name)
 		}
 	}

@@ -81,7 +81,7 @@ func (r *Reconciler) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fle
 	}
 	answered, err := r.Operations.DetectUnadoptedNode(ctx, s)
 	if err != nil {
-		r.Log.Warn("not known whether a server runs as a node already", "server", s.ID, "error", err)
+		r.Log.Warn("cannot tell whether a server already runs as a node", "server", s.ID, "error", err)
 		return s
 	}
 	r.mu.Lock()

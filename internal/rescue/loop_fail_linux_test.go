@@ -191,7 +191,7 @@ func TestADiskThatFailsSaysSo(t *testing.T) {
 	disk := attachLoopDevice(t, path, diskSize)
 	st, err := h.write(t, rescue.WriteRequest{Token: "op1", Disk: disk, URL: src.URL + "/a.raw.zst"})
 	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "Input/output error") || !strings.Contains(err.Error(), "dev "+disk.Name+",") ||
-		!strings.Contains(fleet.HintOf(err), "exchange it (serial number LOOP)") {
+		!strings.Contains(fleet.HintOf(err), "replace it (serial number LOOP)") {
 		t.Errorf("it ended as %v; hint: %s\n%s", err, fleet.HintOf(err), st.Log)
 	}
 }

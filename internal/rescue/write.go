@@ -256,7 +256,7 @@ func (st WriteStatus) Err(w WriteRequest) error {
 	if st.Exit > 0 {
 		return fleet.Errorf(fleet.Refused, "write to disk %s stopped while %s: %s", w.Disk.ID(), st.Phase, lastLine).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{w.Disk}}).
-			WithHint("if the disk failed, ask Hetzner to exchange it (serial number %s); else retry the operation", w.Disk.Serial)
+			WithHint("if the disk failed, ask Hetzner to replace it (serial number %s); else retry the operation", w.Disk.Serial)
 	}
 	return fleet.Errorf(fleet.Unavailable, "write to disk %s was killed while %s", w.Disk.ID(), st.Phase).
 		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).

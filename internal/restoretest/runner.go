@@ -220,7 +220,7 @@ func (j job) unpack(ctx context.Context) (plane drill.ControlPlane, err error) {
 		return plane, j.workspace.WrapWriteError(err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != j.backup.Sum {
-		return plane, fleet.Errorf(fleet.Invalid, "it is not as it was made: its SHA-256 is %s, and was %s", got, j.backup.Sum)
+		return plane, fleet.Errorf(fleet.Invalid, "it has changed since it was made: its SHA-256 is %s, and was %s", got, j.backup.Sum)
 	}
 	return Unpack(j.workspace, io.NewSectionReader(file, 0, size), j.key, j.cluster.Name, j.backup)
 }

@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errNoDatabase = errors.New("it is no database of etcd")
+	errNoDatabase = errors.New("it is not an etcd database")
 	byteOrder     = binary.LittleEndian // on every platform that Talos supports
 )
 

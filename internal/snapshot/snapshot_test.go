@@ -74,7 +74,7 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 	}{
 		{"nothing", nil, "it is empty"},
 		{"a text", []byte("hello"), "cut short, or is something else"},
-		{"a text of the right size", bytes.Repeat([]byte("x"), 4096), "no database of etcd"},
+		{"a text of the right size", bytes.Repeat([]byte("x"), 4096), "not an etcd database"},
 		{"the end is missing", whole[:len(whole)-100], "cut short"},
 		{"pages are missing", plain[:3*4096], "cut short: it has 3 pages of"},
 		{"a byte is another one", changed, "its checksum"},

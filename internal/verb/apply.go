@@ -8,15 +8,15 @@ var Apply = Verb{
 	Short:   "Apply the saved settings to running nodes",
 	Options: ApplyOptions{},
 	Does: []string{
-		"The node gets the machine config that the settings make. What can change while it runs takes effect at once; Talos restarts the services that need it.",
+		"The node gets the machine config from the saved settings. What can change while it runs takes effect at once; Talos restarts the services that need it.",
 		"If a change needs a reboot, its pods move to other nodes first, and it reboots with the new config.",
 	},
 	Loses: "nothing on its disks. If it reboots, pods that move lose what they keep outside of volumes.",
 	Guards: append([]string{
-		"How its disks are encrypted stays as it is: with anything else, the node would not boot again.",
+		"Disk encryption is not changed: the node would not boot again.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: it has the config that it had."},
+		{nil, "nothing: its config is unchanged."},
 		{[]string{"give it the config"}, "the node may have the new config. What needs a reboot takes effect with the next one."},
 	},
 	RetryHelp: "It compares the configs again, and does what is left.",

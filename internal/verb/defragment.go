@@ -17,8 +17,8 @@ var Defragment = Verb{
 		"Only one member works at a time, and only while all others run.",
 		"No control plane is taken down meanwhile.",
 	},
-	CancelEffects: []CancelEffect{{nil, "nothing. Members that were done stay so."}},
-	RetryHelp:     "Members that were done are left out.",
+	CancelEffects: []CancelEffect{{nil, "nothing. Defragmented members stay defragmented."}},
+	RetryHelp:     "Defragmented members are skipped.",
 	Duration:      time.Minute,
 	Page: Page{
 		Keywords: "defrag compact database space",

@@ -21,7 +21,7 @@ var Encrypt = Verb{
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: the disks are as before, and the node takes pods again."},
 		{[]string{"change the keys"}, "a node that opens its disks with an old key, a new one, or both."},
-		{[]string{"make the volumes anew"}, "a node whose volumes are deleted all the same, once it was told to. It may wait for its machine config: try it again."},
+		{[]string{"make the volumes anew"}, "a node whose volumes are still deleted, if the order was already sent. It may wait for its machine config: try it again."},
 	},
 	RetryHelp: "The disks are compared again, and what is left is done.",
 	Duration:  10 * time.Minute,

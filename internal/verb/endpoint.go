@@ -9,7 +9,7 @@ var Endpoint = Verb{
 		"All running nodes get the new endpoint, the control planes first. No node reboots, but the API servers restart one after the other.",
 		"A node that does not answer keeps the old one: give the cluster the same endpoint again when it is back.",
 	},
-	Loses:    "kubeconfigs that people have still name the old endpoint. Before Talos 1.14, pods lose their tokens until they restart.",
-	Guards:   []string{"It does not begin while a node has a machine config that waits for its reboot, or tries one."},
+	Loses:    "existing kubeconfigs still name the old endpoint. Before Talos 1.14, pods lose their tokens until they restart.",
+	Guards:   []string{"It does not begin while a node has a staged machine config, or one on trial."},
 	Duration: 2 * time.Minute,
 }

@@ -9,7 +9,7 @@ import (
 var Install = Verb{
 	Kind: "server.install", Title: "Install Talos", ProgressTitle: "Installing", Noun: "install", HandWritten: true, StopsNode: true, Wipes: true,
 	Phases: []Phase{
-		{"to rescue", "until the rescue system has told of the machine", installSteps(PhasePrepare, PhaseRescue)},
+		{"to rescue", "until the rescue system has reported the hardware", installSteps(PhasePrepare, PhaseRescue)},
 		{"image", "the disk is chosen and written", installSteps(PhaseWrite)},
 		{"boot", "until Talos has its config", installSteps(PhaseBoot)},
 		{"Kubernetes", "until the node is Ready", installSteps(PhaseNode, PhaseJoin)},

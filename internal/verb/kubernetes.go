@@ -9,16 +9,16 @@ var Kubernetes = Verb{
 	Options: KubernetesOptions{},
 	Does: []string{
 		"All nodes fetch the new images first. Then the API servers are upgraded one after the other, the controller managers, the schedulers, kube-proxy, and the kubelets of all nodes.",
-		"The next one begins when the one before really runs the new version. No node reboots, and pods stay where they are.",
+		"The next one starts when the previous one runs the new version. No node reboots, and pods stay where they are.",
 		"At the end, CoreDNS, flannel and the other objects that Talos makes are brought up to date. Objects that are no longer in the machine configs stay, unless you want them deleted.",
 	},
 	Loses: "the version before: Kubernetes cannot go back to an older minor. Manual changes to the objects that Talos manages are lost too.",
 	Guards: []string{
-		"It begins only if all nodes are ready, etcd is whole, and the Talos of all nodes runs that Kubernetes.",
-		"If a node fails, no other is begun before you have said how to go on.",
+		"It begins only if all nodes are ready, etcd is healthy, and the Talos of every node supports that Kubernetes.",
+		"If a node fails, no other starts until you decide how to continue.",
 		"You can pause it, stop it after the node that is under way, and leave out workers.",
 	},
-	CancelEffects: []CancelEffect{{nil, "what was upgraded keeps the new version. The others run the one before: both work together. The settings keep what it has begun: the next apply gives that to the other nodes. To give it up within a minor, upgrade to the version before."}},
+	CancelEffects: []CancelEffect{{nil, "what was upgraded keeps the new version. The rest runs the previous one, and both work together. The new version stays in the settings: the next apply gives it to the other nodes. To undo it within a minor, upgrade to the previous version."}},
 	RetryHelp:     "What runs the new version by now is left alone. It is refused if the cluster's target version has changed since.",
 	Duration:      2 * time.Minute,
 	Page: Page{

@@ -22,11 +22,11 @@ var Leave = Verb{
 	},
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: it is a node as before, and takes pods again."},
-		{[]string{"move the endpoint"}, "a node as before, which takes pods again. If the cluster has got another endpoint, it keeps that."},
-		{[]string{"reset the server"}, "a server that is deleted all the same, once it was told to. Try it again to take it out of the records."},
+		{[]string{"move the endpoint"}, "a node as before, which takes pods again. If the endpoint has changed, the new one stays."},
+		{[]string{"reset the server"}, "a server that is still wiped, if the order was already sent. Try it again to take it out of the records."},
 		{[]string{"delete its node"}, "a server that is no node any more. Try it again to take it out of the records."},
 	},
-	RetryHelp: "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
+	RetryHelp: "If the server is wiped by now, it continues from there. Otherwise it starts over.",
 	Duration:  5 * time.Minute,
 	Page: Page{
 		Label: "Wipe and remove", Common: true, WorksWhenOff: true, Keywords: "delete leave take out decommission lost",

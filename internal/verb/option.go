@@ -171,7 +171,7 @@ func (v Verb) ParseOptions(data []byte) (any, error) {
 	for _, o := range v.OptionList() {
 		value := options.Elem().FieldByName(o.GoName)
 		if len(o.Values) > 0 && (o.Positional || !value.IsZero()) && !slices.Contains(o.Values, value.String()) {
-			return nil, v.optionsError(fmt.Sprintf("%s: %q is none of %s", o.Name, value, strings.Join(o.Values, ", ")))
+			return nil, v.optionsError(fmt.Sprintf("%s: %q is not one of %s", o.Name, value, strings.Join(o.Values, ", ")))
 		}
 	}
 	return options.Elem().Interface(), nil
@@ -196,5 +196,5 @@ func (v Verb) optionsError(reason string) error {
 	for _, o := range v.OptionList() {
 		names = append(names, o.Name)
 	}
-	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), reason).WithHint("it can be told %s", cmp.Or(strings.Join(names, ", "), "nothing"))
+	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), reason).WithHint("it accepts %s", cmp.Or(strings.Join(names, ", "), "nothing"))
 }

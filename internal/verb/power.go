@@ -13,7 +13,7 @@ var Power = Verb{
 	},
 	Loses:         "what its system has not written to disk, if it ran. Its pods stop without warning, and none is moved.",
 	Guards:        append([]string{"A control plane that was given up as lost is not switched on: it has the old etcd."}, downtimeGuards[1:]...),
-	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider does it all the same, once it was told to."}},
+	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider still does it, if the order was already sent."}},
 	RetryHelp:     "It starts over, unless the node came back.",
 	Duration:      3 * time.Minute,
 	Page: Page{

@@ -8,12 +8,12 @@ var Reboot = Verb{
 	Short:   "Reboot servers, and wait until their nodes are back",
 	Options: RebootOptions{},
 	Does: []string{
-		"The node takes no new pods, and its pods move to other nodes where possible. Then Talos reboots the server. A hard reboot is done by its provider: no pod moves, and nothing is stopped in order.",
+		"The node takes no new pods, and its pods move to other nodes where possible. Then Talos reboots the server. A hard reboot is done by its provider: no pod moves, and nothing shuts down cleanly.",
 		"The operation ends when the node answers after a new boot, Kubernetes says that it is Ready, and it takes pods again.",
 	},
 	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
 	Guards:        downtimeGuards,
-	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and takes pods again."}, {[]string{"reboot the server"}, "nothing. The server reboots all the same, once it was told to."}},
+	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and takes pods again."}, {[]string{"reboot the server"}, "nothing. The server still reboots, if the order was already sent."}},
 	RetryHelp:     "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
 	Duration:      4 * time.Minute,
 	Page: Page{

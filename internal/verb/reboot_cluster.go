@@ -5,7 +5,7 @@ var RebootCluster = Verb{
 	Kind: "cluster.reboot", Title: "Reboot the nodes", ProgressTitle: "Rebooting the nodes", Noun: "reboot", Alias: "restart", Part: "nodes",
 	Short:         "Reboot the nodes of clusters, one after the other",
 	Options:       RebootClusterOptions{},
-	Does:          []string{"One node after the other reboots, each as by the reboot of a single node. What waits for a reboot, takes effect: a machine config, or another Talos."},
+	Does:          []string{"The nodes reboot one after the other, with the same steps as a single node. A staged machine config or Talos version takes effect."},
 	Loses:         Reboot.Loses,
 	Guards:        rolloutGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have rebooted are back, and the others were not touched."}},

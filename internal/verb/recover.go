@@ -11,7 +11,7 @@ var Recover = Verb{
 	Short:   "Recover a cluster whose etcd has lost its quorum for good",
 	Options: RecoverOptions{},
 	Does: []string{
-		"This is for a cluster with too many control planes that never come back.",
+		"This is for a cluster that has permanently lost too many control planes.",
 		"The manager keeps a snapshot of the newest etcd data that is left. Then Talos deletes the data of etcd on all control planes that answer, and reboots them.",
 		"etcd starts from the snapshot on one of them, and the others join. Then the kubelets and the pods of kube-system restart.",
 		"If you give a snapshot, etcd starts from it instead.",

@@ -22,9 +22,9 @@ var Replace = Verb{
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: the old server is a node as before."},
 		{[]string{"assign the new server"}, "the new server in the cluster, as far as its install has come. The old one is a node as before."},
-		{[]string{"reset the server", "delete its node"}, "the old server is deleted all the same, once it was told to. Try it again: it goes on where it was."},
+		{[]string{"reset the server", "delete its node"}, "the old server is still wiped, if the order was already sent. Try it again: it continues where it stopped."},
 	},
-	RetryHelp: "It goes on where it was, and so does the install of the new server.",
+	RetryHelp: "It continues where it stopped, and so does the install of the new server.",
 	Duration:  20 * time.Minute,
 	Page: Page{
 		Label: "Replace with another server", Heading: "Replace %s", Common: true, WorksWhenOff: true, Keywords: "swap hardware broken lost",

@@ -12,7 +12,7 @@ var Reset = Verb{
 	Short:   "Delete the data of nodes, or some of their volumes",
 	Options: ResetOptions{},
 	Does: []string{
-		"The pods of the node move to other nodes. A control plane leaves etcd if its data of etcd goes. Then Talos deletes its volumes and reboots.",
+		"The pods of the node move to other nodes. A control plane leaves etcd if its etcd data is deleted. Then Talos deletes its volumes and reboots.",
 		"Without its machine config (volume STATE), the server is no node any more. It keeps its place in the cluster here: install it again, or take it out.",
 		"If the machine config stays, the node comes back with empty volumes, and takes pods again.",
 	},
@@ -22,8 +22,8 @@ var Reset = Verb{
 		"A control plane that etcd needs for its quorum, or its last member, is not reset, unless you accept that.",
 		"If the server comes back with its data, the operation fails and says so.",
 	},
-	CancelEffects: []CancelEffect{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is deleted all the same, once it was told to."}},
-	RetryHelp:     "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
+	CancelEffects: []CancelEffect{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is still deleted, if the order was already sent."}},
+	RetryHelp:     "If the server is wiped by now, it continues from there. Otherwise it starts over.",
 	Duration:      5 * time.Minute,
 	Page: Page{
 		Keywords: "wipe erase volumes disks",

@@ -16,10 +16,10 @@ var Rollback = Verb{
 		"A control plane does not go back to a Talos whose etcd cannot read the current data.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: it runs the Talos that it ran."},
-		{[]string{"boot the Talos before"}, "nothing. The node reboots all the same, once it was told to."},
+		{nil, "nothing: its Talos version is unchanged."},
+		{[]string{"boot the Talos before"}, "nothing. The node still reboots, if the order was already sent."},
 	},
-	RetryHelp: "If the node runs the Talos before by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp: "If the node runs the previous Talos by now, it is only waited for. Otherwise it starts over.",
 	Duration:  4 * time.Minute,
 	Page: Page{
 		Keywords: "downgrade undo previous version",

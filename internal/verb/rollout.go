@@ -14,7 +14,7 @@ func (o RolloutOptions) MaxParallel() string { return o.AtOnce }
 // rolloutGuards are the safeguards of every roll-out.
 var rolloutGuards = append([]string{
 	"Workers go first, then control planes, one by one, and the leader of etcd last. The next node starts when the previous one is back and healthy.",
-	"If a node fails, no other is begun before you have said how to go on.",
+	"If a node fails, no other starts until you decide how to continue.",
 	"You can pause it, stop it after the nodes in progress, and leave out nodes.",
 }, downtimeGuards...)
 

@@ -8,7 +8,7 @@ import (
 
 // RotateCA replaces a cluster's certificate authorities.
 var RotateCA = Verb{
-	Kind: "cluster.rotate-ca", Title: "Exchange the certificate authorities", ProgressTitle: "Exchanging the certificate authorities", Noun: "exchange of authorities", Part: "authorities", Reconfigures: true,
+	Kind: "cluster.rotate-ca", Title: "Rotate the certificate authorities", ProgressTitle: "Rotating the certificate authorities", Noun: "CA rotation", ReleasedNoun: "exchange of authorities", Part: "authorities", Reconfigures: true,
 	Short:   "Rotate the Talos and Kubernetes certificate authorities (CA rotation)",
 	Options: RotateCAOptions{},
 	Does: []string{
@@ -16,19 +16,19 @@ var RotateCA = Verb{
 		"The Kubernetes API servers restart three times, one after the other. So do all kubelets; pods stay where they are.",
 		"Pods keep the CA that they started with, and cannot use the Kubernetes API until they restart. Those of kube-system are restarted at once, as by kubectl rollout restart.",
 	},
-	Loses: "access: talosconfigs and kubeconfigs that people have stop working in the middle, when the new authorities begin to issue certificates. Fetch new ones then: they work at once. Nodes accept the keys of the old ones until the end. This is how you revoke access.",
+	Loses: "access: existing talosconfigs and kubeconfigs stop working halfway, when the new CAs begin to issue certificates. Fetch new ones then: they work at once. Nodes accept the keys of the old ones until the end. This is how you revoke access.",
 	Guards: []string{
 		"It begins only if all nodes answer, and waits for a node that is down: it would be locked out.",
-		"The new authorities are stored before the first node gets them, and the old ones are kept until no node needs them.",
+		"The new CAs are stored before the first node gets them, and the old ones are kept until no node needs them.",
 		"No control plane is taken down meanwhile.",
 	},
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: all is as it was."},
-		{[]string{"have all nodes believe them"}, "nodes that trust both the old and the new CAs. All access goes on. To finish it, exchange them again: it goes on with the same new ones."},
-		{[]string{"issue certificates by them"}, "nodes with certificates of the new authorities. Files that people have do not work any more: fetch new ones. Nodes still accept the old keys. To finish it, exchange them again: it goes on with the same new ones."},
+		{nil, "nothing: the cluster is unchanged."},
+		{[]string{"have all nodes believe them"}, "nodes that trust both the old and the new CAs. All access still works. To finish it, rotate them again: it continues with the same new CAs."},
+		{[]string{"issue certificates by them"}, "nodes with certificates from the new CAs. Existing talosconfigs and kubeconfigs no longer work: fetch new ones. Nodes still accept the old keys. To finish it, rotate them again: it continues with the same new CAs."},
 		{[]string{"forget the old ones"}, "nodes that may still accept the keys of old files. To finish it, try it again."},
 	},
-	RetryHelp: "It goes on with the same new authorities. Nodes that have them already are left alone.",
+	RetryHelp: "It continues with the same new CAs. Nodes that have them already are left alone.",
 	Duration:  2 * time.Minute,
 	Page: Page{
 		Label: "Renew the certificates", Heading: "Renew the certificates of %s", Keywords: "certificate CA rotation rotate authorities revoke",

@@ -13,7 +13,7 @@ var Shutdown = Verb{
 	},
 	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay do not run while the server is off.",
 	Guards:        downtimeGuards,
-	CancelEffects: []CancelEffect{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server shuts down all the same, once it was told to."}},
+	CancelEffects: []CancelEffect{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server still shuts down, if the order was already sent."}},
 	RetryHelp:     "It starts over, unless the server is off.",
 	Duration:      2 * time.Minute,
 	Page: Page{

@@ -14,14 +14,14 @@ var Upgrade = Verb{
 	},
 	Loses: "nothing on its disks except the previous Talos version. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
 	Guards: append([]string{
-		"The new version must support the Kubernetes of the cluster, and take the machine config of the node.",
+		"The new version must support the Kubernetes of the cluster, and accept the machine config of the node.",
 		"Nothing is installed before the pods have left, and never twice without a reboot between.",
-		"If the new Talos does not start, the node goes back to the one before by itself, and the operation fails.",
+		"If the new Talos does not start, the node returns to the previous one by itself, and the operation fails.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: it runs the Talos that it ran."},
+		{nil, "nothing: its Talos version is unchanged."},
 		{[]string{"install Talos"}, "the new Talos may be installed. Then the node runs it from its next reboot on."},
-		{[]string{"reboot into it"}, "nothing. The node reboots all the same, once it was told to."},
+		{[]string{"reboot into it"}, "nothing. The node still reboots, if the order was already sent."},
 	},
 	RetryHelp: "If the node runs the new Talos by now, it is only waited for. Otherwise it starts over.",
 	Duration:  6 * time.Minute,

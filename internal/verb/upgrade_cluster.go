@@ -6,12 +6,12 @@ var UpgradeCluster = Verb{
 	Short:   "Upgrade Talos on the nodes of clusters, one after the other",
 	Options: UpgradeClusterOptions{},
 	Does: []string{
-		"The version is saved as the cluster's target version. Then one node after the other is upgraded, each as by the upgrade of a single node.",
-		"If the version is more than one minor away, all nodes go to the minor between first. Kubernetes keeps its version, unless you name one: then it follows, minor by minor.",
+		"The version is saved as the cluster's target version. Then one node after the other is upgraded, with the same steps as a single node.",
+		"If the version is more than one minor away, all nodes first go through the minors in between. Kubernetes keeps its version, unless you name one: then it follows, minor by minor.",
 	},
 	Loses:         Upgrade.Loses,
 	Guards:        append([]string{Upgrade.Guards[0], Upgrade.Guards[2]}, rolloutGuards...),
-	CancelEffects: []CancelEffect{{nil, "nodes that were upgraded run the new Talos, and the others the one before. Both work together."}},
+	CancelEffects: []CancelEffect{{nil, "nodes that were upgraded run the new Talos, and the others the previous one. Both work together."}},
 	RetryHelp:     "Nodes that run the version by now are left alone.",
 	Duration:      Upgrade.Duration,
 	Page: Page{

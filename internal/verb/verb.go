@@ -30,6 +30,7 @@ type Verb struct {
 	Title         string // button label: "Reboot"
 	ProgressTitle string // while it runs: "Rebooting"
 	Noun          string // "reboot", as in "its reboot stopped"
+	ReleasedNoun  string // an earlier Noun that the word of a condition keeps, because clients of the API read it
 	Short         string // summary for command lists: "Reboot a server"
 	Alias         string // optional second name of the command
 

@@ -112,7 +112,7 @@ func TestADiskIsOursOnlyIfItHoldsJustOurInstall(t *testing.T) {
 		}, "names no cluster"},
 		{"a user's volume", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Partitions = append(d.Partitions, fleet.Partition{Number: 7, Label: "u-data", SizeBytes: 100e9, FSType: "xfs"})
-		}, "u-data 100 GB xfs on it is none of Talos"},
+		}, "u-data 100 GB xfs on it does not belong to Talos"},
 		{"an array in one of the partitions", func(f *fleet.Facts, _ *fleet.Disk, _ *fleet.InstallRecord) {
 			f.Arrays = []fleet.Array{{Kind: "lvm", Name: "vg0", Members: []string{"nvme0n1p5"}}}
 		}, "LVM volume group vg0"},

@@ -39,7 +39,7 @@ func HoldsOnlyTalos(f fleet.Facts, d fleet.Disk, cluster, clusterID string) (onl
 
 	for _, p := range d.Partitions {
 		if !p.HasTalosLabel() {
-			return false, fmt.Sprintf("partition %s on it is none of Talos' own", describePartition(p))
+			return false, fmt.Sprintf("partition %s on it does not belong to Talos", describePartition(p))
 		}
 	}
 

@@ -33,7 +33,7 @@ func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []
 		}
 		fmt.Fprintf(&b, "disk %s%s: %s.\n", l.Name, lost, strings.Join(l.Effects, "; "))
 	}
-	q.Text = b.String() + "To go on, answer with " + q.ExampleAnswer()
+	q.Text = b.String() + "To continue, answer with " + q.ExampleAnswer()
 	return q
 }
 
@@ -49,7 +49,7 @@ func diskByAnswerName(f fleet.Facts, name string) fleet.Disk {
 // diskChoiceQuestion asks which disk to install on, if the records name none or a missing one. It shows what each choice would
 // lose. ok is false if there is no candidate.
 func diskChoiceQuestion(s fleet.Server, cause error) (q fleet.Question, ok bool) {
-	q.Title = fmt.Sprintf("On which disk is Talos to be installed? %s", fleet.AsSentence(cause.Error()))
+	q.Title = fmt.Sprintf("On which disk should Talos be installed? %s", fleet.AsSentence(cause.Error()))
 	var b strings.Builder
 	b.WriteString(q.Title + "\n")
 	for _, d := range candidateDisks(s) {

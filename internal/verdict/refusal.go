@@ -29,7 +29,7 @@ func (in *Input) checkDiskResponds(d fleet.Disk) error {
 	}
 	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", DiskAnswerName(d), in.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", in.Server.Ref(), "--disk", "WWID"))
+		WithHint("ask Hetzner to replace it, or install on another one: %s", fleet.Command("server assign", in.Server.Ref(), "--disk", "WWID"))
 }
 
 // checkTools rejects up front an install that would stop halfway for lack of a program. Facts from before tools were recorded pass.

@@ -105,7 +105,7 @@ func Predict(in Input) Verdict {
 func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 	d, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks)
 	if ephemeralWWID := s.Assignment.EphemeralWWID(); err == nil && ephemeralWWID != "" && d.WWID == ephemeralWWID {
-		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is the one to install on, and is meant for EPHEMERAL, too (wwid:%s)", DiskAnswerName(d), s.Name, ephemeralWWID).
+		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is both the install disk and the disk for EPHEMERAL (wwid:%s)", DiskAnswerName(d), s.Name, ephemeralWWID).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{d}}).
 			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Command("server assign", s.Ref(), "--ephemeral-disk", "''"))
 	}
@@ -129,7 +129,7 @@ func (in *Input) mayOverwrite(d fleet.Disk) (ok bool, reason string) {
 	}
 	ours, reason := IsOurInstall(f, d, in.Server.Installed, in.LastClusterID)
 	if !ours && !d.IsBlank() {
-		return false, fmt.Sprintf("disk %s is not taken for ours: %s", DiskAnswerName(d), reason)
+		return false, fmt.Sprintf("disk %s does not count as ours: %s", DiskAnswerName(d), reason)
 	}
 	return ours, ""
 }

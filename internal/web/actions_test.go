@@ -126,7 +126,7 @@ func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
 	reboot := at("control-plane-1", "reboot")
 	l.get(t, reboot+"?ask=now", http.StatusOK).assertText(t, "it cannot start", "tick “Accept that etcd loses its quorum” under “More”")
 	l.submit(t, l.get(t, reboot, http.StatusOK), reboot, oneValue("loseQuorum", "true"), http.StatusUnprocessableEntity).
-		assertText(t, "The Kubernetes API does not answer until the node is back", "Type control-plane-1 to go on")
+		assertText(t, "The Kubernetes API does not answer until the node is back", "Type control-plane-1 to continue")
 	l.submit(t, l.get(t, "/servers/control-plane-1", http.StatusOK), reboot, nil, http.StatusPreconditionFailed).assertText(t, "Accept that etcd loses its quorum")
 	l.postNoRedirect(t, reboot, url.Values{"dry": {"true"}, "loseQuorum": {"true"}, "confirm": {"control-plane-1"}})
 	if options := l.startedOptions(t, verb.Reboot); options != nil {
@@ -160,7 +160,7 @@ func TestAQuickClickDoesNotSkipAWarning(t *testing.T) {
 		fill       url.Values
 		want       []string
 	}{
-		{verb.Rollback, rollback, rollback, nil, []string{"worker-1: Nobody here has upgraded it", "Take server worker-1 from Talos v1.13.9 back to the one before."}},
+		{verb.Rollback, rollback, rollback, nil, []string{"worker-1: This manager has not upgraded it", "Take server worker-1 from Talos v1.13.9 back to the one before."}},
 		{verb.Apply, "/apply?server=worker-2", "/apply", oneValue("mode", verb.ApplyReboot), []string{"worker-2: It reboots for that"}},
 	} {
 		p := l.submit(t, l.get(t, tc.page, http.StatusOK), tc.post, tc.fill, http.StatusConflict)

@@ -102,7 +102,7 @@ func (l *lab) addClusterProblems(t testing.TB, c fleet.Cluster) {
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{
 		{Check: "etcd", Reason: "2 of 3 members run", Urgent: true, Since: ago(0), Hint: fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", "big"))},
 		{ServerID: s.ID, Node: s.Hostname(), Check: "talos", Reason: "Talos does not answer", Urgent: true, Since: ago(3 * time.Hour), Hint: fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", s.Name, "--hard"))},
-		{ServerID: s.ID, Node: s.Hostname(), Check: "disk /var", Reason: "/var is 91 % full", Since: ago(50 * time.Hour), Hint: fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 /var", s.Address()))},
+		{ServerID: s.ID, Node: s.Hostname(), Check: "disk /var", Reason: "/var is 91 % full", Since: ago(50 * time.Hour), Hint: fleet.Advicef("see what uses the space: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 /var", s.Address()))},
 		{Check: "kubernetes", Reason: "it did not answer", Urgent: true, Since: ago(30 * time.Hour)},
 	}, nil, nil))
 	all, err := l.store.Faults(t.Context(), c.ID, time.Time{})

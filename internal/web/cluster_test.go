@@ -280,7 +280,7 @@ func TestGrantedAccessIsListed(t *testing.T) {
 	big := l.addBigCluster(t)
 	at := "/clusters/" + big.ID
 	p := l.get(t, at+"/access", http.StatusOK)
-	p.assertText(t, "os:admin", "a year from its download", "127.0.0.10", "Nobody downloaded one yet")
+	p.assertText(t, "os:admin", "a year from its download", "127.0.0.10", "None was downloaded yet")
 	r, err := l.browser.PostForm(l.server.URL+at+"/talosconfig", nil)
 	must(t, err)
 	r.Body.Close()
@@ -293,7 +293,7 @@ func TestGrantedAccessIsListed(t *testing.T) {
 	p = l.get(t, at+"/access", http.StatusOK)
 	p.assertText(t, "admin: talos, os:admin, until", "the dashboard: talos, os:reader, ends on", "Downloaded by admin")
 	r, err = l.browser.PostForm(l.server.URL+at+"/talosconfig", url.Values{"form": {"talosconfig"}, "days": {"soon"}})
-	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "is no number of days")
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "is not a number of days")
 	events, err := l.store.Events(t.Context(), store.EventFilter{Verb: "cluster.talosconfig"})
 	if err != nil || len(events) != 2 {
 		t.Errorf("%d events, %v", len(events), err)
@@ -344,5 +344,5 @@ func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)
-	p.assertText(t, "without a quorum etcd changes no member")
+	p.assertText(t, "without a quorum, etcd cannot change its members")
 }

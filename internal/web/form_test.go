@@ -176,7 +176,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	l.populate(t)
 	asking, failed := l.operationsOf(t, "server-2")[0], l.operationsOf(t, "server-3")[0]
 	p := l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.assertText(t, "It asks before it continues", "is not blank: ext4. To go on, answer with S123", "Your answer")
+	p.assertText(t, "It asks before it continues", "is not blank: ext4. To continue, answer with S123", "Your answer")
 	l.submit(t, p, "/operations/"+asking.ID+"/answer", url.Values{"answer": {"S123"}, "asked": {"an earlier question"}}, http.StatusConflict).assertText(t, "The question has changed")
 	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " "), http.StatusUnprocessableEntity).assertText(t, "No answer was given")
 	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertNoText(t, "Your answer")

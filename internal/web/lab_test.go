@@ -297,7 +297,7 @@ func (l *lab) addOperations(t testing.TB, cluster fleet.Cluster) {
 	}
 	for i, c := range []workflow.Change{
 		{State: fleet.Waiting, WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Done: ptr(int64(500e6)), Total: ptr(int64(1e9)), Unit: ptr("bytes")},
-		{State: fleet.Asking, Question: &fleet.Question{Text: "The disk nvme0n1 of server server-2 is not blank: ext4. To go on, answer with S123", Title: "The disk of server server-2 is not blank", Answers: []string{"S123"}}},
+		{State: fleet.Asking, Question: &fleet.Question{Text: "The disk nvme0n1 of server server-2 is not blank: ext4. To continue, answer with S123", Title: "The disk of server server-2 is not blank", Answers: []string{"S123"}}},
 		{State: fleet.Failed, Error: ptr("write the image: the disk is gone"), Hint: ptr("look at the server's disks"), Finished: ptr(time.Now())},
 		{State: fleet.Succeeded, Finished: ptr(time.Now())},
 		{State: fleet.Cancelled, Finished: ptr(time.Now())},

@@ -60,7 +60,7 @@ func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error)
 // logout ends the session.
 func (s *site) logout(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.Logout(w, r); err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "this browser is logged out, but a copy of its session would still be taken: %w", err).WithHint("%s", fleet.AdviceOf(err))
+		return fleet.Errorf(fleet.KindOf(err), "this browser is logged out, but a copy of its session would still be accepted: %w", err).WithHint("%s", fleet.AdviceOf(err))
 	}
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 	return nil

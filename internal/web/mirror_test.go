@@ -19,7 +19,7 @@ func seedMirrorImages(t testing.TB, dir string) {
 	tag := map[string]any{"type": "application/vnd.oci.image.index.v1+json", "digest": "sha256:" + strings.Repeat("a", 64), "size": 600, "asked": now, "used": now}
 	known := map[string]any{
 		"docker.io/library/" + strings.Repeat("a-very-long-name", 8): map[string]any{"given": 12, "fetched": 12, "last": now.Add(-time.Hour)},
-		"ghcr.io/owner/private": map[string]any{"last": now.Add(-time.Minute), "lacked": "ghcr.io does not give it without a login, or to this one: see the setting mirror-logins", "lackedAt": now},
+		"ghcr.io/owner/private": map[string]any{"last": now.Add(-time.Minute), "lacked": "ghcr.io requires a login, or rejects this one: see the setting mirror-logins", "lackedAt": now},
 	}
 	for i, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "pause", "etcd"} {
 		known["registry.k8s.io/"+name] = map[string]any{
@@ -53,5 +53,5 @@ func TestTheMirrorPageListsServedAndFailedImages(t *testing.T) {
 	l := newLab(t)
 	l.seedMirrorPage(t)
 	p := l.get(t, "/mirror", http.StatusOK)
-	p.assertText(t, "registry.k8s.io/kube-apiserver", "v1.35.8, v1.35.9, v1.36.1 and 1 more", "3 GB", "ghcr.io does not give it without a login", "10.9.8.1 and 2 more")
+	p.assertText(t, "registry.k8s.io/kube-apiserver", "v1.35.8, v1.35.9, v1.36.1 and 1 more", "3 GB", "ghcr.io requires a login", "10.9.8.1 and 2 more")
 }

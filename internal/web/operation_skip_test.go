@@ -25,7 +25,7 @@ func TestAStepIsSkipped(t *testing.T) {
 	id := l.addWaitingInstall(t, "web-1", cluster, begun)
 	page, action := "/operations/"+id, "/operations/"+id+"/skip"
 	p := l.get(t, page, http.StatusOK)
-	p.assertText(t, "What is not done:", "Nobody waits for the node to be Ready", "Skip “wait for Kubernetes”")
+	p.assertText(t, "What is not done:", "The manager does not wait for the node", "Skip “wait for Kubernetes”")
 	stale := p
 	p = l.submit(t, p, action, nil, http.StatusOK)
 

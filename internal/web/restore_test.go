@@ -95,7 +95,7 @@ func TestARestoreTestIsRecordedAndDoesNotKeepTheKey(t *testing.T) {
 	l.waitForRestoreTest(t).assertText(t, "Not started", "cannot be fetched", "talos-manager cluster backup drill prod --identity prod-backup.key")
 	must(t, os.Truncate(file, 1000))
 	l.submit(t, p, form, url.Values{"text": {secret}}, http.StatusOK)
-	l.waitForRestoreTest(t).assertText(t, "Failed", "it is not as it was made", "Back up again…")
+	l.waitForRestoreTest(t).assertText(t, "Failed", "it has changed since it was made", "Back up again…")
 
 	l.get(t, l.at+"/backups", http.StatusOK).assertText(t, "Failed", "Not started", "By admin, with prod.tar.age")
 	l.assertNotKept(t, secret[16:60])

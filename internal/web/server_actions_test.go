@@ -88,7 +88,7 @@ func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
 	l.submitServerAction(t, "rack-70", "probe", nil, http.StatusOK).assertText(t, "192.0.2.70", "rescue system")
 
 	p := l.submitServerAction(t, "rack-70", "move", oneValue("address", "rack-70.example.com"), http.StatusUnprocessableEntity)
-	if p.assertText(t, "is no address"); defaultFormValues(p.form(t, page+"/move")).Get("address") != "rack-70.example.com" {
+	if p.assertText(t, "is not an IP address"); defaultFormValues(p.form(t, page+"/move")).Get("address") != "rack-70.example.com" {
 		t.Error("what was typed is gone")
 	}
 	l.submit(t, p, page+"/move", oneValue("address", "192.0.2.71"), http.StatusOK).assertText(t, "rack-70 is reached at 192.0.2.71:22 now", "SSH at 192.0.2.71:22")

@@ -150,7 +150,7 @@ func (l *lab) seedServerPages(t testing.TB) []string {
 	must(t, l.store.SetState(ctx, node.ID, fleet.Known, fleet.Unhealthy))
 	must(t, l.store.SetInstalled(ctx, node.ID, fleet.InstallRecord{Disk: "eui.0000000000000044", Serial: "S123", ClusterID: cluster.ID, Cluster: "tabs", At: time.Now().Add(-time.Hour)}))
 	l.addLayerPatches(t, "tabs", "tab-node-1")
-	for _, text := range []string{"disk: disk naa.01 (WDC WD40, 4000 GB, serial number WD1) was exchanged for naa.02 (WDC WD40, 4000 GB, serial number WD2)", "memory: its memory was 128 GB and is 64 GB now"} {
+	for _, text := range []string{"disk: disk naa.01 (WDC WD40, 4000 GB, serial number WD1) was replaced by naa.02 (WDC WD40, 4000 GB, serial number WD2)", "memory: its memory was 128 GB and is 64 GB now"} {
 		_, err := l.store.AddEvent(ctx, fleet.Event{Actor: "admin", Verb: "server.changed", Subject: "server", TargetID: used.ID, Text: text})
 		must(t, err)
 	}

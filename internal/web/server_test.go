@@ -64,9 +64,9 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		}
 	}
 
-	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: it asks", "The rescue system of server used-1 lacks mdadm. To go on, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
+	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: it asks", "The rescue system of server used-1 lacks mdadm. To continue, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
 	overview := l.get(t, "/servers/used-1", http.StatusOK)
-	overview.assertText(t, "Found changed", "was exchanged for naa.02", "Talos ran here by UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "this boot came from it", "off by 1 min 35 s")
+	overview.assertText(t, "Found changed", "was replaced by naa.02", "Talos ran here by UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "this boot came from it", "off by 1 min 35 s")
 	overview.assertNoText(t, "perl")
 	if strings.Contains(textOf(p.byID("disk-sdc")), "What an install") {
 		t.Error("a disk that an install leaves alone has a fate")

@@ -67,7 +67,7 @@ func TestAPausedReplicaIsFencedAndItsStepNotCompletedTwice(t *testing.T) {
 		if err != nil || !slices.Equal(after.Steps, op.Steps) || after.Steps[0].Attempts != 2 {
 			t.Errorf("steps are %+v, before the late write they were %+v (%v)", after.Steps, op.Steps, err)
 		}
-		if got := l.logLines(t, id); len(got) != 1 || !strings.Contains(got[0], "the program that ran it stopped without a message") {
+		if got := l.logLines(t, id); len(got) != 1 || !strings.Contains(got[0], "the manager that ran it stopped without a message") {
 			t.Errorf("log is %q", got)
 		}
 	})

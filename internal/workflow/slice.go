@@ -179,7 +179,7 @@ func (r *Run) beginStep(ctx context.Context, steps []Step, i int) error {
 		return nil
 	}
 	if r.takenOver && st.State == fleet.Running {
-		r.logf("warn", "step %q goes on: the program that ran it stopped without a message", st.Name)
+		r.logf("warn", "step %q continues: the manager that ran it stopped without a message", st.Name)
 	}
 	c := r.enterStepChange(steps[i].Name, true)
 	if recorded < len(steps) {

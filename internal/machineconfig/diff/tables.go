@@ -50,7 +50,7 @@ const (
 	reasonInstallOnly   = "it is used when Talos is installed or upgraded, not by a node that runs"
 	reasonCreateOnly    = "it is used when the volume is created; one that exists stays as it is"
 	reasonGrowOnly      = "it is used when the volume is created; one that exists can only grow, when the node boots"
-	reasonNotUpdated    = "Talos creates objects that are missing and leaves those that exist; `talosctl upgrade-k8s` updates them"
+	reasonNotUpdated    = "Talos creates objects that are missing and leaves existing ones alone; `talosctl upgrade-k8s` updates them"
 	reasonEtcdStart     = "etcd reads it when it starts, and Talos does not restart etcd for a change"
 	reasonStaysMounted  = "a disk that is mounted stays so until the node boots"
 	reasonReadAtUnlock  = "it is applied when the volume is unlocked"

@@ -60,7 +60,7 @@ var nonTalosTextTypes = []fileType{
 		description: "a certificate or key by itself", hint: expectConfigHint, secretsHint: "name the secrets bundle; of the PKI folder of a kubeadm cluster, talos-manager secrets generate --from-kubernetes-pki makes one",
 		matchText: regexp.MustCompile(`^\s*-----BEGIN [A-Z0-9 ]+-----`).MatchString,
 	},
-	{description: "a template that nobody has filled in: it has {{ }}", hint: "fill it in first, for example with helm template; in patches, variables are written as ${name}", matchText: isUnrenderedTemplate, checkAlways: true},
+	{description: "a template that was not filled in: it has {{ }}", hint: "fill it in first, for example with helm template; in patches, variables are written as ${name}", matchText: isUnrenderedTemplate, checkAlways: true},
 }
 
 // nonTalosYAMLTypes are recognized by the keys of their documents.

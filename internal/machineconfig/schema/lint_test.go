@@ -116,7 +116,7 @@ func TestFindingsOfOperations(t *testing.T) {
 		{"a path that no version has", "v1.9", "- op: remove\n  path: /machine/netwrk/hostname\n", []string{"2:9: error: no Talos version has machine.netwrk; did you mean network?"}},
 		{"a path that is too new", "v1.7", "- op: add\n  path: /machine/features/imageCache\n  value: {}\n", []string{"2:9: error: machine.features.imageCache is known since Talos v1.9"}},
 		{"a name where an index belongs", "v1.9", "- op: add\n  path: /machine/certSANs/foo\n  value: a\n", []string{`2:9: error: machine.certSANs is a list, and "foo" is no place in it`}},
-		{"a path that is none", "v1.9", "- op: add\n  path: machine.network\n  value: {}\n", []string{`2:9: error: "machine.network" is no path of RFC 6902`}},
+		{"a path that is none", "v1.9", "- op: add\n  path: machine.network\n  value: {}\n", []string{`2:9: error: "machine.network" is not an RFC 6902 path`}},
 		{"an operation that is none", "v1.9", "- op: set\n  path: /debug\n  value: true\n", []string{`1:7: error: RFC 6902 has no operation "set"`}},
 		{"no value", "v1.9", "- op: add\n  path: /debug\n", []string{"1:3: error: the operation has no value"}},
 		{"not with several documents", "v1.13", "- op: add\n  path: /debug\n  value: true\n", []string{"1:1: warning: patches by RFC 6902 cannot be used with configs of several documents"}},

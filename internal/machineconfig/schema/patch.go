@@ -149,7 +149,7 @@ func (l *linter) resolvePointer(n *yaml.Node) []pointerStep {
 		return nil
 	}
 	if n.Value[0] != '/' {
-		l.addFinding(n, nil, Error, BadPatch, fmt.Sprintf("%q is no path of RFC 6902", n.Value), "it begins with / and has / between the fields: /machine/network")
+		l.addFinding(n, nil, Error, BadPatch, fmt.Sprintf("%q is not an RFC 6902 path", n.Value), "it begins with / and has / between the fields: /machine/network")
 		return nil
 	}
 	here := pointerStep{l.table.findKind(V1Alpha1), nil}

@@ -84,7 +84,7 @@ func parseDocuments(text []byte) (docs []document, err error) {
 		case errors.Is(err, io.EOF):
 			return docs, nil
 		case err != nil:
-			return nil, fleet.Errorf(fleet.Invalid, "the machine config is no YAML").WithHint("give it as it is: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
+			return nil, fleet.Errorf(fleet.Invalid, "the machine config is not YAML").WithHint("give it as it is: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
 		}
 		if len(n.Content) == 1 && n.Content[0].Kind == yaml.MappingNode {
 			root := n.Content[0]

@@ -73,7 +73,7 @@ func (o *Operations) verifyAssignedNode(ctx context.Context, cluster *fleet.Clus
 	n, err := o.IdentifyNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
-			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
+			WithHint("is it in that cluster, were its secrets imported, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
 	}
 	return n, checkMatchesAssignment(s, n)
 }
@@ -87,10 +87,10 @@ func checkMatchesAssignment(s fleet.Server, n operation.RunningNode) error {
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), n.UUID, s.Name, s.NodeUUID()).
 			WithHint("check at Hetzner whose address this is")
 	case n.Role != s.Assignment.Role:
-		return fleet.Errorf(fleet.Refused, "server %s runs as %s and is assigned to be %s", s.Name, n.Role, s.Assignment.Role).
+		return fleet.Errorf(fleet.Refused, "server %s runs as %s but is assigned as %s", s.Name, n.Role, s.Assignment.Role).
 			WithHint("%s", fleet.Command("server assign", s.Ref(), "--role", string(n.Role)))
 	case s.Assignment.Hostname != "" && n.Hostname != s.Hostname(): // a default name yields to the node's own
-		return fleet.Errorf(fleet.Refused, "server %s runs as node %s and is assigned to be %s", s.Name, n.Hostname, s.Hostname()).
+		return fleet.Errorf(fleet.Refused, "server %s runs as node %s but is assigned as %s", s.Name, n.Hostname, s.Hostname()).
 			WithHint("%s", fleet.Command("server assign", s.Ref(), "--hostname", n.Hostname))
 	}
 	return checkSameNodeName(n.Hostname, n.KubernetesName)

@@ -83,7 +83,7 @@ func (o *Operations) finishAdoption(ctx context.Context, s fleet.Server, facts [
 	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.LastNodeUUID })
 	if s.Facts.At.IsZero() && i >= 0 {
 		if err := o.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {
-			o.Log.Warn("facts of a server that was taken over are not noted", "server", s.ID, "error", err)
+			o.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
 		}
 	}
 	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" && o.SetServerState(ctx, s, fleet.Ready) == nil {

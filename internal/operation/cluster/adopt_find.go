@@ -29,7 +29,7 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string
 	for _, text := range explicit {
 		addr, err := netip.ParseAddr(strings.Trim(text, "[]"))
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "node %q is no address", text).WithHint("write it as 203.0.113.10 or 2001:db8::1")
+			return nil, fleet.Errorf(fleet.Invalid, "node %q is not an IP address", text).WithHint("write it as 203.0.113.10 or 2001:db8::1")
 		}
 		all = append(all, talos.ClusterNode{Addresses: []netip.Addr{addr}})
 	}
@@ -51,13 +51,13 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string
 		problems = append(problems, err)
 	}
 	if len(problems) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "it is not known where the nodes of the cluster are").WithHint("name them: --nodes 203.0.113.10,203.0.113.11")
+		return nil, fleet.Errorf(fleet.Invalid, "the addresses of the cluster's nodes are unknown").WithHint("name them: --nodes 203.0.113.10,203.0.113.11")
 	}
 	if otherCluster == len(problems) {
-		return nil, fleet.Errorf(fleet.Refused, "what you gave does not open the cluster: %w", errors.Join(problems...)).
-			WithHint("give the talosconfig of this cluster, or its context: --talos-context. If its certificates were exchanged since, the old file does not do")
+		return nil, fleet.Errorf(fleet.Refused, "these credentials do not open the cluster: %w", errors.Join(problems...)).
+			WithHint("give the talosconfig of this cluster, or its context: --talos-context. After a CA rotation, an old file no longer works")
 	}
-	return nil, fleet.Errorf(fleet.Unavailable, "no node says who belongs to the cluster: %w", errors.Join(problems...)).
+	return nil, fleet.Errorf(fleet.Unavailable, "no node lists the members of the cluster: %w", errors.Join(problems...)).
 		WithHint("is port 50000 open to this manager? Behind a load balancer, or if discovery is off, name all nodes: --nodes 203.0.113.10,203.0.113.11")
 }
 
@@ -137,13 +137,13 @@ func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (info no
 		}
 	}
 	if vip != "" {
-		info.err = fleet.Errorf(fleet.Refused, "node %s answers at %s only, which control planes share: whoever has it answers there", name, vip).
+		info.err = fleet.Errorf(fleet.Refused, "node %s answers at %s only, a shared address: any control plane may answer there", name, vip).
 			WithHint("open port 50000 of its own address to this manager. If the manager does not know that address, name all nodes: --nodes 203.0.113.10,203.0.113.11")
 		return info
 	}
 	if info.err = fleet.Errorf(fleet.Unavailable, "node %s does not answer at %s", name, strings.Join(addresses, ", ")); unknownCAAddress != "" {
-		info.err = fleet.Errorf(fleet.Refused, "node %s at %s has a certificate of another authority: somebody has begun to exchange the secrets of the cluster, and did not end it, or the server is in another cluster now", name, unknownCAAddress).
-			WithHint("end the exchange first, as with talosctl rotate-ca. Or leave the node out: --nodes with the addresses of the others")
+		info.err = fleet.Errorf(fleet.Refused, "node %s at %s has a certificate from another CA: a CA rotation was not finished, or the server is in another cluster now", name, unknownCAAddress).
+			WithHint("finish the rotation first, for example with talosctl rotate-ca. Or leave the node out: --nodes with the addresses of the others")
 	}
 	return info
 }

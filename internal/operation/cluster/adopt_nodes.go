@@ -124,12 +124,12 @@ func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, 
 	}
 	if probe := o.ProbeTalos(ctx, s); !probe.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
-			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
+			WithHint("is it in the cluster, and is port 50000 open to the manager? Then try again: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
 		return n
 	}
 	if n.RunningNode, n.Err = o.IdentifyNode(ctx, &cluster, s); n.Err != nil {
 		if talos.IsUnknownCA(n.Err) {
-			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("bring the secrets of its cluster along: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
+			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("import the secrets of its cluster: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}
 		return n
 	}

@@ -90,7 +90,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 	if err == nil && len(done.Nodes) == 1 {
 		err = done.Nodes[0].Err
 	}
-	operationtest.WantError(t, "a node that boots with another config", err, "boots with another machine config than it runs", "talosctl -n "+l.Machine(t, "cloud-1").IPv4.String()+" reboot")
+	operationtest.WantError(t, "a node that boots with another config", err, "would boot with a different machine config than it runs", "talosctl -n "+l.Machine(t, "cloud-1").IPv4.String()+" reboot")
 	if err := node.ApplyConfig(t.Context(), runs, talos.ApplyStaged); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func (o *Operations) checkBackup(ctx context.Context, req operation.Request) err
 		return err
 	}
 	if p.Destination == "" {
-		return fleet.Errorf(fleet.Refused, "nobody has said where backups of cluster %s go", req.Cluster.Name).
+		return fleet.Errorf(fleet.Refused, "cluster %s has no backup plan", req.Cluster.Name).
 			WithHint("say it: %s", fleet.Command("cluster backup plan", req.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
 	}
 	if req.Cluster.BootstrappedAt.IsZero() {
@@ -140,9 +140,9 @@ func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c flee
 			return nil, facts, err
 		}
 		why = m.Name() + ": " + talos.ErrorText(err)
-		run.Warn(ctx, "%s gives no snapshot of etcd: %s", m.Name(), talos.ErrorText(err))
+		run.Warn(ctx, "%s returns no etcd snapshot: %s", m.Name(), talos.ErrorText(err))
 	}
-	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "nobody gives a snapshot of etcd of cluster %s: %s", c.Name, why).
+	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s returns an etcd snapshot: %s", c.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", c.Name))
 }
 
@@ -196,7 +196,7 @@ func wrapDiskFullError(err error) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Exhausted, "the folder %s of the manager is full: %w", os.TempDir(), err).
-		WithHint("make room there, or start the manager with TMPDIR=FOLDER for one on another disk: it needs twice what the snapshot of etcd has")
+		WithHint("make room there, or start the manager with TMPDIR=FOLDER for one on another disk: it needs twice the size of the etcd snapshot")
 }
 
 // backupFiles returns the files needed to restore the cluster. A snapshot alone is not enough, because the secrets in it are encrypted.
@@ -248,7 +248,7 @@ func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run) er
 	for _, b := range p.BackupsToDelete(all, drills, o.Now()) {
 		storage, err := backup.OpenDestinationOf(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
-			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, talos.ErrorText(err))
+			run.Warn(ctx, "%s is no longer listed, but its file stays: %s", b.Name, talos.ErrorText(err))
 		} else if err != nil {
 			return err
 		} else if err := storage.Remove(ctx, b.Name); errors.Is(err, backup.ErrLocked) {

@@ -163,7 +163,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	}
 	old := c
 	old.BootstrappedAt = c.BootstrappedAt.Add(-100 * 24 * time.Hour)
-	wantWarning(t, l, old, "nobody has ever tried whether a backup brings it back")
+	wantWarning(t, l, old, "no restore test has ever shown whether a backup brings it back")
 	note(fleet.DrillFailed, "its keys do not fit")
 	note(fleet.DrillNotStarted, "there is no registry")
 	wantWarning(t, l, c, "has failed: its keys do not fit")
@@ -201,7 +201,7 @@ func TestAFullTempDirIsNotBlamedOnEtcd(t *testing.T) {
 		}
 		op = l.Wait(t, op.ID, 15*time.Minute)
 		full := strings.Contains(op.Error, "the folder "+small+" of the manager is full") && strings.Contains(op.Hint, "make room there")
-		if !full || l.LogContains(t, op.ID, "gives no snapshot") {
+		if !full || l.LogContains(t, op.ID, "returns no etcd snapshot") {
 			l.LogOperation(t, op)
 			t.Errorf("it says %s; %s", op.Error, op.Hint)
 		}

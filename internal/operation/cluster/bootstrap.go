@@ -199,7 +199,7 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 			return err
 		}
 		if err := o.callBootstrap(ctx, cluster, s, bootID); err != nil {
-			return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to take the bootstrap", s)
+			return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to accept the bootstrap", s)
 		}
 		if acceptedIn != bootID {
 			run.Log(ctx, "%s bootstraps etcd", s.Name)
@@ -346,7 +346,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
 		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
-			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
+			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s shows the state of the nodes. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
 
 	if err != nil {
@@ -370,6 +370,6 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 // bootstrapSkipRules allows skipping only the last step, when etcd is known to run.
 func bootstrapSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{"wait for the Kubernetes API": {
-		Consequence: "Nobody waits for the Kubernetes API to answer at the cluster's endpoint. Which Kubernetes the cluster runs is noted once one of its nodes is Ready.",
+		Consequence: "The manager does not wait for the Kubernetes API to answer at the cluster's endpoint. The Kubernetes version is recorded once one of its nodes is Ready.",
 	}}
 }

@@ -42,7 +42,7 @@ func (o *Operations) membersToDefragment(ctx context.Context, req operation.Requ
 		chosen = []etcd.Member{m}
 	}
 	if why := status.UnhealthyReason(); why != "" {
-		return nil, status.RefusedError("databases of etcd", "a member is defragmented only while all others are well, but "+why)
+		return nil, status.RefusedError("databases of etcd", "a member is defragmented only while all others are healthy, but "+why)
 	}
 
 	var all, leader []etcd.Member
@@ -58,7 +58,7 @@ func (o *Operations) membersToDefragment(ctx context.Context, req operation.Requ
 	if all = append(all, leader...); len(all) == 0 {
 		flags := append(verb.Defragment.FormatArgs(req.Options), "--always")
 		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", req.Cluster.Name).
-			WithHint("to do it all the same: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
+			WithHint("to do it anyway: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
 	}
 	return all, nil
 }
@@ -112,12 +112,12 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		if why := status.UnhealthyReason(); why != "" {
-			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).WithTimeout(o.Paced(2*defragmentTimeout)).
+			return workflow.Wait("etcd of "+req.Cluster.Name+" to be healthy: "+why, o.Paced(defragmentPollInterval)).WithTimeout(o.Paced(2*defragmentTimeout)).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(state.Remaining) == 0 {
 			if status.Alarmed {
-				run.Warn(ctx, "%s. To have etcd take writes again: %s", status.Problem, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
+				run.Warn(ctx, "%s. To let etcd accept writes again: %s", status.Problem, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
 			}
 			return nil
 		}

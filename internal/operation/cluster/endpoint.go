@@ -117,7 +117,7 @@ func readSettledConfig(ctx context.Context, node *talos.Node, s fleet.Server) ([
 		return nil, err
 	}
 	if !bytes.Equal(running, persistent) {
-		return nil, fleet.Errorf(fleet.Refused, "node %s has a machine config that waits for its restart, or tries one", s.Hostname()).
+		return nil, fleet.Errorf(fleet.Refused, "node %s has a staged machine config, or one on trial", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Ref()))
 	}
@@ -231,7 +231,7 @@ func (o *Operations) setEndpointOnWorkers(ctx context.Context, run *workflow.Run
 			return err
 		}
 	}
-	run.Log(ctx, "%d of %d workers know it", len(workers)-len(unreachable), len(workers))
+	run.Log(ctx, "%d of %d workers have it", len(workers)-len(unreachable), len(workers))
 
 	return o.waitThenSkipUnreachable(ctx, run, unreachable)
 }

@@ -73,7 +73,7 @@ func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster
 		q.Text += " Pods cannot use the Kubernetes API until you restart them."
 	}
 	if len(unreachable) > 0 {
-		q.Text += fmt.Sprintf(" These do not answer, and keep the endpoint that they have: %s.", fleet.JoinTruncated(unreachable, 5))
+		q.Text += fmt.Sprintf(" These do not answer, and keep their current endpoint: %s.", fleet.JoinTruncated(unreachable, 5))
 	}
 	return q, nil
 }
@@ -112,8 +112,8 @@ func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions)
 	if err != nil || issuer != "" || options.InvalidateTokens {
 		return issuer, err
 	}
-	return "", fleet.Errorf(fleet.Refused, "cluster %s: its control planes issue tokens for pods in the name of the endpoint. With another endpoint, pods cannot use Kubernetes until they restart", cluster.Name).
+	return "", fleet.Errorf(fleet.Refused, "cluster %s: its control planes use the endpoint as the issuer of tokens for pods. With another endpoint, pods cannot use Kubernetes until they restart", cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeTokens}).
-		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and let its name or address lead to the new place",
+		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and let its name or address point to the new server",
 			fleet.Command("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
 }

@@ -158,12 +158,12 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 		}
 
 		_, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
-		operationtest.WantError(t, "an order", err, "worker-2 has a machine config that waits", "server reboot worker-2")
+		operationtest.WantError(t, "an order", err, "worker-2 has a staged machine config", "server reboot worker-2")
 		f, err := l.Ops.DryRunEndpoint(t.Context(), "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a machine config that waits", "server reboot worker-2")
+		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a staged machine config", "server reboot worker-2")
 		if now := l.ClusterRecord(t).Endpoint; now != l.Cluster.Endpoint {
 			t.Errorf("the record has %s", now)
 		}

@@ -104,7 +104,7 @@ func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request)
 	q := fleet.Question{Title: fmt.Sprintf("Recover etcd of cluster %s from %s?", req.Cluster.Name, from), Answers: []string{req.Cluster.Name}}
 	q.Text = fmt.Sprintf("%s What Kubernetes changed later is lost. Talos deletes the data of etcd on %s, with what pods keep there outside of volumes of their own, and reboots them.", q.Title, strings.Join(all, ", "))
 	if lost := req.Options.(verb.RecoverOptions).LostServers(); len(lost) > 0 {
-		q.Text += fmt.Sprintf(" Never start %s again with the old disks: there would be two etcds.", strings.Join(lost, ", "))
+		q.Text += fmt.Sprintf(" Never start %s again with the old disks: there would be two etcd clusters.", strings.Join(lost, ", "))
 	}
 	return q, nil
 }
@@ -204,7 +204,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 	case etcd.HasData(report.etcd): // it got the request before this program restarted
 		return nil
 	case o.Now().Before(r.RestoreRequestedAt.Add(o.Paced(restoreGracePeriod))):
-		return o.recoveryPause(run, r, "a sign that etcd on "+report.server.Name+" was started before this program ended")
+		return o.recoveryPause(run, r, "a sign that etcd on "+report.server.Name+" was started before the manager stopped")
 	case !isAwaitingBootstrap(report.etcd):
 		return o.recoveryPause(run, r, fmt.Sprintf("etcd on %s to wait for its data (it is %s)", report.server.Name, report.etcd.State))
 	}
@@ -317,12 +317,12 @@ func (o *Operations) warnAboutLost(ctx context.Context, run *workflow.Run, clust
 	for _, name := range names {
 		i := slices.IndexFunc(servers, func(s fleet.Server) bool { return s.Name == name })
 		if i < 0 {
-			run.Warn(ctx, "%s is lost, and no server of cluster %s here. Delete its node: kubectl delete node %s", name, cluster.Name, name)
+			run.Warn(ctx, "%s is lost, and is not a known server of cluster %s. Delete its node: kubectl delete node %s", name, cluster.Name, name)
 			continue
 		}
 		s := servers[i]
 		if _, err := o.BootID(ctx, s); err == nil {
-			run.Warn(ctx, "%s was said to be lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", s.Ref()))
+			run.Warn(ctx, "%s was declared lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", s.Ref()))
 			continue
 		}
 		run.Warn(ctx, "%s is lost. Another server takes its place: %s. Without another one: %s", name,

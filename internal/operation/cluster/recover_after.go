@@ -62,7 +62,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	case err != nil:
 		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
 	case len(manual) > 0:
-		run.Warn(ctx, "the pods of kube-system restart, but for these, whose pods you have to delete: %s", strings.Join(manual, ", "))
+		run.Warn(ctx, "the pods of kube-system restart, except these, whose pods you must delete: %s", strings.Join(manual, ", "))
 	default:
 		run.Log(ctx, "the pods of kube-system restart")
 	}

@@ -48,7 +48,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 	if err := survey.checkQuorumLost(); err != nil && (requested.ID == "" || !options.RollBack) {
 		if requested.ID != "" {
 			options.RollBack = true
-			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
+			err = err.WithHint("check its state: %s. To restore the snapshot anyway, and lose what etcd has now: %s",
 				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.FormatArgs(options)...))
 		}
 		return survey, err
@@ -69,7 +69,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 
 // noDataError returns the refusal to recover without data. Its hint names a stored snapshot, if there is one.
 func (o *Operations) noDataError(ctx context.Context, req operation.Request) error {
-	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
+	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has etcd data", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	stored, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (o *Operations) surveyMembers(ctx context.Context, cluster fleet.Cluster) (
 	for _, m := range survey.Members {
 		known := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Hostname() == m.Hostname })
 		if !known && !m.Replaced {
-			survey.unreachable[m.Name()] = "it is no server of this cluster by our records"
+			survey.unreachable[m.Name()] = "it is not a known server of this cluster"
 		}
 	}
 	return survey, ctx.Err()
@@ -148,9 +148,9 @@ func (survey memberSurvey) checkQuorumLost() *fleet.Error {
 	_, hasLeader := survey.Leader()
 	switch {
 	case hasLeader || survey.Problem == "" || survey.Alarmed:
-		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Command("etcd status", name))
+		return refused("has its quorum: there is nothing to recover").WithHint("check its state: %s", fleet.Command("etcd status", name))
 	case running >= needed:
-		return refused("has no leader, but %d of %d members run and %d are needed: they choose one as soon as they reach each other", running, voters, needed).
+		return refused("has no leader, but %d of %d members run and %d are needed: they elect one as soon as they reach each other", running, voters, needed).
 			WithHint("look at the network between the control planes, and again in a minute: %s", fleet.Command("etcd status", name))
 	}
 	return nil
@@ -186,9 +186,9 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 	}
 	name := lost[i]
 	options.Lost = survey.joinRefs(slices.DeleteFunc(lost, isReachable))
-	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
+	return fleet.Errorf(fleet.Refused, "%s was declared lost, and answers again: its etcd data may be the newest", name).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
-		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
+		WithHint("nothing is deleted yet. If etcd does not recover by itself, start over: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
@@ -197,8 +197,8 @@ func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
 	declared := options.LostServers()
 	for _, name := range declared {
 		if _, unreachable := survey.unreachable[name]; !unreachable {
-			return fleet.Errorf(fleet.Invalid, "%s is no control plane of cluster %s that is lost: it answers, or there is none of this name", name, req.Cluster.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look who answers: %s", fleet.Command("cluster health", req.Cluster.Name))
+			return fleet.Errorf(fleet.Invalid, "%s is not a lost control plane of cluster %s: it answers, or none has this name", name, req.Cluster.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("see which ones answer: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
 	}
 
@@ -215,7 +215,7 @@ func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
 	slices.SortFunc(undeclared, fleet.CompareNames)
 	options.Lost = survey.joinRefs(slices.SortedFunc(slices.Values(append(declared, undeclared...)), fleet.CompareNames))
 	v := verb.ByKind(req.Kind)
-	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
+	return fleet.Errorf(fleet.Refused, "%s may still have etcd data of cluster %s, and does not answer (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: undeclared}).
 		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(undeclared[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
 }
@@ -252,7 +252,7 @@ func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSur
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Command("operation cancel", op.ID))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not continue during the recovery: %s", fleet.Command("operation cancel", op.ID))
 	}
 	return nil
 }

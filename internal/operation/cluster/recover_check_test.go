@@ -24,7 +24,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 	for _, c := range []struct{ lost, back, text, hint string }{
 		{"control-plane-2,control-plane-3", "control-plane-2,control-plane-3", well, "etcd status prod"},
 		{"control-plane-2,control-plane-3", "control-plane-3", well, "etcd status prod"},
-		{"control-plane-2,control-plane-3,spare-1", "control-plane-3", "control-plane-3 was said to be lost, and answers again", "cluster recover prod --lost=control-plane-2,spare-1"},
+		{"control-plane-2,control-plane-3,spare-1", "control-plane-3", "control-plane-3 was declared lost, and answers again", "cluster recover prod --lost=control-plane-2,spare-1"},
 	} {
 		t.Run(c.back+" of "+c.lost, func(t *testing.T) {
 			t.Parallel()

@@ -21,7 +21,7 @@ func (o *Operations) markLost(ctx context.Context, run *workflow.Run, survey mem
 			return err
 		}
 		if len(busy) > 0 { // the operation may be powering it on
-			return fleet.Errorf(fleet.Refused, "%s was said to be lost, and another operation works on it: %s", s.Name, verb.ByKind(busy[0].Kind).Noun).
+			return fleet.Errorf(fleet.Refused, "%s was declared lost, and another operation works on it: %s", s.Name, verb.ByKind(busy[0].Kind).Noun).
 				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
 				WithHint("nothing is deleted yet. See whether it comes back: %s. If not, cancel that, then: %s", fleet.Command("operation show", busy[0].ID), operation.RetryCommand(run))
 		}

@@ -77,7 +77,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) erro
 	default:
 		return o.noDataError(ctx, req)
 	}
-	run.Log(ctx, "etcd is to start from revision %d, as %s had it", source.Revision, source.Source)
+	run.Log(ctx, "etcd will start from revision %d, as %s had it", source.Revision, source.Source)
 	r.SnapshotID, r.DataCollected, r.EtcdRanSince = source.ID, true, false
 	return run.Set(ctx, recoveryKey, r)
 }
@@ -106,8 +106,8 @@ func confirmUnreadableData(ctx context.Context, run *workflow.Run, unreadable []
 		run.Warn(ctx, "the data of etcd on %s is given up", names)
 		return nil
 	}
-	q.Title = fmt.Sprintf("Go on without the data of etcd on %s?", names)
-	q.Text = fmt.Sprintf("%s It cannot be read (%s), may be the newest, and is deleted next. To go on with what the others have, answer %s", q.Title, strings.Join(why, "; "), q.ExampleAnswer())
+	q.Title = fmt.Sprintf("Continue without the data of etcd on %s?", names)
+	q.Text = fmt.Sprintf("%s It cannot be read (%s), may be the newest, and is deleted next. To continue with what the others have, answer %s", q.Title, strings.Join(why, "; "), q.ExampleAnswer())
 	return workflow.Ask(q)
 }
 
@@ -120,7 +120,7 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 	reports := o.queryEtcdServices(ctx, &cluster, planes)
 	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
-		return workflow.Wait(report.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		return workflow.Wait(report.server.Name+" to answer, so that its etcd data can be kept", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, report := range reports {
@@ -193,7 +193,7 @@ func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name
 		return stored, err
 	}
 	if !facts.MatchesCA(ca) {
-		return stored, fleet.Errorf(fleet.Refused, "%s is no snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
+		return stored, fleet.Errorf(fleet.Refused, "%s is not a snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
 			WithHint("take a snapshot of this cluster")
 	}
 

@@ -54,10 +54,10 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		_, err = order(`{"yes": true}`)
-		operationtest.WantError(t, "one that may come back", err, "control-plane-1 may still have data", "server power control-plane-1 on")
+		operationtest.WantError(t, "one that may come back", err, "control-plane-1 may still have etcd data", "server power control-plane-1 on")
 		operationtest.WantError(t, "one that may come back", err, "", "cluster recover prod --lost=control-plane-1,control-plane-3")
 		_, err = order(`{"yes": true, "lost": "control-plane-1,control-plane-2,control-plane-3"}`)
-		operationtest.WantError(t, "one that answers", err, "control-plane-2 is no control plane of cluster prod that is lost", "cluster health prod")
+		operationtest.WantError(t, "one that answers", err, "control-plane-2 is not a lost control plane of cluster prod", "cluster health prod")
 
 		l.Machine(t, "control-plane-2").SetFaults(func(f *world.Faults) { f.SnapshotTruncated = 1 })
 		l.Machine(t, "control-plane-4").SetFaults(func(f *world.Faults) { f.ResetFails, f.SnapshotTruncated = 1, 100 })
@@ -66,7 +66,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 			t.Fatalf("%v; %s", err, fleet.HintOf(err))
 		}
 		approveWithName(t, l, op.ID, "control-plane-4") // its data would be deleted
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its data of etcd: it is told once more",
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its etcd data: the order is repeated",
 			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "the pods of kube-system restart", "programs in other namespaces")
 		l.WantMembers(t, "control-plane-2", "control-plane-4")
 		k, err := l.Ops.Kubernetes(t.Context(), c.ID)
@@ -119,7 +119,7 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 		t.Fatal(err)
 	}
 	_, err = l.Ops.ImportSnapshot(t.Context(), "test", "prod", "other.db", foreign)
-	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is no snapshot of cluster prod", "of this cluster")
+	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is not a snapshot of cluster prod", "of this cluster")
 
 	var own bytes.Buffer
 	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &own) })
@@ -141,11 +141,11 @@ func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order fu
 	}
 	const lost = `{"yes": true, "lost": "control-plane-1,control-plane-3"`
 	_, err := order(lost + "}")
-	for n := 0; n < 100 && !strings.Contains(fmt.Sprint(err), "has data of etcd"); n++ { // until the node is back
+	for n := 0; n < 100 && !strings.Contains(fmt.Sprint(err), "has etcd data"); n++ { // until the node is back
 		time.Sleep(time.Second)
 		_, err = order(lost + "}")
 	}
-	operationtest.WantError(t, "nothing that is left", err, "no control plane of cluster prod that answers has data of etcd", "cluster recover prod --lost=control-plane-1,control-plane-3 --snapshot=")
+	operationtest.WantError(t, "nothing that is left", err, "no control plane of cluster prod that answers has etcd data", "cluster recover prod --lost=control-plane-1,control-plane-3 --snapshot=")
 
 	_, id, _ := strings.Cut(fleet.HintOf(err), "--snapshot=")
 	op, err := order(lost + `, "snapshot": "` + id + `"}`)

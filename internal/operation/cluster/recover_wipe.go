@@ -72,7 +72,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 		next := p.nextAction(observed, o.Now().Before(p.RequestedAt.Add(o.Paced(resetGracePeriod))))
 		if next == wipeDone {
 			if !p.Wiped {
-				run.Log(ctx, "%s has no data of etcd any more", name)
+				run.Log(ctx, "%s has no etcd data any more", name)
 			}
 			p.Wiped = true
 			continue
@@ -80,7 +80,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 		pending = append(pending, name)
 		if next == wipeRequest {
 			if p.BootID != "" {
-				run.Warn(ctx, "%s still has its data of etcd: it is told once more", name)
+				run.Warn(ctx, "%s still has its etcd data: the order is repeated", name)
 			}
 			p.BootID, p.VolumeFingerprint, p.RequestedAt = observed.bootID, observed.volume.Fingerprint(), o.Now()
 			toWipe = append(toWipe, observed.server)
@@ -103,7 +103,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 	if err := o.requestEtcdWipe(ctx, run, cluster, toWipe); err != nil || len(pending) == 0 {
 		return err
 	}
-	return workflow.Wait(strings.Join(pending, ", ")+" to come back without data of etcd", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
+	return workflow.Wait(strings.Join(pending, ", ")+" to come back without etcd data", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: pending}).
 		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.SnapshotID, pending[0], operation.RetryCommand(run))
 }

@@ -26,7 +26,7 @@ import (
 func (o *Operations) rotateCADefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.RotateCA, Precheck: o.checkRotate, Confirmation: o.rotateQuestion, RetryPoint: o.rotateRetryPoint,
-		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
+		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may still use the old CA: then they cannot use the Kubernetes API until they restart."}},
 		Steps: operation.FixedSteps(
 			workflow.Step{Name: "look at the nodes", Do: o.lockAndCheckRotate},
 			workflow.Step{Name: generateCAsStep, Do: o.generateCAs},
@@ -59,17 +59,17 @@ func issuingSinceKey(c fleet.Cluster) string { return "authorities.issued." + c.
 func (o *Operations) checkRotate(ctx context.Context, req operation.Request) error {
 	c := req.Cluster
 	if c.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("when it does, it can get other authorities")
+		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("rotate its CAs when it does")
 	}
 	if machineconfig.IsNewerMinor("v1.7.0", c.TalosVersion) {
-		return fleet.Errorf(fleet.Refused, "Talos %s cannot believe two authorities at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
+		return fleet.Errorf(fleet.Refused, "Talos %s cannot trust two CAs at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
 	}
 	unfinished, _, err := machineconfig.CARotationState(&c)
 	if err != nil {
 		return err
 	}
 	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.(verb.RotateCAOptions).APIs()) {
-		return fleet.Errorf(fleet.Refused, "cluster %s is between two authorities of another exchange", c.Name).
+		return fleet.Errorf(fleet.Refused, "cluster %s is in the middle of another CA rotation", c.Name).
 			WithHint("finish that first: %s", operation.FinishRotationCommand(c, unfinished))
 	}
 	return o.checkAllNodesReachable(ctx, c)
@@ -89,8 +89,8 @@ func (o *Operations) rotateRetryPoint(ctx context.Context, op fleet.Operation, _
 			return "", nil, err
 		}
 		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == generateCAsStep && s.State != fleet.Pending }) {
-			return "", nil, fleet.Errorf(fleet.Refused, "a later exchange of authorities has taken its place: operation %s", later.ID).
-				WithHint("if that one has stopped, go on with it: %s", fleet.Command("operation retry", later.ID))
+			return "", nil, fleet.Errorf(fleet.Refused, "a later CA rotation has replaced it: operation %s", later.ID).
+				WithHint("if that one has stopped, continue it: %s", fleet.Command("operation retry", later.ID))
 		}
 	}
 	return "", nil, nil
@@ -105,7 +105,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 	}
 	for _, s := range servers {
 		if s.State == fleet.Installing {
-			return fleet.Errorf(fleet.Refused, "%s is being installed: it would get the old authority", s.Name).WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
+			return fleet.Errorf(fleet.Refused, "%s is being installed: it would get the old CA", s.Name).WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
 				WithHint("let it end first: %s", fleet.Command("cluster health", c.Name))
 		}
 	}
@@ -115,7 +115,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 	}
 	if s.ID != "" {
 		return fleet.Errorf(fleet.Refused, "%s runs as a node, though its install has stopped: it would be locked out", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("have the install end first: %s", finish)
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("finish the install first: %s", finish)
 	}
 	nodes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return !s.IsNode() })
 	errs := make([]error, len(nodes))
@@ -171,8 +171,8 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 			files++
 		}
 	}
-	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(apiNames, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
-	q.Text = fmt.Sprintf("%s In its middle, when the new one begins to issue certificates, the files that open it today stop working: %d that the manager has handed out, and all others. "+
+	q = fleet.Question{Title: fmt.Sprintf("Rotate the certificate authority of %s of cluster %s?", strings.Join(apiNames, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
+	q.Text = fmt.Sprintf("%s Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: %d that the manager has handed out, and all others. "+
 		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
 	if slices.Contains(options.APIs(), fleet.KubernetesAPI) {
 		q.Text += " The API servers and the kubelets restart three times."
@@ -180,7 +180,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 		case "all":
 			q.Text += " All pods of Deployments, DaemonSets and StatefulSets restart."
 		case "system":
-			q.Text += " Pods of kube-system restart. Others that remember the old authority cannot use the Kubernetes API until they restart."
+			q.Text += " Pods of kube-system restart. Others that still use the old CA cannot use the Kubernetes API until they restart."
 		}
 	}
 	return q, nil
@@ -218,7 +218,7 @@ func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
 	}
 	previous := req.Cluster
 	if len(previous.AcceptedSecrets) > 0 {
-		run.Log(ctx, "it goes on with the authorities that were made for it before")
+		run.Log(ctx, "it continues with the CAs that were created for it earlier")
 		return nil
 	}
 	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&previous, req.Options.(verb.RotateCAOptions).APIs(), o.Now()); err != nil {
@@ -251,7 +251,7 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 	if hasNewCA, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
 		return err
 	} else if !hasNewCA {
-		return o.rotationPause(run, "Kubernetes to tell pods of the new authority", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
+		return o.rotationPause(run, "Kubernetes to give pods the new CA", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
 	var since time.Time
@@ -301,7 +301,7 @@ func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) erro
 		if err := o.Store.SetClusterCAs(ctx, previous, req.Cluster); err != nil {
 			return err
 		}
-		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newCredentialsCommands(req))
+		run.Warn(ctx, "existing client configs stop working now. For new ones: %s", newCredentialsCommands(req))
 	}
 	return o.distributeCAs(ctx, run)
 }
@@ -316,7 +316,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if unfinished, newCAIssues, err := machineconfig.CARotationState(&previous); err != nil {
 		return err
 	} else if len(unfinished) > 0 && !newCAIssues {
-		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").
+		return fleet.Errorf(fleet.Refused, "another CA rotation has begun since, and its CAs issue no certificates yet").
 			WithHint("finish that: %s", operation.FinishRotationCommand(previous, unfinished))
 	}
 	if err := o.dropOldCAsOnWorkers(ctx, run, req); err != nil {
@@ -338,12 +338,12 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	}
 	issued, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {
-		return fmt.Errorf("since when the new authorities issue: %w", err)
+		return fmt.Errorf("read when the new CAs began to issue certificates: %w", err)
 	}
 	expired, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).APIs(), issued)
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", expired, newCredentialsCommands(req))
+	run.Log(ctx, "the old CAs are no longer trusted. Files from the manager that no longer work: %d. For new ones: %s", expired, newCredentialsCommands(req))
 	return nil
 }

@@ -59,7 +59,7 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 		if err := o.waitForKubeletHeartbeats(ctx, run, req.Cluster, "workers told", workers); err != nil {
 			return err
 		}
-		run.Log(ctx, "the kubelets of all workers log in by the new authority: the control planes follow")
+		run.Log(ctx, "the kubelets of all workers authenticate with the new CA: the control planes follow")
 	}
 	return run.Set(ctx, workersDroppedCAKey, true)
 }
@@ -138,7 +138,7 @@ func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c
 // nodeCAsPause returns the pause for a node that does not work with the CAs yet. It is long enough for a person to bring the
 // node back, because the rotation cannot continue without it.
 func (o *Operations) nodeCAsPause(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
-	return o.rotationPause(run, s.Name+" to work with the authorities: "+why, rotateNodeTimeout).
+	return o.rotationPause(run, s.Name+" to work with the CAs: "+why, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
 		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }

@@ -90,7 +90,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 		}
 		talosconfig, kubeconfig := fetchCredentials(t, l)
 		f, err := l.Ops.DryRun(t.Context(), verb.RotateCA.Kind, "prod", nil)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In its middle, when the new one begins to issue certificates, the files that open it today stop working: 1 that") {
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: 1 that") {
 			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
 		}
 
@@ -101,7 +101,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 			t.Errorf("old files work longer than the question says: %v, %v", ofTalos, ofKubernetes)
 		}
 		op = l.WaitSuccess(t, op.ID)
-		l.WantLog(t, op, "files that people have stop working now", "that are void now: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
+		l.WantLog(t, op, "existing client configs stop working now", "that no longer work: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
 		for _, name := range []string{"control-plane-1", "control-plane-3"} {
 			if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, name); ofTalos == nil || ofKubernetes == nil {
 				t.Errorf("%s still opens for old files: %v, %v", name, ofTalos, ofKubernetes)
@@ -142,7 +142,7 @@ func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, rotation flee
 	m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 10 * time.Hour })
 	l.WaitForReason(t, rotation.ID, "To reboot a control plane, cancel this first. When it is back: talos-manager operation retry "+rotation.ID)
 	reboot := l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true, "pods": "leave"}`)
-	l.WaitForReason(t, reboot.ID, "operation "+rotation.ID+" (exchange of authorities) has its place")
+	l.WaitForReason(t, reboot.ID, "operation "+rotation.ID+" (CA rotation) goes first")
 	m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 0 })
 	if err := l.Ops.Cancel(t.Context(), "test", rotation.ID); err != nil {
 		t.Fatal(err)
@@ -171,7 +171,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true, "restart": "none"}`)
 		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
 		l.Machine(t, "worker-1").CutPower()
-		l.WaitForReason(t, op.ID, "worker-1 to work with the authorities")
+		l.WaitForReason(t, op.ID, "worker-1 to work with the CAs")
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
@@ -179,18 +179,18 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		if err != nil || len(midRotation.AcceptedSecrets) == 0 {
 			t.Fatalf("the new authorities are not kept: %v", err)
 		}
-		wantWarning(t, l, midRotation, "half exchanged")
+		wantWarning(t, l, midRotation, "rotation is not finished")
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos != nil || ofKubernetes != nil {
 			t.Errorf("in between, old files open nothing: %v, %v", ofTalos, ofKubernetes)
 		}
-		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"api": "talos"}`)); !strings.Contains(fmt.Sprint(err), "between two authorities") {
+		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"api": "talos"}`)); !strings.Contains(fmt.Sprint(err), "in the middle of another CA rotation") {
 			t.Errorf("another exchange in between is answered with %v", err)
 		}
 
 		l.Machine(t, "worker-1").PowerOn()
 		waitForNode(t, l, "worker-1")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
-		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
+		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later CA rotation has replaced it", "operation retry")
 		whole, err := l.Store.Cluster(t.Context(), "prod")
 		if err != nil || string(whole.Secrets) != string(midRotation.AcceptedSecrets) {
 			t.Errorf("it has made others once more: %v", err)

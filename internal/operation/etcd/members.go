@@ -102,7 +102,7 @@ func (c *Client) ServerOf(ctx context.Context, m Member) (fleet.Server, error) {
 func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Cluster, view View, memberID uint64) error {
 	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Leader && m.ID != memberID })
 	if i < 0 {
-		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
+		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader, and cannot remove a member", cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
 	}
 	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveEtcdMember(ctx, memberID) })
@@ -137,7 +137,7 @@ func (c *Client) MaybeAliveReason(ctx context.Context, cluster fleet.Cluster, m 
 		case service.State != "" && service.IsDown(): // regardless of its data
 			return "", nil
 		case errors.Is(err, talos.ErrEtcdNotStarted):
-			return "its node has yet to start it", nil
+			return "its node has not started it yet", nil
 		case err == nil && service.State == "Running":
 			return "its node says that it runs", nil
 		case err == nil && !service.IsDown():

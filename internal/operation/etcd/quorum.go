@@ -119,7 +119,7 @@ func (view View) UnsettledReason(include func(Member) bool) string {
 	case view.Electing:
 		return "it elects a leader"
 	case slices.ContainsFunc(view.Members, func(m Member) bool { return len(m.NotSeenBy) > 0 }):
-		return "its members do not agree on who they are"
+		return "its members disagree on the list of members"
 	}
 	for _, m := range view.Members {
 		name := cmp.Or(m.Hostname, "a new member")
@@ -188,5 +188,5 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	if known := cluster.Health.Members; alone && len(known) == 1 && known[0].Name == s.Hostname() { // the others are lost
 		return "", nil
 	}
-	return "no control plane says who votes in etcd", nil
+	return "no control plane reports the voting members of etcd", nil
 }

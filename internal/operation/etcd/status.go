@@ -59,7 +59,7 @@ func (st Status) LooksRemovable(m Member) bool {
 func (st Status) Problems() (all []string) {
 	switch h := st.Health; {
 	case h.Voters == 0, st.Unreachable && h.Running == 0:
-		return []string{fmt.Sprintf("no control plane says how etcd does. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
+		return []string{fmt.Sprintf("no control plane reports the state of etcd. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
 	case slices.ContainsFunc(st.Servers, st.RunsSeparateEtcd):
 		s := st.Servers[slices.IndexFunc(st.Servers, st.RunsSeparateEtcd)]
 		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Ref())))
@@ -111,7 +111,7 @@ func (st Status) Notes() (all []string) {
 		case m.Learner && (m.ServerID == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && MayBeJoining(s, st.At) })):
 			all = append(all, m.Name()+" is joining: it has no vote yet, which takes up to a minute")
 		case m.ServerID == "":
-			all = append(all, m.Name()+" is no server of this cluster by our records")
+			all = append(all, m.Name()+" is not a known server of this cluster")
 		}
 		if m.IsLagging() {
 			all = append(all, fmt.Sprintf("%s has %d changes to catch up with", m.Name(), m.Behind))
@@ -190,7 +190,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 	case len(st.Members) == 1:
 		return st, st.RefusedError(what, leader.Name()+" is its only member")
 	case why != "": // Talos picks the first other member, running or not
-		return st, st.RefusedError(what, "it can be handed over only while all members are well, but "+why)
+		return st, st.RefusedError(what, "it can be handed over only while all members are healthy, but "+why)
 	}
 
 	newLeader := ""
@@ -215,7 +215,7 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	}
 	leader, hasLeader := st.Leader()
 	if !hasLeader {
-		return st, st.RefusedError("alarms of etcd", "nobody leads, so nothing can be changed")
+		return st, st.RefusedError("alarms of etcd", "etcd has no leader, so nothing can be changed")
 	}
 	if !st.Alarmed {
 		return st, nil
@@ -260,7 +260,7 @@ func (st Status) leaveHint(m Member) fleet.Advice {
 			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Ref()))
 		}
 	}
-	return fleet.Advicef("a control plane that is to go for good leaves etcd by itself: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
+	return fleet.Advicef("a control plane leaves etcd by itself when it is reset: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
 }
 
 // checkRemovable refuses to remove a member that is alive or that the quorum needs.
@@ -272,9 +272,9 @@ func (c *Client) checkRemovable(ctx context.Context, st Status, m Member) error 
 	}
 	switch {
 	case st.Health.Split:
-		return st.RefusedError(subject, "control planes list different members; nobody knows which ones belong together")
+		return st.RefusedError(subject, "control planes list different members; it is unclear which ones belong together")
 	case st.Problem != "" && !st.Alarmed:
-		return st.RefusedError(subject, "without a quorum etcd changes no member: "+st.Problem)
+		return st.RefusedError(subject, "without a quorum, etcd cannot change its members: "+st.Problem)
 	case m.Running:
 		return fleet.Errorf(fleet.Refused, "member %s of etcd of cluster %s runs: only a dead one is removed", m.Name(), st.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).

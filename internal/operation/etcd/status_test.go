@@ -41,7 +41,7 @@ func checkRepairs(t *testing.T, l *operationtest.Lab) {
 	_, err = l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "nobody")
 	operationtest.WantError(t, "no member", err, `no member "nobody"`, "etcd members prod")
 	_, err = l.Ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", nil)
-	operationtest.WantError(t, "a member that votes", err, "nothing to mend", "etcd status prod")
+	operationtest.WantError(t, "a member that votes", err, "nothing to repair", "etcd status prod")
 	e, err = l.Ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
 	if after, _ := e.Leader(); err != nil || after.ID == before.ID {
 		t.Errorf("%s leads still, %v", after.Name(), err)
@@ -219,7 +219,7 @@ func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 		want    []string
 	}{
 		{"all is well", []etcd.Member{member("a"), member("b")}, "", nil},
-		{"nobody answers", nil, "no control plane says how etcd does", []string{"no control plane says"}},
+		{"nobody answers", nil, "no control plane reports the state of etcd", []string{"no control plane reports"}},
 		{"a split", []etcd.Member{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
 		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
 		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},

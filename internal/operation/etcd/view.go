@@ -247,7 +247,7 @@ func mergeMemberLists(answers []Answer) []Member {
 
 // findLeader returns etcd's leader and what is wrong with its quorum. A full etcd has a leader but raises an alarm and rejects writes.
 func findLeader(answers []Answer) (leader uint64, problem string, alarmed bool) {
-	problem, alarm := "no control plane says how etcd does", ""
+	problem, alarm := "no control plane reports the state of etcd", ""
 	for _, answer := range answers {
 		if answer.err != nil {
 			continue

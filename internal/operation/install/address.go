@@ -54,7 +54,7 @@ func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
 func checkScheme(u *url.URL) AddressCheck {
 	c := AddressCheck{Title: "It is an HTTPS address"}
 	if u.Scheme != "https" {
-		c.Warning, c.Problem, c.Hint = true, "it is plain HTTP: whoever is on the way reads the configs, and with them the secrets of clusters", "put a proxy with a certificate before it, or set TLS_CERT and TLS_KEY"
+		c.Warning, c.Problem, c.Hint = true, "it is plain HTTP: anyone on the network path can read the configs, and with them the secrets of clusters", "put a proxy with a certificate in front of it, or set TLS_CERT and TLS_KEY"
 	}
 	return c
 }
@@ -94,7 +94,7 @@ func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) AddressCheck 
 		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusOK || strings.TrimSpace(body) != "ok":
 		c.Problem = unexpectedStatusText(status)
-		c.Hint = "is it the address of this program? A login page of a proxy before it keeps machines out, too: let /config and /healthz through"
+		c.Hint = "is this the manager's address? The login page of a proxy keeps servers out, too: let /config and /healthz through"
 	}
 	return c
 }
@@ -109,7 +109,7 @@ func (o *Operations) checkConfigEndpoint(ctx context.Context, u *url.URL) Addres
 		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusMethodNotAllowed:
 		c.Problem = unexpectedStatusText(status)
-		c.Hint = "a proxy before this program keeps /config back: let it through without a login, it is guarded by one-time codes"
+		c.Hint = "a proxy in front of the manager blocks /config: let it through without a login, since one-time codes protect it"
 	}
 	return c
 }
@@ -154,7 +154,7 @@ func explainUnreachable(u *url.URL, err error) (why, hint string) {
 	case errors.As(err, &hostnameErr):
 		return why, "its certificate is for another name: give the proxy one for " + u.Hostname()
 	case errors.As(err, &authorityErr):
-		return why, "its certificate is signed by nobody that Talos trusts either: use one of a public authority"
+		return why, "its certificate is from a CA that Talos does not trust either: use one from a public CA"
 	case errors.As(err, &certErr):
 		return why, "its certificate is not valid now: renew it, and look at the clocks"
 	case errors.As(err, &dns):
@@ -162,7 +162,7 @@ func explainUnreachable(u *url.URL, err error) (why, hint string) {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return why, "nothing listens there: is the proxy up, and the port right?"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "it did not answer within " + addressCheckTimeout.String(), "a firewall drops packets on the way; some networks do not let a program call its own public address, while others reach it well"
+		return "it did not answer within " + addressCheckTimeout.String(), "a firewall drops packets on the way; in some networks a server cannot reach its own public address, although others can"
 	}
 
 	return why, fleet.HintOf(err)

@@ -45,8 +45,8 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		{"no address is set", "", "HOST", "set HOST", 1},
 		{"nothing listens", closed.URL, "refused", "nothing listens there", 4},
 		{"a login page is before it", serve(http.StatusFound, http.StatusFound).URL, "302 Found", "login page", 4},
-		{"a proxy keeps /config back", serve(http.StatusOK, http.StatusForbidden).URL, "403 Forbidden", "keeps /config back", 5},
-		{"nobody knows the certificate's signer", secure.URL, "certificate", "public authority", 4},
+		{"a proxy keeps /config back", serve(http.StatusOK, http.StatusForbidden).URL, "403 Forbidden", "blocks /config", 5},
+		{"nobody knows the certificate's signer", secure.URL, "certificate", "public CA", 4},
 		{"no DNS record", "https://nowhere.invalid", "nowhere.invalid", "create the record", 3},
 	} {
 		all := install.New(cluster.New(operation.New(operation.Env{URL: tc.url}))).CheckPublicAddress(t.Context())

@@ -80,7 +80,7 @@ func (in *forecastInput) withKexec(Plan) (Alternative, *forecastInput) {
 		return Alternative{}, nil
 	}
 	return Alternative{
-		Summary: "start Talos from the rescue system with kexec: no image is written and the firmware is gone through once less, so none that hangs there costs another restart",
+		Summary: "start Talos from the rescue system with kexec: no image is written and there is one boot less through the firmware, where a hang costs another restart",
 		How:     "--boot " + string(fleet.BootKexec), Boot: fleet.BootKexec,
 	}, in.cloneWith(func(j *installJob) { j.kexec = j.kexec || canSwitch(*j) })
 }

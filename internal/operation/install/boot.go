@@ -95,5 +95,5 @@ func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run) err
 	}
 	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootPollInterval)).WithTimeout(o.Paced(diskBootTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("perhaps none of its disks holds a system, or it answers nobody: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Ref()))
+		WithHint("perhaps none of its disks holds a system, or the system opens no port: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Ref()))
 }

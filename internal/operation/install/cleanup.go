@@ -49,7 +49,7 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 	if step := run.Operation().Step; !state.WriteStarted || step != stepWriteImage && step != stepLoadKernel {
 		return nil
 	}
-	return o.tryCleanup(ctx, run, "what was begun in the rescue system may go on, and wipe disk "+state.Disk.ID(), func() error {
+	return o.tryCleanup(ctx, run, "a job in the rescue system may still run, and wipe disk "+state.Disk.ID(), func() error {
 		session, err := o.openPinnedRescue(ctx, run, s)
 		if err != nil {
 			return err

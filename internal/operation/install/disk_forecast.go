@@ -45,7 +45,7 @@ func (o *Operations) ForecastDisks(ctx context.Context, s fleet.Server) (f DiskF
 	}
 
 	if len(v.Refusals) > 0 && !o.probeMaintenanceMode(ctx, s)[s.ID] {
-		f.Refusal = v.Refusals[0].Error() + ". To go on, " + fleet.HintOf(v.Refusals[0])
+		f.Refusal = v.Refusals[0].Error() + ". To continue, " + fleet.HintOf(v.Refusals[0])
 	}
 	f.Disk = v.Disk
 	for _, l := range v.Losses {

@@ -66,7 +66,7 @@ func TestAForecastCoversEveryDisk(t *testing.T) {
 		if f = forecast("eui.01", fleet.WipeAll); f.Question != "" || len(f.Effects) != 3 || !strings.Contains(f.Verdict, "without a question") {
 			t.Errorf("with wipe-all: question %q, verdict %q, fates %v", f.Question, f.Verdict, f.Effects)
 		}
-		if f = forecast("eui.01", fleet.WipeOurs); strings.Count(f.Verdict, "disk S1 is not taken for ours") != 1 {
+		if f = forecast("eui.01", fleet.WipeOurs); strings.Count(f.Verdict, "disk S1 does not count as ours") != 1 {
 			t.Errorf("with wipe-ours: verdict %q", f.Verdict)
 		}
 		if f = forecast("", ""); f.Disk.Name != "" || !strings.Contains(f.Problem, "3 disks and none was chosen") || f.Hint == "" {
@@ -107,7 +107,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Contains(f.Problem, "is meant for EPHEMERAL, too") && strings.Contains(f.Hint, "--ephemeral-disk ''") && f.Disk.Name == ""; got != refused {
+			if got := strings.Contains(f.Problem, "and the disk for EPHEMERAL") && strings.Contains(f.Hint, "--ephemeral-disk ''") && f.Disk.Name == ""; got != refused {
 				t.Errorf("install on %s: %+v", disk, f)
 			}
 		}

@@ -37,7 +37,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	// A question may have been open for days, so the disk may have changed. An earlier attempt's writer may also still be running.
 	if change := verdict.DescribeDiskChange(state.Disk, disk); change != "" && !state.WriteStarted {
 		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, change).
-			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
+			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("something else is using it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
 
 	stopped, err := session.ReleaseDisk(ctx, disk)

@@ -247,7 +247,7 @@ func TestOurEarlierInstallIsOverwrittenIfThePolicyAllows(t *testing.T) {
 		text             string
 	}{
 		{"it is that of the cluster", "prod", "", false, "not asked for (policy wipe-ours)"},
-		{"somebody installed another one since", "stage", "c3RhZ2U=", true, "is not taken for ours"},
+		{"somebody installed another one since", "stage", "c3RhZ2U=", true, "does not count as ours"},
 		{"a cluster of the same name", "prod", "b3RoZXI=", true, "another cluster that is called prod"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
@@ -305,7 +305,7 @@ func TestHardwareChangesAreEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		for _, want := range []string{"the mainboard was exchanged", "serial number GONE) is gone", "is new"} {
+		for _, want := range []string{"the mainboard was replaced", "serial number GONE) is gone", "is new"} {
 			if !l.LogContains(t, op.ID, want) {
 				t.Errorf("the log does not say %q", want)
 			}
@@ -326,7 +326,7 @@ func TestDisksWithALateWWNAreWaitedFor(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 		lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
-		if err != nil || !slices.ContainsFunc(lines, func(line fleet.LogLine) bool { return strings.Contains(line.Text, "the disks to say what they are") }) {
+		if err != nil || !slices.ContainsFunc(lines, func(line fleet.LogLine) bool { return strings.Contains(line.Text, "the disks to be identified") }) {
 			t.Errorf("they were not waited for: %v", err)
 		}
 	})

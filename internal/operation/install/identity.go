@@ -43,7 +43,7 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 	if boot.MaintenanceFingerprint != "" {
 		return fleet.Errorf(fleet.Refused, "%w", problem).
 			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
-			WithHint("a Talos in maintenance mode lets nobody write its META: boot the server's rescue system and install from there, or boot an image whose schematic has key 0xf in `customization.meta`")
+			WithHint("META cannot be written in maintenance mode: boot the server's rescue system and install from there, or boot an image whose schematic has key 0xf in `customization.meta`")
 	}
 
 	uuid := newUUID()

@@ -81,7 +81,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 		return err
 	}
 	if from = fleet.RedactURL(from); viaManager {
-		from += ", which the machine gets from us"
+		from += ", which the server gets from the manager"
 	}
 	run.Log(ctx, "Talos %s from %s", cmp.Or(state.PlainVersion, state.TalosVersion), from)
 	return nil

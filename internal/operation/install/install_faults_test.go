@@ -53,11 +53,11 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 			},
 		},
 		{
-			why: "the image has another checksum", code: fleet.CodeChecksum, options: install.Options{ImageSHA256: strings.Repeat("0", 64)},
+			why: "the image has the wrong checksum", code: fleet.CodeChecksum, options: install.Options{ImageSHA256: strings.Repeat("0", 64)},
 			step: "write the image", text: "nothing was written", hint: "checksum", intact: true,
 		},
 		{
-			why: "the disk fails half way", code: fleet.CodeDiskFailing, step: "write the image", text: "nput/output error", hint: "exchange it",
+			why: "the disk fails half way", code: fleet.CodeDiskFailing, step: "write the image", text: "nput/output error", hint: "replace it",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.SetFaults(func(f *world.Faults) { f.DiskFails = true })
 			},

@@ -81,7 +81,7 @@ func (o *Operations) chooseBootMethod(ctx context.Context, run *workflow.Run, s 
 	} else if state.Boot, why, err = o.preferredBootMethod(ctx, s); err != nil {
 		return false, err
 	}
-	run.Log(ctx, "Talos is to boot by %s: %s", state.Boot, why)
+	run.Log(ctx, "Talos will boot by %s: %s", state.Boot, why)
 	return true, run.Set(ctx, installStateKey, *state)
 }
 
@@ -98,7 +98,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 	}
 
 	if s.Architecture == fleet.ARM64 {
-		return fleet.BootImage, "kexec is taken on amd64 only, unless it is asked for", nil
+		return fleet.BootImage, "kexec is chosen automatically on amd64 only", nil
 	}
 	driver, err := o.Drivers.Driver(ctx, s.AccountID)
 	if err != nil {
@@ -123,7 +123,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		}
 	}
 
-	return fleet.BootImage, "the account has restarts enough", nil
+	return fleet.BootImage, "the account has enough restarts", nil
 }
 
 // chooseKernel is like chooseImage for kexec. It uses the unchanged schematic, because the config URL goes on the kernel command line.
@@ -204,7 +204,7 @@ func kernelRequest(run *workflow.Run, state installState) rescue.Kernel {
 // because the machine has no META yet. Its hash is stored before the machine gets it.
 func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, k rescue.Kernel) error {
 	if state.Disk.ID() == "" {
-		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos is to install itself", s.Name).
+		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos should install itself", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	}
 	facts, err := session.Facts(ctx)
@@ -238,7 +238,7 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 	if k.CommandLine, err = rescue.BuildCommandLine(state.CommandLine, source, values); err != nil {
 		return err
 	}
-	run.Log(ctx, "loading Talos' kernel; disk %s will be wiped. Its META is to hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
+	run.Log(ctx, "loading Talos' kernel; disk %s will be wiped. Its META will hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
 	return session.LoadKernel(ctx, k)
 }
 

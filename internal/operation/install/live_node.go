@@ -12,7 +12,7 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 	if s.State == fleet.Broken && o.RunsAsNode(ctx, s) {
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, though its install had stopped; another one would wipe it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("have it counted as a node: %s. To install it anew all the same, wipe it after that: %s", fleet.Command("server adopt", s.Ref()), fleet.Command("server reset", s.Ref()))
+			WithHint("record it as a node: %s. To reinstall it anyway, wipe it after that: %s", fleet.Command("server adopt", s.Ref()), fleet.Command("server reset", s.Ref()))
 	}
 	if s.WasNode() {
 		return nil
@@ -30,5 +30,5 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 func unadoptedNodeError(s fleet.Server) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node of its cluster that was not installed here", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("take it over: %s. To install it anew all the same, take it out of its cluster after that", fleet.Command("server adopt", s.Ref()))
+		WithHint("take it over: %s. To reinstall it anyway, take it out of its cluster after that", fleet.Command("server adopt", s.Ref()))
 }

@@ -37,7 +37,7 @@ func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 
-	what := "a control plane of " + cluster.Name + " to be installed: nobody has ordered its bootstrap"
+	what := "a control plane of " + cluster.Name + " to be installed: its bootstrap was not started"
 	switch {
 	case len(all) > 0 && all[0].State.IsFinal():
 		what = "the bootstrap of " + cluster.Name + ", which has " + string(all[0].State) + ": talos-manager operation retry " + all[0].ID
@@ -213,7 +213,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		return o.SetServerState(ctx, s, state)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
 		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
-			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
+			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
 }

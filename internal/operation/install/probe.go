@@ -65,7 +65,7 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 	if oldUUID, newUUID := s.Facts.UUID, p.Facts.UUID; oldUUID != "" && newUUID != oldUUID && newUUID != s.NodeUUID() {
 		p.Text += fmt.Sprintf("; it is another machine than before: that was %s %s with UUID %s, this is %s %s with UUID %s",
 			s.Facts.Manufacturer, s.Facts.Product, oldUUID, p.Facts.Manufacturer, p.Facts.Product, newUUID)
-		return p.withAdvice(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and goes on with it", reinstall)), nil
+		return p.withAdvice(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and continues with it", reinstall)), nil
 	}
 	if s.IsNode() {
 		p.Text += fmt.Sprintf("; %s was a node of its cluster, and does not run as one now", s.Name)
@@ -98,7 +98,7 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 		return ProbeResult{Found: FoundNoAccess, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	case fleet.KindOf(err) == fleet.Unauthorized:
 		return ProbeResult{Found: FoundNoAccess, Text: "SSH at " + s.Address() + " does not let us in as root"}.withAdvice(
-			fleet.Advicef("boot the server's rescue system and put the program's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Command("ssh-key show", "")))
+			fleet.Advicef("boot the server's rescue system and put the manager's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Command("ssh-key show", "")))
 	case err != nil:
 		return ProbeResult{Found: FoundNothing, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	}
@@ -122,7 +122,7 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 
 func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFacts bool) ProbeResult {
 	nothing := ProbeResult{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.withAdvice(
-		fleet.Advicef("boot the server's rescue system with the program's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
+		fleet.Advicef("boot the server's rescue system with the manager's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
 	probe := o.ProbeTalos(ctx, s)
 	switch {
 	case probe.Configured:
@@ -153,7 +153,7 @@ func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFac
 func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) ProbeResult {
 	unknown := ProbeResult{
 		Found: FoundTalos, Text: "a Talos of a cluster that is not known here answers at " + s.Address(),
-		Hint: "if nobody needs it, reset it: talosctl reset --reboot puts it into maintenance mode",
+		Hint: "if it is not needed, reset it: talosctl reset --reboot puts it into maintenance mode",
 	}
 	clusters, err := o.Store.Clusters(ctx)
 	if err != nil {
@@ -179,10 +179,10 @@ func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) P
 		}
 		p := ProbeResult{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s answers at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
 		if c.ID == s.Assignment.ClusterID {
-			return p.withAdvice(fleet.Advicef("%s says how it is", fleet.Command("cluster health", c.Name)))
+			return p.withAdvice(fleet.Advicef("%s shows its state", fleet.Command("cluster health", c.Name)))
 		}
 		p.Text = fmt.Sprintf("a node of cluster %s answers at %s, with Talos %s, though the server is not assigned to it", c.Name, s.Address(), version.Tag)
-		return p.withAdvice(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Ref(), "--cluster", c.Name)))
+		return p.withAdvice(fleet.Advicef("%s, to keep it as a node; otherwise reset it: talosctl reset --reboot", fleet.Command("server assign", s.Ref(), "--cluster", c.Name)))
 	}
 
 	return unknown

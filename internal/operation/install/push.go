@@ -123,7 +123,7 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	if !p.SendingAt.IsZero() {
 		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushPollInterval))
 	}
-	hint := fleet.Advicef("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
+	hint := fleet.Advicef("is port 50000 of %s open to the manager? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
@@ -196,7 +196,7 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
+		return workflow.Wait("the machine to report its hardware ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
@@ -205,7 +205,7 @@ func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen 
 // until then.
 func (o *Operations) waitIfDiscovering(err error, firstSeen time.Time) error {
 	if o.Now().Sub(firstSeen) < o.Paced(diskDiscoveryTimeout) {
-		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(pushPollInterval))
+		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(pushPollInterval))
 	}
 	return err
 }
@@ -251,7 +251,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 		return setErr
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
-		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.RetryCommand(run))
+		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos rejects the config: change it, then %s", operation.RetryCommand(run))
 	}
 	return err
 }

@@ -193,7 +193,7 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 		return boot, o.waitForProvider(err, s)
 	}
 	if replaced != "" {
-		run.Warn(ctx, "armed before was %s: it was taken away", replaced)
+		run.Warn(ctx, "deactivated %s, which was armed before", replaced)
 	}
 	boot.ArmedAt, boot.BootReportedAt = o.Now(), time.Time{}
 	run.Log(ctx, "rescue system armed for the next boot")

@@ -56,7 +56,7 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 	o.warnIfBoardChanged(ctx, run, s, facts)
 	for _, d := range facts.Disks {
 		if d.Unresponsive {
-			run.Warn(ctx, "disk %s does not answer: ask Hetzner to exchange it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
+			run.Warn(ctx, "disk %s does not answer: ask Hetzner to replace it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
 		}
 	}
 	run.Log(ctx, "%s %s, %s, %d cores, %d GB memory, UUID %s", facts.Manufacturer, facts.Product, facts.Firmware, facts.Cores, fleet.RoundToGiB(facts.MemoryBytes), facts.UUID)
@@ -106,7 +106,7 @@ func (o *Operations) waitForDiskIDs(run *workflow.Run, s fleet.Server, facts fle
 		missing = missing || d.ID() == ""
 	}
 	if missing {
-		return workflow.Wait("the disks to say what they are", o.Paced(3*time.Second))
+		return workflow.Wait("the disks to be identified", o.Paced(3*time.Second))
 	}
 	return nil
 }

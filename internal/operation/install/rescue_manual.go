@@ -61,7 +61,7 @@ func (o *Operations) pinManualHostKey(ctx context.Context, run *workflow.Run, s 
 		return o.manualBootPause(run, s, p)
 	}
 	if s.HostKey == "" {
-		run.Warn(ctx, "nobody gave a host key of %s: the first that answers is trusted", s.Name)
+		run.Warn(ctx, "no host key was given for %s: the first that answers is trusted", s.Name)
 	}
 	run.Log(ctx, "rescue system answers at %s with host key %s", s.ProviderID, p.HostKey)
 	boot.HostKeys = []string{p.HostKey}

@@ -261,7 +261,7 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 		if err := l.Manager.DeleteCluster(t.Context(), "test", "home"); err != nil {
 			t.Fatal(err)
 		}
-		is("a Talos of a cluster that is not known here answers", "if nobody needs it, reset it")
+		is("a Talos of a cluster that is not known here answers", "if it is not needed, reset it")
 
 		// An install waits until a user resets the node, and notices that quickly, because such a machine is back within a minute.
 		assignNewCluster(t, l)

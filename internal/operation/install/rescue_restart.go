@@ -76,7 +76,7 @@ func (o *Operations) wasResetSent(ctx context.Context, s fleet.Server, driver pr
 		return err == nil, err
 	}
 	if within := o.Paced(armedUsedWithin[s.Provider]); o.Now().Before(boot.ResetAt.Add(within)) {
-		return false, workflow.Wait("a sign that the restart was ordered before this program ended", within/8)
+		return false, workflow.Wait("a sign that the restart was ordered before the manager stopped", within/8)
 	}
 	return false, nil
 }

@@ -213,7 +213,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			}
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
-			wantLogInOrder(t, l, op, "armed before was the system linux, for the SSH key anna's laptop", "rescue system answers")
+			wantLogInOrder(t, l, op, "deactivated the system linux, for the SSH key anna's laptop", "rescue system answers")
 		})
 	})
 	t.Run("no program can restart it", func(t *testing.T) {

@@ -17,7 +17,7 @@ const (
 func (o *Operations) joinSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{
 		stepWaitKubernetes: {
-			Consequence: "Nobody waits for the node to be Ready. The server counts as not Ready, until its node is seen to be.",
+			Consequence: "The manager does not wait for the node. The server counts as not Ready until its node is Ready.",
 			Fallback:    o.onSkipWaitReady,
 		},
 		stepLabel: {

@@ -83,13 +83,13 @@ func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed st
 	case s.Assignment.Role == fleet.ControlPlane && machineconfig.EtcdMinorFor(installed) != machineconfig.EtcdMinorFor(wanted):
 		why = "its etcd is older than the cluster's"
 	case machineconfig.IncompatibilityReason(rendered.YAML, wanted, installed) != "":
-		why = "it does not take the machine config"
+		why = "it rejects the machine config"
 	default:
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s has Talos %s on its disk, which cannot join cluster %s and be upgraded to %s: %s", s.Name, installed, rendered.Cluster.Name, wanted, why).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("it got no config. Boot the server's rescue system with the program's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
+		WithHint("it got no config. Boot the server's rescue system with the manager's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
 }
 
 // upgradeInstalled upgrades the node unless it runs the planned version and schematic, and waits until it is back.
@@ -117,7 +117,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 		return o.waitForUpgradedNode(ctx, run, req, b)
 	case rebooted:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, state.Installer).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.ServiceLogsCommand(s, "machined"), operation.RetryCommand(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. See why: %s. Then: %s", operation.ServiceLogsCommand(s, "machined"), operation.RetryCommand(run))
 	case o.Now().Before(shutdown.RequestedAt.Add(o.Paced(upgradeStartDelay))):
 		return o.upgradePause(run, s)
 	}
@@ -209,7 +209,7 @@ func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Ru
 	}
 	title := fmt.Sprintf("Reboot control plane %s into its new Talos?", name)
 	return workflow.Ask(fleet.Question{Title: title, Answers: []string{name}, Text: fmt.Sprintf(
-		"%s It has joined cluster %s with the Talos that was on its disk. etcd has two members: the Kubernetes API does not answer until it is back. To go on, answer %s", title, req.Cluster.Name, name)})
+		"%s It has joined cluster %s with the Talos that was on its disk. etcd has two members: the Kubernetes API does not answer until it is back. To continue, answer %s", title, req.Cluster.Name, name)})
 }
 
 // findJoiningControlPlane returns the name of another control plane whose install has not yet joined it to etcd, or "".

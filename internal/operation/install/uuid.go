@@ -46,7 +46,7 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 func resolveRecoveryUUID(s fleet.Server, uuid string) (string, error) {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return "", fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, as far as is known; the rescue system would stop it without warning", s.Name).
-			WithHint("if it does not run: its health is looked at every minute, and once it is unhealthy this can be ordered")
+			WithHint("if it does not run: its health is checked every minute; try again once it is unhealthy")
 	}
 	if uuid == "" {
 		uuid = s.LastNodeUUID

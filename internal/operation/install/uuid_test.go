@@ -166,7 +166,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		seen := l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)
-		wantLogInOrder(t, l, seen, "the mainboard was exchanged", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
+		wantLogInOrder(t, l, seen, "the mainboard was replaced", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
 		written := m.Disks[0].BytesWritten()
 		op, err := l.Ops.RecoverUUID(t.Context(), "test", "control-plane-1", "")
 		if err != nil {

@@ -194,7 +194,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 func (o *Operations) logApplied(ctx context.Context, run *workflow.Run, req operation.Request, state applyState, awaitsReboot bool) error {
 	switch {
 	case req.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
-		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
+		run.Log(ctx, "%s After %s, the node reverts to its previous config. To keep it: %s. To revert now: %s",
 			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Ref()), fleet.Command("server revert", req.Server.Ref()))
 	case state.Reboots:
 		run.Log(ctx, "the node has the new config, and reboots with it")
@@ -213,7 +213,7 @@ func (o *Operations) logRetryHint(ctx context.Context, run *workflow.Run, s flee
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, States: []fleet.OperationState{fleet.Failed}, Limit: 1})
 	for _, op := range all {
-		run.Log(ctx, "the %s of %s had stopped. To go on with it: %s", verb.ByKind(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
+		run.Log(ctx, "the %s of %s had stopped. To continue it: %s", verb.ByKind(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
 	}
 	return err
 }

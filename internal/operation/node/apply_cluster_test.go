@@ -81,7 +81,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ what, patch, why string }{
 		{"cut off", "machine: {sysctls: {net.ipv4.ip_forward: \"0\"}}", "Talos on worker-1 to answer with its new config"},
-		{"kubelet gone", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '3000000000'}\n", `to tell Kubernetes of itself; the kubelet of worker-1 fails: task "kubelet" failed: exit code 1`},
+		{"kubelet gone", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '3000000000'}\n", `to report to Kubernetes; the kubelet of worker-1 fails: task "kubelet" failed: exit code 1`},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			t.Parallel()

@@ -53,13 +53,13 @@ func (plan *applyPlan) networkNote() string {
 	case !plan.changesNetwork():
 		return ""
 	case plan.needsNetworkTrial():
-		return risk + "So it is given on trial, one node first, and kept only if the manager can connect anew. Otherwise the node takes it back after " + fleet.FormatDuration(talos.TryTimeout) + "."
+		return risk + "So it is applied on trial, one node first, and kept only if the manager can open a new connection. Otherwise the node reverts it after " + fleet.FormatDuration(talos.TryTimeout) + "."
 	case plan.reboots:
-		return risk + "It cannot be given on trial, because it comes with a reboot." + first
+		return risk + "It cannot be applied on trial, because it comes with a reboot." + first
 	case plan.mode == talos.ApplyStaged:
-		return risk + "It cannot be given on trial, because it waits for the next boot. Reboot one node first, and see that it answers."
+		return risk + "It cannot be applied on trial, because it waits for the next boot. Reboot one node first, and see that it answers."
 	}
-	return risk + "It cannot be given on trial before Talos v1.10." + first
+	return risk + "It cannot be applied on trial before Talos v1.10." + first
 }
 
 func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, req operation.Request, plan applyPlan) error {

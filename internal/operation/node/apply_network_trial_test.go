@@ -65,7 +65,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 
 		// The first node reverts the change, and the second never gets it.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
-		wantQuestion(t, l, verb.Apply, "worker-1", ``, "given on trial")
+		wantQuestion(t, l, verb.Apply, "worker-1", ``, "applied on trial")
 		first := l.Start(t, verb.Apply, "worker-1", yes)
 		l.WaitForReason(t, first.ID, "the new config to be in effect")
 		second := l.Start(t, verb.Apply, "worker-2", yes)
@@ -79,7 +79,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		// A user cannot keep the change either, and a staged one does not survive until the next boot.
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "mode": "try"}`)
 		wantFailure(t, l, l.Start(t, verb.Keep, "worker-1", ``), "tries no machine config")
-		wantQuestion(t, l, verb.Apply, "worker-1", `{"mode": "staged"}`, "cannot be given on trial, because it waits for the next boot")
+		wantQuestion(t, l, verb.Apply, "worker-1", `{"mode": "staged"}`, "cannot be applied on trial, because it waits for the next boot")
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "mode": "staged"}`)
 		wantQuestion(t, l, verb.RebootCluster, "prod", `{"nodes": "role=worker"}`, "waits for this reboot, and can cut a node off: one node goes first")
 		wantFailure(t, l, l.Start(t, verb.Apply, "worker-1", yes), "has taken it back")
@@ -98,7 +98,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		// Without a trial, a roll-out loses only one node, even though two may be down at once.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
 		const reboots = `{"yes": true, "mode": "reboot", "nodes": "role=worker", "atOnce": "2", "pods": "leave"}`
-		wantQuestion(t, l, verb.ApplyCluster, "prod", reboots, "cannot be given on trial, because it comes with a reboot. One node goes first")
+		wantQuestion(t, l, verb.ApplyCluster, "prod", reboots, "cannot be applied on trial, because it comes with a reboot. One node goes first")
 		rollout := l.Start(t, verb.ApplyCluster, "prod", reboots)
 		time.Sleep(l.Ops.Paced(2 * time.Hour))
 		all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: rollout.ID})

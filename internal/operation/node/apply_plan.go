@@ -100,7 +100,7 @@ func wrapConfigRejection(s fleet.Server, err error) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-		WithHint("look which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Ref()))
+		WithHint("see which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Ref()))
 }
 
 // chooseMode decides how the node gets the config, and whether it is then rebooted.
@@ -111,7 +111,7 @@ func (state configState) chooseMode(s fleet.Server, requested string) (applyMode
 	}
 	switch {
 	case !state.runningIsPersistent && !state.runsWanted && (!state.bootsWanted || requested == verb.ApplyTry):
-		return "", false, fleet.Errorf(fleet.Refused, "node %s has another machine config that waits for its next boot, or tries one", s.Hostname()).
+		return "", false, fleet.Errorf(fleet.Refused, "node %s has a staged machine config, or one on trial", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node, so that it runs what it has: %s", rebootHint(s))
 	case state.runsWanted && (state.bootsWanted && requested != verb.ApplyReboot || requested == verb.ApplyTry):
@@ -119,7 +119,7 @@ func (state configState) chooseMode(s fleet.Server, requested string) (applyMode
 	case requested == verb.ApplyStaged:
 		return stagedMode, false, nil
 	case state.rejectedWithoutReboot && (requested == verb.ApplyNoReboot || requested == verb.ApplyTry):
-		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s takes this config only with a reboot", s.Name).
+		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s applies this config only with a reboot", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Ref()), fleet.Command("server apply", s.Ref(), "--mode=staged"))
 	case requested == verb.ApplyTry:

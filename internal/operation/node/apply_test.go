@@ -61,12 +61,12 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	// A trial ends by itself unless it is kept. Nothing else is applied meanwhile.
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"2\"}}")
 	wantOutdatedNodes(t, l, 1)
-	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "try", "yes": true}`), "takes back what it ran before", "server keep "+name, "server revert "+name)
+	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "try", "yes": true}`), "reverts to its previous config", "server keep "+name, "server revert "+name)
 	if d := l.ConfigDiff(t); d != "" {
 		t.Errorf("what it tries differs in %s", d)
 	}
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"3\"}}")
-	refused(`{"yes": true}`, "or tries one", "server reboot "+name)
+	refused(`{"yes": true}`, "or one on trial", "server reboot "+name)
 	time.Sleep(2 * l.WorldSecond() * 60)
 	if d := l.ConfigDiff(t); !strings.Contains(d, "vm.swappiness") {
 		t.Errorf("after the trial it differs in %q", d)
@@ -157,7 +157,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 		t.Errorf("it runs the settings but for %q, and %q is saved", d, saved())
 	}
 	wantDifferingFields(t, l, name, 0)
-	operationtest.WantError(t, "a second trial", begin(verb.Apply.Kind, strings.Replace(order, "9", "8", 1)), "or tries one", "")
+	operationtest.WantError(t, "a second trial", begin(verb.Apply.Kind, strings.Replace(order, "9", "8", 1)), "or one on trial", "")
 	if err := begin(verb.Revert.Kind, ""); err != nil {
 		t.Error(err)
 	}
@@ -211,7 +211,7 @@ func checkApplyToOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 		t.Errorf("it runs what waits for its reboot: %q", d)
 	}
 	wantPendingReboot(t, l, name, "machine.files")
-	if _, err := l.Manager.Accept(t.Context(), "test", name, l.Ops.SettledConfig, manage.AcceptOptions{}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "boots with another machine config") {
+	if _, err := l.Manager.Accept(t.Context(), "test", name, l.Ops.SettledConfig, manage.AcceptOptions{}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "would boot with a different machine config") {
 		t.Errorf("what it runs until its reboot: %v", err)
 	}
 	op := applyConfig(t, l, "test", name, `{"yes": true, "loseQuorum": true}`)

@@ -69,11 +69,11 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 	if _, bootErr := o.BootID(ctx, req.Server); bootErr != nil {
 		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
-			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
+			WithHint("the config may have cut it off: look at the server's screen, and change the setting. An unreachable node gets it only with a new install: %s, then %s",
 				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
 	}
 	if state.WasUnhealthy {
-		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
+		run.Warn(ctx, "%s was not healthy before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
 		return nil
 	}
 
@@ -112,7 +112,7 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 	if last.After(state.Heartbeat) {
 		return nil
 	}
-	what := "the kubelet of " + req.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailureSuffix(ctx, req.Server)
+	what := "the kubelet of " + req.Server.Name + " to report to Kubernetes" + o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(what, o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Ref(), "kubelet"), operation.RetryCommand(run))

@@ -148,7 +148,7 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 	case alreadySent && bootErr != nil && state.BootID != "": // it is going down; this proves nothing if it was unreachable before
 		return nil
 	case alreadySent && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))):
-		return workflow.Wait("a sign that this was ordered before this program ended", o.Paced(providerActionDelay/4))
+		return workflow.Wait("a sign that this was ordered before the manager stopped", o.Paced(providerActionDelay/4))
 	case bootErr != nil && !hard:
 		return talosUnreachableError(req.Server, bootErr)
 	}
@@ -194,7 +194,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	if !s.IsNode() {
-		run.Log(ctx, "%s is no node: nothing is waited for", s.Name)
+		run.Log(ctx, "%s is not a node: there is nothing to wait for", s.Name)
 		return nil
 	}
 	state, err := loadDowntimeState(run)

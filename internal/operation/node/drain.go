@@ -26,7 +26,7 @@ func checkIsKubernetesNode(_ context.Context, req operation.Request) error {
 	if req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", req.Server.Name).
+	return fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", req.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", req.Server.Ref()))
 }
 

@@ -157,7 +157,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 			WithHint("if the settings have changed meanwhile: %s", operation.RetryCommand(run))
 	}
 	if why := plan.keyErrors(); why != "" {
-		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", req.Server.Name, why).
+		return fleet.Errorf(fleet.Refused, "%s opens its disks, but lacks keys that its settings name: %s", req.Server.Name, why).
 			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	for _, v := range plan.volumes {
@@ -216,9 +216,9 @@ func describeDiskChange(group ...diff.EncryptionChange) string {
 	subject += " " + strings.Join(names, " and ")
 	switch {
 	case c.RecreateReason != "" && c.NewKeys == "":
-		return fmt.Sprintf("%s %s deleted, and made anew without encryption", subject, is)
+		return fmt.Sprintf("%s %s deleted, and recreated without encryption", subject, is)
 	case c.RecreateReason != "":
-		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", subject, is, c.NewKeys)
+		return fmt.Sprintf("%s %s deleted, and recreated with the keys %s", subject, is, c.NewKeys)
 	}
 	return fmt.Sprintf("%s %s the keys %s, with at least %s", subject, gets, c.NewKeys, formatRebootCount(c.KeyChanges))
 }

@@ -53,7 +53,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	case same && plan.countKeyChanges() > 0:
 		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", req.Server.Hostname(), plan.keyErrors()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.RetryCommand(run))
+			WithHint("it opens them as before. Fix what Talos reports, or choose another key, then %s", operation.RetryCommand(run))
 	case same && progress.KeysOnDisk:
 		return nil
 	case same || dropsKey && !progress.KeysOnDisk:

@@ -50,7 +50,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 		return plan, err
 	}
 	if same, err := patches.Equivalent(running, persistent); err != nil || !same {
-		return plan, fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", req.Server.Hostname()).
+		return plan, fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged, or on trial", req.Server.Hostname()).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	plan.running = running
@@ -195,7 +195,7 @@ func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volum
 		return nil
 	}
 	system, _ := resolveVolumes(s, nil, all)
-	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be made anew: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
+	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be recreated: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("copy what you need from it, and delete both: %s. Then: %s",
 			fleet.Command("server reset", s.Ref(), "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Ref()))
@@ -206,7 +206,7 @@ func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volum
 func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan) error {
 	s := req.Server
 	if plan.configSource != "" && !o.isOwnConfigURL(plan.configSource) {
-		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateVolume, s.Hostname(), plan.configSource).
+		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be recreated: its Talos would ask %s for its machine config, not the manager", stateVolume, s.Hostname(), plan.configSource).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 	}
@@ -216,7 +216,7 @@ func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan
 	}
 	if same, err := patches.Equivalent(withNewEncryption, plan.WantedWithEncryption); err != nil || !same {
 		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
-			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("apply the other changes first: %s", fleet.Command("server apply", s.Ref()))
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	}
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
+		WithHint("look at the server's screen. To keep waiting: %s. To install it again: %s, then %s",
 			operation.RetryCommand(run), fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 }
 
@@ -209,7 +209,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		if o.Now().Sub(run.StepStarted()) > o.Paced(wipeTimeout) {
 			return err
 		}
-		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
+		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err != nil {

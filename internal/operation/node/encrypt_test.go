@@ -55,7 +55,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		l.SetPatch(t, "other", "machine: {}")
 		l.SetPatch(t, "state", volumePatch("STATE", nodeID))
 		op := encryptDisks(t, l, operationtest.CrashActor, "worker-1")
-		l.WantLog(t, op, "Volume STATE is deleted, and made anew with the keys nodeID in slot 0", "has its machine config")
+		l.WantLog(t, op, "Volume STATE is deleted, and recreated with the keys nodeID in slot 0", "has its machine config")
 		wantEncrypted(t, l, "worker-1", "EPHEMERAL", "STATE")
 
 		l.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", "{slot: 0, static: {passphrase: of-a-test}}"))
@@ -80,7 +80,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		encryptDisks(t, l, "test", "worker-1")
 		l.SetPatch(t, "state", "machine: {}")
 		l.SetPatch(t, "ephemeral", "machine: {}")
-		l.WantLog(t, encryptDisks(t, l, "test", "worker-1"), "Volumes STATE and EPHEMERAL are deleted, and made anew without encryption", "is in maintenance mode, and gets its machine config")
+		l.WantLog(t, encryptDisks(t, l, "test", "worker-1"), "Volumes STATE and EPHEMERAL are deleted, and recreated without encryption", "is in maintenance mode, and gets its machine config")
 		wantEncrypted(t, l, "worker-1")
 		if text := l.ConfigDiff(t); text != "" {
 			t.Errorf("the nodes differ from the settings in %s", text)
@@ -143,7 +143,7 @@ func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 		operationtest.PowerCutSetup("control-plane-3")(a)
 		a.StartEngine(t, workflow.Options{})
 		_, err := a.Ops.Start(t.Context(), "test", verb.Encrypt.Kind, "control-plane-1", []byte(`{"yes": true, "loseQuorum": true}`))
-		operationtest.WantError(t, "the loss of one more copy", err, "cannot go on without control-plane-1", "bring back the other control planes first")
+		operationtest.WantError(t, "the loss of one more copy", err, "cannot work without control-plane-1", "bring back the other control planes first")
 		a.WantNotWiped(t, "control-plane-1")
 	})
 }

@@ -29,7 +29,7 @@ func endpointMoveText(req operation.Request) string {
 	if !operation.HasVote(req) || !operation.EndpointPointsTo(req.Cluster.Endpoint, req.Server) {
 		return ""
 	}
-	return fmt.Sprintf(" The endpoint %s is an address of %s: the cluster gets the one of another control plane, and kubeconfigs that people have need it, too.", req.Cluster.Endpoint, req.Server.Name)
+	return fmt.Sprintf(" The endpoint %s is an address of %s: the cluster gets the one of another control plane, and existing kubeconfigs must be updated.", req.Cluster.Endpoint, req.Server.Name)
 }
 
 func (o *Operations) moveEndpointStep() workflow.Step {

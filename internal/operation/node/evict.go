@@ -277,7 +277,7 @@ func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Quest
 		text = append(text, "Start more replicas, or change the budget: "+budgetCommand+".")
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf(
-		"Answer %s to look again for %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
+		"Answer %s to wait another %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
 		answerWait, fleet.FormatDuration(blockedTimeout), answerLeave, answerGiveUp)), " ")
 	return q
 }

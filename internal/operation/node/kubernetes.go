@@ -75,7 +75,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 		return err
 	}
 	c := req.Cluster
-	run.Log(ctx, "%s is to run Kubernetes %s", c.Name, u.To)
+	run.Log(ctx, "%s should run Kubernetes %s", c.Name, u.To)
 	if c.NextKubernetes() == u.To {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 	if err := o.Store.SetKubernetesVersions(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedKubernetesUpgrade()); err != nil {
 		return err
 	}
-	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" is to run Kubernetes "+u.To)
+	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" should run Kubernetes "+u.To)
 }
 
 // upgradeComponentFunc returns the step function that upgrades one component on all nodes that have it. Once the roll-out is
@@ -190,7 +190,7 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 		if why != "" {
 			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why), o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
 				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{controlPlanes[i].Name}}).
-				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
+				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
 		}
 	}
 	return ctx.Err()

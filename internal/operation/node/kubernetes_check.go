@@ -40,7 +40,7 @@ func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err e
 	}
 	u.To = "v" + strings.TrimPrefix(u.To, "v")
 	if strings.Count(u.To, ".") < 2 {
-		return u, fleet.Errorf(fleet.Invalid, "%s is no release of Kubernetes", u.To).WithHint("write all of it: --to %s", machineconfig.DefaultKubernetes())
+		return u, fleet.Errorf(fleet.Invalid, "%s is not a Kubernetes release", u.To).WithHint("write the full version: --to %s", machineconfig.DefaultKubernetes())
 	}
 	if err := machineconfig.CheckKubernetesRollback(c, u.To); err != nil {
 		return u, err

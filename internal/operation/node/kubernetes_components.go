@@ -82,5 +82,5 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 	why += o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(req.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
-		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
+		WithHint("look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
 }

@@ -153,7 +153,7 @@ func (o *Operations) describeLaterHops(from, to string) string {
 	if len(versions) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" Then Kubernetes goes on in the same way: %s. You can stop between them.", strings.Join(versions, ", then "))
+	return fmt.Sprintf(" Then Kubernetes continues in the same way: %s. You can stop between them.", strings.Join(versions, ", then "))
 }
 
 // runKubernetesHops upgrades Kubernetes one minor at a time.
@@ -216,7 +216,7 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operatio
 		return nil
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).
-			WithHint("see what stopped it: %s. To go on: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
+			WithHint("see what stopped it: %s. To continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	case op.State == fleet.Asking:
 		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeFallbackInterval))
 	}

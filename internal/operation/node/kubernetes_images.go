@@ -50,7 +50,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		switch {
 		case err != nil && fleet.KindOf(err) != fleet.Unavailable:
 			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).WithCause(fleet.Cause{Code: fleet.CodeImage}).
-				WithHint("nothing has changed yet. When the reason is gone: %s", operation.RetryCommand(run))
+				WithHint("nothing has changed yet. When that is fixed: %s", operation.RetryCommand(run))
 		case err != nil:
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
 		case !done:

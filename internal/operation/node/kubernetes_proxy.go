@@ -51,5 +51,5 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	}
 	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.FormatNodeCount(left)), o.Paced(proxyPollInterval)).WithTimeout(o.Paced(proxyRolloutTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
-		WithHint("look why: %s. When it is well: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
+		WithHint("see why: %s. When it is healthy: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

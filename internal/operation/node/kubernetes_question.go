@@ -63,7 +63,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		text = append(text, leftovers)
 	}
 	if machineconfig.IsNewerMinor(u.To, u.From) {
-		text = append(text, "It cannot go back to the minor before.")
+		text = append(text, "It cannot go back to the previous minor.")
 	}
 	q.Text = strings.Join(text, " ")
 	return q, nil
@@ -93,7 +93,7 @@ func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.R
 	for _, use := range uses {
 		names = append(names, use.String()+" by "+use.Writer)
 	}
-	return fmt.Sprintf("Kubernetes %s does not serve the version any more by which these are written: %s. They stay, but whoever writes them in the same way again is refused: change that first.",
+	return fmt.Sprintf("Kubernetes %s no longer serves the API version that these were written with: %s. They stay, but new writes with that version are refused: update their manifests first.",
 		u.To, fleet.JoinTruncated(names, maxNamesInPlan)), nil
 }
 
@@ -118,10 +118,10 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 	}
 	var text []string
 	if len(deleted) > 0 {
-		text = append(text, fmt.Sprintf("At the end these are deleted, which Talos has made and no machine config has any more: %s.", fleet.JoinTruncated(deleted, maxNamesInPlan)))
+		text = append(text, fmt.Sprintf("At the end, these objects are deleted, because Talos created them and no machine config has them any more: %s.", fleet.JoinTruncated(deleted, maxNamesInPlan)))
 	}
 	if len(stay) > 0 {
-		text = append(text, fmt.Sprintf("No machine config has these any more, which Talos has made: %s. They stay as they are.", fleet.JoinTruncated(stay, maxNamesInPlan)))
+		text = append(text, fmt.Sprintf("Talos created these objects, and no machine config has them any more: %s. They stay as they are.", fleet.JoinTruncated(stay, maxNamesInPlan)))
 	}
 	return strings.Join(text, " "), err
 }

@@ -176,7 +176,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.32.4", "prod is to run Talos v1.14.1")
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.32.4", "prod should run Talos v1.14.1")
 		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
 			t.Errorf("it runs Talos %s", got)
 		}
@@ -203,7 +203,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 			}
 		}
 		says(`{"to": "v1.37.0"}`, "which Talos has made: Deployment kube-system/coredns. They stay as they are.", false)
-		says(`{"to": "v1.37.0", "prune": true}`, "At the end these are deleted, which Talos has made and no machine config has any more: Deployment kube-system/coredns.", true)
+		says(`{"to": "v1.37.0", "prune": true}`, "At the end, these objects are deleted, because Talos created them and no machine config has them any more: Deployment kube-system/coredns.", true)
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID), "Deployment kube-system/coredns is deleted")
 	})
 }
@@ -288,7 +288,7 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 		}
 		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
 		operationtest.WantError(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
-		operationtest.WantError(t, "no release", start(`{"to": "1.37"}`), "is no release", "--to v1.")
+		operationtest.WantError(t, "no release", start(`{"to": "1.37"}`), "is not a Kubernetes release", "--to v1.")
 
 		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
 		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")

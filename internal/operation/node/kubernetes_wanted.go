@@ -25,7 +25,7 @@ func (o *Operations) loadKubernetesUpgrade(ctx context.Context, run *workflow.Ru
 		return req, u, err
 	}
 	if !known {
-		return req, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.RetryCommand(run))
+		return req, u, fleet.Errorf(fleet.Refused, "the target version is not recorded").WithHint("%s", operation.RetryCommand(run))
 	}
 	return req, u, checkIsKubernetesTarget(req.Cluster, u.To)
 }
@@ -64,6 +64,6 @@ func checkIsKubernetesTarget(c fleet.Cluster, version string) error {
 	if next == version || finishing {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "Kubernetes %s is not wanted any more: %s is to run %s", version, c.Name, next).
+	return fleet.Errorf(fleet.Refused, "Kubernetes %s is not wanted any more: %s should run %s", version, c.Name, next).
 		WithHint("to have all nodes run that: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--to="+next))
 }

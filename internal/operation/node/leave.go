@@ -57,7 +57,7 @@ func (o *Operations) checkLeave(ctx context.Context, req operation.Request) erro
 	if !s.IsNode() {
 		return notANodeError(req, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Ref())))
 	}
-	gracefulHint := fleet.Advicef("have it leave in good order: %s", fleet.Command("server leave", s.Ref()))
+	gracefulHint := fleet.Advicef("let it leave gracefully: %s", fleet.Command("server leave", s.Ref()))
 	lostHint := fleet.Advicef("If the server is lost for good: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 	err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
 	if !lost {
@@ -81,7 +81,7 @@ func notANodeError(req operation.Request, hintIfAssigned fleet.Advice) error {
 	if s.Assignment.Assigned() {
 		hint = hintIfAssigned
 	}
-	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", s.Name).WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", hint)
 }
 
 // checkCanLeaveEtcd refuses to remove a control plane permanently if etcd would end or lose its quorum.
@@ -100,7 +100,7 @@ func (o *Operations) checkCanLeaveEtcd(ctx context.Context, req operation.Reques
 	if err != nil || v.HasQuorumAfterRemoval() {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot go on without %s: %s", req.Cluster.Name, req.Server.Name, v).
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot work without %s: %s", req.Cluster.Name, req.Server.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
 		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }
@@ -115,7 +115,7 @@ func (o *Operations) otherControlPlanes(ctx context.Context, req operation.Reque
 func lastControlPlaneError(req operation.Request) error {
 	return fleet.Errorf(fleet.Refused, "server %s is the last control plane of cluster %s: without it, the cluster and all its data are lost", req.Server.Name, req.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-		WithHint("install another control plane first. If the cluster is to end: %s, then %s, then %s",
+		WithHint("install another control plane first. To delete the cluster: %s, then %s, then %s",
 			fleet.Command("server reset", req.Server.Ref(), "--lose-quorum"), fleet.UnassignCommand(req.Server.Ref()), fleet.Command("cluster delete", req.Cluster.Name))
 }
 

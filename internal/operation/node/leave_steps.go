@@ -59,17 +59,17 @@ func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Ru
 	view := o.Etcd.Inspect(ctx, req.Cluster, controlPlanes)
 	unhealthy := view.Problem != "" && !view.Alarmed || len(view.Members) == 0
 	if unhealthy && req.Options.(disruptionOptions).AllowsQuorumLoss() {
-		run.Warn(ctx, "etcd of %s does not go on without %s: %s", req.Cluster.Name, req.Server.Name, view.Problem)
+		run.Warn(ctx, "etcd of %s does not work without %s: %s", req.Cluster.Name, req.Server.Name, view.Problem)
 		return nil
 	}
 	if unhealthy {
-		return workflow.Wait("etcd of "+req.Cluster.Name+" to say who its members are: "+view.Problem, o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
+		return workflow.Wait("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem, o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
 	i := memberIndexOf(view, req.Server)
 	if i < 0 {
-		run.Log(ctx, "etcd of %s has %d members, and %s is none", req.Cluster.Name, len(view.Members), req.Server.Name)
+		run.Log(ctx, "etcd of %s has %d members, and %s is not one of them", req.Cluster.Name, len(view.Members), req.Server.Name)
 		return o.Etcd.RecordMembers(ctx, req.Cluster.ID, view)
 	}
 	if err := o.Etcd.RemoveMemberUnchecked(ctx, &req.Cluster, view, view.Members[i].ID); err != nil {

@@ -19,7 +19,7 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 		return err
 	}
 	return workflow.Wait("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, o.Paced(drainPollInterval)).WithTimeout(o.Paced(blockedTimeout)).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("the manager itself may be cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // checkLostFlag refuses a server that is declared lost but answers, or that should leave gracefully but does not answer. The
@@ -41,7 +41,7 @@ func (o *Operations) checkStillLost(ctx context.Context, req operation.Request) 
 	if !isDeclaredLost(req) {
 		return nil
 	}
-	gracefulHint := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Ref()))
+	gracefulHint := fleet.Advicef("check its state: %s. To let it leave gracefully: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Ref()))
 	return o.checkLostFlag(ctx, req.Server, true, gracefulHint, fleet.Advice{})
 }
 

@@ -61,13 +61,13 @@ func (o *Operations) powerQuestion(ctx context.Context, req operation.Request) (
 	text := "It runs no Talos of a cluster here."
 	switch {
 	case s.IsLost():
-		text = "It was given up as lost: its cluster goes on without it."
+		text = "It was given up as lost: its cluster runs without it."
 	case s.IsNode():
 		if text, err = o.describeDowntime(ctx, req); err != nil {
 			return q, err
 		}
 	}
-	q.Text = q.Title + " " + text + " Nothing is stopped in order: what is not written to its disks is lost."
+	q.Text = q.Title + " " + text + " Nothing shuts down cleanly: what is not written to its disks is lost."
 	return q, nil
 }
 
@@ -130,7 +130,7 @@ func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s
 		power = fleet.PowerOff
 	}
 	if err := o.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
-		o.Log.Warn("power of a server not noted", "server", s.ID, "error", err) // do not fail: the reset was sent and must not be repeated
+		o.Log.Warn("cannot save the power state of a server", "server", s.ID, "error", err) // do not fail: the reset was sent and must not be repeated
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 	}
 	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Ref(), "cycle"))
+		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it anyway: %s", fleet.Command("server power", s.Ref(), "cycle"))
 }
 
 // powerOnByHardReset starts a node whose board does not report whether it is off. A hard reset wakes such a board, if it can be

@@ -34,7 +34,7 @@ func (o *Operations) checkReboot(ctx context.Context, req operation.Request) err
 		return fleet.Errorf(fleet.Refused, "server %s has no provider that could reboot it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	case !s.IsNode() && s.Provider == fleet.Manual:
-		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: nobody can be asked to reboot it", s.Name).
+		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here, and has no provider to reboot it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	case !s.IsNode() && !options.Hard:
 		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: only its provider can reboot it", s.Name).WithHint("%s", hard)
@@ -82,7 +82,7 @@ func (o *Operations) rebootQuestion(ctx context.Context, req operation.Request) 
 	}
 	text, err := o.describeDowntime(ctx, req)
 	if hard {
-		text += " Nothing is stopped in order: what its pods have not written to disk is lost."
+		text += " Nothing shuts down cleanly: what its pods have not written to disk is lost."
 	}
 	q.Text = q.Title + " " + text + req.Warn(o.bootWarning(ctx, s))
 	return q, err

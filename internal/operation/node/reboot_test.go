@@ -222,7 +222,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	if err := l.Ops.Retry(t.Context(), "test", id); err != nil {
 		t.Fatal(err)
 	}
-	asks("To go on, answer worker-1")
+	asks("To continue, answer worker-1")
 	answer("worker-1")
 	asks("pod default/kept", "kubectl -n default edit pdb kept", "Answer wait")
 	if q := l.Wait(t, id, 30*time.Second).Question; len(q.Pods) != 1 || q.Pods[0].Command != "kubectl -n default edit pdb kept" || len(q.Choices) != len(q.Answers) {

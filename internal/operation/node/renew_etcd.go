@@ -29,7 +29,7 @@ func (o *Operations) renewEtcdDefinition() operation.Definition {
 func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) error {
 	s := req.Server
 	if !operation.HasVote(req) {
-		return fleet.Errorf(fleet.Refused, "server %s is no control plane of a cluster that runs", s.Name).
+		return fleet.Errorf(fleet.Refused, "server %s is not a control plane of a running cluster", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Ref()))
 	}
 	if _, err := o.BootID(ctx, s); err != nil {
@@ -64,7 +64,7 @@ func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Reque
 		switch {
 		case !m.RunsOn(s):
 		case m.Running && !m.Learner:
-			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", statusCommand)
+			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to repair", s.Name).WithHint("%s shows all members", statusCommand)
 		case m.Learner && !s.Installed.At.IsZero() && etcd.MayBeJoining(s, o.Now()):
 			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", statusCommand)
 		}

@@ -72,7 +72,7 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 func (o *Operations) planSuccessor(ctx context.Context, req operation.Request) (manage.Replacement, fleet.Server, error) {
 	want := replaceRequestOf(req)
 	if want.New == "" {
-		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", req.Server.Name).
+		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named to replace %s", req.Server.Name).
 			WithHint("name one: %s. These are free: %s", commandWithFlag(req, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
 	replacement, err := manage.PlanReplacement(ctx, o.layers, want)
@@ -106,7 +106,7 @@ func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) 
 	s, options := req.Server, req.Options.(verb.ReplaceOptions)
 	graceful := options
 	graceful.Lost = false
-	gracefulHint := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
+	gracefulHint := fleet.Advicef("replace it gracefully: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
 	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
 		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first
@@ -140,7 +140,7 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 	if err != nil || v.Problem == "" && v.OthersRunning >= v.OtherVoters() {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", req.Cluster.Name, v).
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not healthy: %s", req.Cluster.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }
 

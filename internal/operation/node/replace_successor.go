@@ -159,9 +159,9 @@ func (o *Operations) checkSuccessorAssigned(ctx context.Context, run *workflow.R
 	if err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s, which was to take the place, is not in cluster %s any more", s.Name, c.Name).
+	return fleet.Errorf(fleet.Refused, "server %s, the replacement, is not in cluster %s any more", s.Name, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
-		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Ref(), "--cluster", c.Name), fleet.Command("server install", s.Ref()), operation.RetryCommand(run))
+		WithHint("to use it as the replacement: %s, then %s, then %s", fleet.Command("server assign", s.Ref(), "--cluster", c.Name), fleet.Command("server install", s.Ref()), operation.RetryCommand(run))
 }
 
 // waitUntilSuccessorCanTakeOver keeps the old node of a replacement up until the new one is Ready or prepared to join. It
@@ -212,7 +212,7 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child w
 		return o.Store.Operation(ctx, id)
 	}
 	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, targetName, operation.DescribeOutcome(op)).WithCause(op.Cause).
-		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
+		WithHint("see what stopped it: %s. Then continue: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
 // labelSuccessor copies the labels and taints that users gave the old node. It keeps the labels and taints from the new node's

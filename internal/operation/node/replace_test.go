@@ -120,7 +120,7 @@ func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 	_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-2", []byte(`{"with": "spare-3"}`))
 	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "server replace control-plane-2 --with=spare-3 --lost")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-3", []byte(`{"with": "spare-3"}`))
-	operationtest.WantError(t, "one that lives while another is lost", err, "is not well", "etcd status prod")
+	operationtest.WantError(t, "one that lives while another is lost", err, "is not healthy", "etcd status prod")
 
 	l.WaitReplaced(t, l.StartAs(t, operationtest.CrashActor, verb.Replace, "control-plane-2", `{"with": "spare-3", "lost": true, "keepName": true, "yes": true}`), "control-plane-2")
 	l.WantMembers(t, "control-plane-2", "control-plane-3", "spare-2")
@@ -210,7 +210,7 @@ func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 			a.WaitUntil(t, leaveOp.ID, time.Hour, workflowtest.IsFinal)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
-		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")
+		a.WantFailure(t, op.ID, "server spare-1, the replacement, is not in cluster prod any more", "server assign spare-1 --cluster prod")
 		wantServer(t, a, "spare-1", fleet.Known, false)
 		wantServer(t, a, "worker-1", fleet.Ready, true)
 		a.WantNotWiped(t, "worker-1")

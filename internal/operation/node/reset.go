@@ -17,7 +17,7 @@ import (
 func (o *Operations) resetDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Reset, Precheck: o.checkReset, Confirmation: o.resetQuestion, RetryPoint: o.resetRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
-		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
+		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "The manager does not wait to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
@@ -102,7 +102,7 @@ func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (
 	}
 	q.Text = q.Title + " " + wipeText + etcdText
 	if options.DeletesConfig() {
-		q.Text += " It is no node afterwards, until you install it again."
+		q.Text += " It is not a node afterwards, until you install it again."
 	}
 	return q, nil
 }
@@ -164,8 +164,8 @@ func (o *Operations) checkNotSuperseded(ctx context.Context, op fleet.Operation,
 		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !verb.ByKind(other.Kind).Wipes {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
-			WithHint("if it is still to be wiped, order that anew: %s", fleet.Command("server reset", s.Ref()))
+		return fleet.Errorf(fleet.Refused, "the data of server %s may have changed since this reset was started: it has had another %s since (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
+			WithHint("to wipe it anyway, start a new reset: %s", fleet.Command("server reset", s.Ref()))
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(ids, ", "))
 		}
 		if len(found) > 1 {
-			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: nobody can tell which one is meant", s.Name, len(found), id).
+			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: the name is ambiguous", s.Name, len(found), id).
 				WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
 				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Ref()))
 		}
@@ -96,7 +96,7 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 func (p wipePlan) check(req operation.Request) error {
 	s := req.Server
 	if !p.SystemDisk && len(p.Volumes)+len(p.Disks) == 0 {
-		return fleet.Errorf(fleet.Invalid, "nothing is chosen to be deleted on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
+		return fleet.Errorf(fleet.Invalid, "nothing is selected for deletion on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
 	}
 
 	for _, d := range p.wipedOtherDisks() {

@@ -101,7 +101,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 	case len(fingerprints) == 0:
 		run.Log(ctx, "%s is back", req.Server.Name)
 	case !all[0].HasStatus:
-		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: look if its data is gone", req.Server.Name)
+		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: check that its data is gone", req.Server.Name)
 	default:
 		run.Log(ctx, "%s is back with empty volumes", req.Server.Name)
 	}
@@ -243,7 +243,7 @@ func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run,
 	case power == fleet.PowerOff:
 		run.Log(ctx, "%s is wiped: it is off", s.Name)
 	default:
-		run.Log(ctx, "%s is silent, and nobody can tell from here whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
+		run.Log(ctx, "%s is silent, and the manager cannot tell whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
 			s.Name, fleet.FormatDuration(maxBootTime), fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(verifyOffStep)))
 	}
 	return nil
@@ -277,7 +277,7 @@ const (
 func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, waitingFor string, interval time.Duration) error {
 	return workflow.Wait("Talos on "+s.Name+" "+waitingFor, o.Paced(interval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
+		WithHint("it is unknown whether it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // notWipedError returns the error for a server that rebooted with its data intact.

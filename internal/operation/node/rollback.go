@@ -106,10 +106,10 @@ func (r *installerRun) checkSafeToRollBack(s fleet.Server, bootInfo talos.BootIn
 	case r.BootID == "" || r.WroteNothing || r.hasEnded() && r.Problem == "":
 		return nil
 	case r.BootID == bootInfo.BootID:
-		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", r.Version, s.Name).
+		return fleet.Errorf(fleet.Refused, "the installer of Talos %s did not report success on %s: a rollback may boot a half-written Talos", r.Version, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Ref()))
 	case r.StartedAt.After(s.Installed.At):
-		return fleet.Errorf(fleet.Refused, "the last installer on %s did not end well, as far as anybody knows: the Talos beside the one that runs may be half written", s.Name).
+		return fleet.Errorf(fleet.Refused, "the last installer on %s did not report success: the other Talos on its disk may be half written", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
 	}
 	return nil
@@ -133,7 +133,7 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 		return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, and Kubernetes never goes back: %w", s.Name, versions.To, err).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", upgradeInsteadHint(s))
 	}
-	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, which does not take its machine config: %s", s.Name, versions.To, why).
+	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, which rejects its machine config: %s", s.Name, versions.To, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("see which patch sets that, and take it out: %s. Then give the node its config: %s",
 			fleet.Command("machine-config explain", s.Ref()), fleet.Command("server apply", s.Ref()))
@@ -159,7 +159,7 @@ func checkSupportsKubernetes(talosVersion string, config []byte) error {
 
 // upgradeInsteadHint suggests a later Talos when a rollback is impossible.
 func upgradeInsteadHint(s fleet.Server) fleet.Advice {
-	return fleet.Advicef("if %s has a fault, a later release may be without: %s", s.TalosVersion, fleet.Command("server upgrade", s.Ref()))
+	return fleet.Advicef("if %s has a bug, a later release may fix it: %s", s.TalosVersion, fleet.Command("server upgrade", s.Ref()))
 }
 
 // checkConfigForAutoRollback refuses a machine config that the node's previous Talos would reject, while the node can still roll
@@ -177,11 +177,11 @@ func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operati
 	if b, err := o.BootInfo(ctx, s); err != nil || !b.CanRollBack {
 		return err
 	}
-	hint := fleet.Advicef("have the node be well first: %s", fleet.Command("cluster health", req.Cluster.Name))
+	hint := fleet.Advicef("wait until the node is healthy: %s", fleet.Command("cluster health", req.Cluster.Name))
 	if checkSupportsKubernetes(to, config) == nil {
 		hint = fleet.Advicef("%s. Or take that out, and give it the rest: %s", hint, fleet.Command("machine-config explain", s.Ref()))
 	}
-	return fleet.Errorf(fleet.Refused, "%s goes back to Talos %s if something fails before it is Ready, and that does not take this machine config: %s", s.Name, to, why).
+	return fleet.Errorf(fleet.Refused, "%s goes back to Talos %s if something fails before it is Ready, and that version rejects this machine config: %s", s.Name, to, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", hint)
 }
 
@@ -193,7 +193,7 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 	}
 	s := req.Server
 	if versions.To == "" {
-		return fleet.Errorf(fleet.Refused, "nobody knows which Talos %s ran before %s, and whether its etcd reads the data of today", s.Name, versions.From).
+		return fleet.Errorf(fleet.Refused, "it is unknown which Talos %s ran before %s, and whether its etcd can read the current data", s.Name, versions.From).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know: %s", fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
 	var status talos.EtcdStatus
@@ -204,7 +204,7 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 		})
 	})(ctx)
 	if err != nil {
-		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, talos.ErrorText(err)).
+		return fleet.Errorf(fleet.Refused, "etcd of %s does not report its storage version: %s", s.Name, talos.ErrorText(err)).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", req.Cluster.Name))
 	}
 	etcdMinor := machineconfig.EtcdMinorFor(versions.To)
@@ -212,8 +212,8 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 		return nil
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.StorageVersion, "3."), ".")
-	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s does not read the data, which is in the form of 3.%s", s.Name, versions.To, etcdMinor, minor).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
+	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s cannot read the data, which has storage version 3.%s", s.Name, versions.To, etcdMinor, minor).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("downgrade the storage version of etcd first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
 }
 
 func (o *Operations) checkRollbackRequest(ctx context.Context, req operation.Request) error {
@@ -243,8 +243,8 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 		q.Text += req.Warn("It does not return to an earlier Talos: it keeps " + versions.From + ".")
 	}
 	if versions.To == "" {
-		q.Text += req.Warn("Nobody here has upgraded it. If no other Talos is on its disk, its pods move for nothing, and it goes on with the one that it runs." +
-			" Nobody has checked whether that other Talos takes the machine config of today: if it does not, nobody reaches the node any more.")
+		q.Text += req.Warn("This manager has not upgraded it. If no other Talos is on its disk, its pods move for nothing, and it keeps its version." +
+			" It is unknown whether that other Talos accepts the current machine config: if it does not, the node becomes unreachable.")
 	}
 	return q, err
 }
@@ -287,7 +287,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 
 // noPreviousTalosError reports that there is nothing to roll back to. Only an upgrade leaves a second Talos on the disk.
 func noPreviousTalosError(s fleet.Server, err error) error {
-	return fleet.Errorf(fleet.Refused, "%s has no other Talos on its disk than %s, which goes on: one stays there only after an upgrade (%w)", s.Name, s.TalosVersion, err).
+	return fleet.Errorf(fleet.Refused, "%s has no other Talos on its disk than %s, which keeps running: only an upgrade leaves a second one (%w)", s.Name, s.TalosVersion, err).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
 }
 
@@ -306,7 +306,7 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 	}
 	if versions.To != "" && b.Tag != versions.To {
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, versions.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("look why: %s", operation.ServiceLogsCommand(req.Server, "machined"))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("see why: %s", operation.ServiceLogsCommand(req.Server, "machined"))
 	}
 	run.Log(ctx, "it runs Talos %s", b.Tag)
 	if versions.From != b.Tag {

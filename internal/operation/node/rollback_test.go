@@ -125,9 +125,9 @@ func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 		}
 		const failed = `, "ended": "2100-01-01T00:01:00Z", "problem": "exit code 7"`
 		installer(boot, "")
-		back("nobody heard how an installer ended", "", "what it has half written", "server reboot worker-1")
+		back("the result of an installer is unknown", "", "a half-written Talos", "server reboot worker-1")
 		installer(boot, failed)
-		back("an installer has failed", "", "what it has half written", "server reboot worker-1")
+		back("an installer has failed", "", "a half-written Talos", "server reboot worker-1")
 		installer("earlier", failed)
 		back("it has rebooted since", "", "may be half written", "server upgrade worker-1")
 		installer("earlier", "")

@@ -69,7 +69,7 @@ func (o *Operations) describePowerOn(ctx context.Context, req operation.Request)
 	}
 	text := fmt.Sprintf(" It stays off until you switch it on: %s.", fleet.Command("server power", s.Ref(), "on"))
 	if power == fleet.PowerUnknown {
-		text += req.Warn("Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button.")
+		text += req.Warn("Its board does not tell whether it is off, and not every such board can be switched on remotely: then somebody has to press its button.")
 	}
 	return text
 }
@@ -125,7 +125,7 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 	if o.Now().Sub(unreachableSince) < o.Paced(unmountDelay) {
 		return wait("Talos on " + s.Name + " to unmount its disks")
 	}
-	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountDelay))
+	run.Log(ctx, "%s has not answered for %s, and is assumed to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountDelay))
 	return nil
 }
 

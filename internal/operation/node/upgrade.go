@@ -92,7 +92,7 @@ func (u *upgradePlan) risks() (all []string) {
 		all = append(all, fmt.Sprintf("Talos %s refuses a part of these patches: %s. They are saved in a form that both versions take, and the node gets them first.", u.To, strings.Join(u.PatchesToModernise, "; ")))
 	}
 	if len(u.RemovedExtensions) > 0 {
-		all = append(all, "Its schematic has changed: these extensions go: "+strings.Join(u.RemovedExtensions, ", ")+".")
+		all = append(all, "Its schematic has changed: these extensions are removed: "+strings.Join(u.RemovedExtensions, ", ")+".")
 	}
 	return append(all, formatWarnings(u.warnings)...)
 }
@@ -100,7 +100,7 @@ func (u *upgradePlan) risks() (all []string) {
 // notes returns the other remarks of the confirmation question.
 func (u *upgradePlan) notes() (all []string) {
 	if len(u.AddedExtensions) > 0 {
-		all = append(all, "Its schematic has changed: these extensions come: "+strings.Join(u.AddedExtensions, ", ")+".")
+		all = append(all, "Its schematic has changed: these extensions are added: "+strings.Join(u.AddedExtensions, ", ")+".")
 	}
 	if u.ColdBoot {
 		all = append(all, "It is the first of its hardware with this version, and so it boots through its firmware, which takes some minutes.")
@@ -177,7 +177,7 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	switch {
 	case err != nil || boot != installer.BootID:
 	case !installer.hasEnded():
-		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
+		run.Warn(ctx, "the installer of Talos %s still runs, and cannot be stopped. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	default:
 		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	}

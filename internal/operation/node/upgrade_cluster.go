@@ -122,7 +122,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is to run Talos %s", req.Cluster.Name, to)
+	run.Log(ctx, "%s should run Talos %s", req.Cluster.Name, to)
 	if to == req.Cluster.WantedTalos {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 	if err := o.Store.PatchCluster(ctx, previous, req.Cluster); err != nil {
 		return err
 	}
-	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" is to run Talos "+to)
+	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" should run Talos "+to)
 }
 
 // clearReachedTalosTarget clears the wanted Talos version if the record already has it.
@@ -156,7 +156,7 @@ func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Re
 	}
 	change.UpToDate, change.GoesDown, change.NeedsAnotherRound = u.UpToDate, true, u.FinalVersion != ""
 	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic changes
-		change.Summary = fmt.Sprintf("Talos %s is installed anew.", to)
+		change.Summary = fmt.Sprintf("Talos %s is reinstalled.", to)
 	} else {
 		change.Summary = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
 	}

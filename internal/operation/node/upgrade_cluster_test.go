@@ -47,7 +47,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod is to run Talos v1.14.1", "worker-1, control-plane-1", "go on to the next")
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod should run Talos v1.14.1", "worker-1, control-plane-1", "continue with the next")
 		for _, name := range []string{"control-plane-1", "worker-1"} {
 			if got := l.TalosVersion(t, name); got != "v1.14.1" {
 				t.Errorf("%s runs %s", name, got)
@@ -60,7 +60,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 			t.Error(err)
 		}
 		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || c.WantedTalos != "" {
-			t.Errorf("the cluster runs %s, and is to run %s, %v", c.TalosVersion, c.WantedTalos, err)
+			t.Errorf("the cluster runs %s, and should run %s, %v", c.TalosVersion, c.WantedTalos, err)
 		}
 		f, err = l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "run that Talos already") {

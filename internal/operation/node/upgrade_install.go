@@ -97,9 +97,9 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 	}
 	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, req.Server.Name, installer.Problem).WithCause(fleet.Cause{Code: fleet.CodeImage})
 	if installer.WroteNothing {
-		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.RetryCommand(run))
+		return failed.WithHint("nothing has changed on its disk. When that is fixed: %s", operation.RetryCommand(run))
 	}
-	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Ref()), operation.RetryCommand(run))
+	return failed.WithHint("it is unknown what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Ref()), operation.RetryCommand(run))
 }
 
 // startInstaller starts the installer in the background. It records the run first, because the installer keeps running if this
@@ -122,7 +122,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	}
 	goDetached(ctx, func(ctx context.Context) {
 		if err := o.runInstaller(ctx, req.Server, installer); err != nil {
-			o.Log.Warn("nobody heard how an installer ended", "server", req.Server.ID, "error", err)
+			o.Log.Warn("the result of an installer is unknown", "server", req.Server.ID, "error", err)
 		}
 	})
 	run.Log(ctx, "installing Talos %s", u.To)
@@ -144,7 +144,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 		if installer.hasEnded() {
 			break
 		}
-		run.Warn(ctx, "nobody has heard how the installer ended: the reboot shows it")
+		run.Warn(ctx, "the result of the installer is unknown: the reboot will show it")
 		return o.recordStagedTalos(ctx, req.Server, installer.Version, installer.BootID)
 	}
 	return workflow.Wait("the installer of Talos "+installer.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
@@ -173,7 +173,7 @@ func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server,
 		return nil
 	}
 	return workflow.Wait("the installer of Talos "+installer.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
-		WithHint("it has worked for too long. %s", hardRebootHint(s))
+		WithHint("it has run for too long. %s", hardRebootHint(s))
 }
 
 // recordStagedTalos records that the node runs another Talos after its next reboot, however it is rebooted.
@@ -276,7 +276,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		if err := run.Set(ctx, downtimeKey, state); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When that is fixed: %s", operation.RetryCommand(run))
 	case !done:
 		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 	}

@@ -69,7 +69,7 @@ func checkLostInstallerConnection(t *testing.T, l *operationtest.Lab) {
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
 	l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "the installer of Talos") })
 	l.CloseConnections("worker-1")
-	l.WantLog(t, l.WaitSuccess(t, id), "nobody has heard how the installer ended", "it runs Talos v1.14.1")
+	l.WantLog(t, l.WaitSuccess(t, id), "the result of the installer is unknown", "it runs Talos v1.14.1")
 	downgradeWorker(t, l)
 }
 
@@ -100,7 +100,7 @@ func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"image": "registry.example.com/infra/installer"}`))
-	operationtest.WantError(t, "an image without a version", err, "nobody knows which Talos is in image", "--to v1.14.1")
+	operationtest.WantError(t, "an image without a version", err, "the Talos version of image", "--to v1.14.1")
 	const own = "registry.example.com/infra/installer:v1.14.1"
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "image": "`+own+`"}`).ID), "with "+own, "it runs Talos v1.14.1")
 	m := l.Machine(t, "worker-1")
@@ -128,7 +128,7 @@ func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 			t.Fatalf("with a kernel that hangs, it is %s: %s", op.State, op.Error)
 		}
 		if next := "talos-manager server leave worker-1 --lost, then talos-manager server assign worker-1 --cluster prod --role worker, then talos-manager server install worker-1"; !hard && !strings.Contains(op.Hint, next) {
-			t.Errorf("it does not say how to go on: %s", op.Hint)
+			t.Errorf("it does not say how to continue: %s", op.Hint)
 		}
 	}
 
@@ -161,7 +161,7 @@ func TestARebootWaitsForARunningInstaller(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal), "the installer of Talos v1.14.1 works on: nobody can stop it")
+		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal), "the installer of Talos v1.14.1 still runs, and cannot be stopped")
 
 		reboot := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "stop"}`)
 		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool {

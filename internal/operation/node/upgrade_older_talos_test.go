@@ -33,7 +33,7 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 		l.SetPatch(t, "dirty", "machine: {sysctls: {vm.dirty_ratio: '30'}}")
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "staged"}`)
 		_, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true})
-		operationtest.WantError(t, "a new endpoint", err, "has a machine config that waits", "server reboot "+name)
+		operationtest.WantError(t, "a new endpoint", err, "has a staged machine config", "server reboot "+name)
 		if d := l.ConfigDiff(t); !strings.Contains(d, "vm.dirty_ratio") {
 			t.Errorf("it runs what is staged: %q", d)
 		}
@@ -53,7 +53,7 @@ func TestTheInstallerValidatesTheRunningConfig(t *testing.T) {
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "staged"}`)
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, name, []byte(`{"to": "v1.13.2", "loseQuorum": true}`))
-		operationtest.WantError(t, "a correction that is only staged", err, "the installer of Talos v1.13.2 does not take the machine config that control-plane-1 runs", "server apply "+name)
+		operationtest.WantError(t, "a correction that is only staged", err, "the installer of Talos v1.13.2 rejects the machine config that control-plane-1 runs", "server apply "+name)
 
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, name, `{"to": "v1.13.2", "yes": true, "loseQuorum": true, "modernise": true}`).ID)
 	})

@@ -106,12 +106,12 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 
 // installerRejectsConfigError reports that the node must run another machine config before the upgrade. A staged one is not enough.
 func installerRejectsConfigError(s fleet.Server, version, why string) error {
-	return fleet.Errorf(fleet.Refused, "the installer of Talos %s does not take the machine config that %s runs: %s", version, s.Name, why).
+	return fleet.Errorf(fleet.Refused, "the installer of Talos %s rejects the machine config that %s runs: %s", version, s.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Ref()))
 }
 
 // talosRejectsConfigError reports that the new Talos rejects the config on the node, which is older than the settings.
 func talosRejectsConfigError(s fleet.Server, version, why string) error {
-	return fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config that is on %s: %s", version, s.Name, why).
+	return fleet.Errorf(fleet.Refused, "Talos %s rejects the machine config that is on %s: %s", version, s.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Ref()))
 }

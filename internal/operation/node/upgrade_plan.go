@@ -118,7 +118,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 	_, tag := splitImageVersion(options.Image)
 	requested := cmp.Or(options.To, tag)
 	if options.Image != "" && requested == "" {
-		return fleet.Errorf(fleet.Invalid, "nobody knows which Talos is in image %s", options.Image).WithHint("say it: --to v1.14.1")
+		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("say it: --to v1.14.1")
 	}
 	if requested != "" {
 		var err error
@@ -156,7 +156,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 func normalizeRelease(version, flag string) (string, error) {
 	version = "v" + strings.TrimPrefix(version, "v")
 	if strings.Count(version, ".") < 2 {
-		return "", fleet.Errorf(fleet.Invalid, "%s is no release of Talos", version).WithHint("write all of it: %s %s", flag, machineconfig.NewestTalos())
+		return "", fleet.Errorf(fleet.Invalid, "%s is not a Talos release", version).WithHint("write the full version: %s %s", flag, machineconfig.NewestTalos())
 	}
 	return version, nil
 }
@@ -257,7 +257,7 @@ func (o *Operations) runningCustomization(ctx context.Context, req operation.Req
 	case bootInfo.Schematic == "" && len(bootInfo.Extensions) == 0:
 		return c, true, nil
 	}
-	return c, false, fleet.Errorf(fleet.Refused, "nobody knows what is in the image that %s runs (%s): the upgrade could lose its extensions", req.Server.Name, why).
+	return c, false, fleet.Errorf(fleet.Refused, "it is unknown what is in the image that %s runs (%s): the upgrade could lose its extensions", req.Server.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
 		WithHint("give it a schematic with them: %s. Or name the installer: %s",
 			fleet.Command("server assign", req.Server.Ref(), "--schematic", fleet.NamePlaceholder), fleet.Command("server upgrade", req.Server.Ref(), "--image", "IMAGE"))
@@ -278,7 +278,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 		if machineconfig.MinKubernetesForTalos(u.To, kubernetes) == "" {
 			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
 		}
-		return refused.WithHint("have Kubernetes come along: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
+		return refused.WithHint("upgrade Kubernetes with it: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
 	}
 
 	modernise := req.Options.(verb.UpgradeOptions).Modernise
@@ -290,7 +290,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 	u.warnings = v.Warnings
 	if err != nil {
 		fixes, fixErr := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
-		refused := fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
+		refused := fleet.Errorf(fleet.Refused, "Talos %s rejects the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
 		switch {
 		case fixErr != nil && modernise:
 			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be brought up to date for Talos %s: %w", s.Name, u.To, fixErr).

@@ -26,7 +26,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 		return err
 	}
 	s := req.Server
-	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and nothing takes it back. Install it anew: %s, then %s, then %s",
+	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and no rollback is possible. Reinstall it: %s, then %s, then %s",
 		hardRebootHint(s), operation.RetryCommand(run), fleet.Command("server leave", s.Ref(), "--lost"), fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Ref()))
 }
 
@@ -50,7 +50,7 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 	case b.Tag == u.From && u.From != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", req.Server.Name, b.Tag).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-			WithHint("look why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
+			WithHint("see why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
 	case b.Tag != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
@@ -63,7 +63,7 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 		run.Warn(ctx, "extensions that it had before, and has no more: %s", strings.Join(lost, ", "))
 	}
 	if lost := subtract(u.KernelArgs, b.KernelArgs); len(lost) > 0 {
-		run.Warn(ctx, "kernel arguments that it is to have, and has not: %s. They belong into its schematic", strings.Join(lost, " "))
+		run.Warn(ctx, "kernel arguments that are missing: %s. They belong in its schematic", strings.Join(lost, " "))
 	}
 
 	if u.ColdBoot {
@@ -101,7 +101,7 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 	if !b.CanRollBack {
 		return nil
 	}
-	what := "Talos on " + req.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailureSuffix(ctx, req.Server)
+	what := "Talos on " + req.Server.Name + " to report that it is ready, and to keep its new version" + o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(fallbackRemovalTimeout)).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("see what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

@@ -60,7 +60,7 @@ func (c *Controller) Resume(ctx context.Context, actor, id string) error {
 
 // Stop ends a roll-out once its active nodes are done. A later retry continues with the remaining nodes.
 func (c *Controller) Stop(ctx context.Context, actor, id string) error {
-	return c.updateControl(ctx, actor, id, "stop", "ends after the nodes that are away", func(control *Control, _ State) error {
+	return c.updateControl(ctx, actor, id, "stop", "ends after the nodes in progress", func(control *Control, _ State) error {
 		control.StoppedBy = actor
 		return nil
 	})
@@ -109,7 +109,7 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 	}
 	switch {
 	case !verb.ByKind(op.Kind).IsRollout():
-		return fleet.Errorf(fleet.Refused, "operation %s is no roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
+		return fleet.Errorf(fleet.Refused, "operation %s is not a roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 	}

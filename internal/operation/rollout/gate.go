@@ -102,7 +102,7 @@ func (c *Controller) checkGate(ctx context.Context, cluster fleet.Cluster, g fle
 	case fleet.GateObject:
 		return checkObjectGate(ctx, k, g)
 	}
-	return false, "", fleet.Errorf(fleet.Invalid, "this release does not know what %q looks at", g.Check)
+	return false, "", fleet.Errorf(fleet.Invalid, "this release does not know what %q checks", g.Check)
 }
 
 func checkNodesGate(ctx context.Context, k *kube.Cluster) (bool, string, error) {

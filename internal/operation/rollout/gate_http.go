@@ -74,7 +74,7 @@ func (c *Controller) dialPublic(ctx context.Context, network, addr string, nodeA
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}
-	err = fleet.Errorf(fleet.Refused, "%s is in a network of its own: a gate asks public addresses, and those of the cluster's nodes", host)
+	err = fleet.Errorf(fleet.Refused, "%s is in a private network: a gate calls only public addresses and the cluster's nodes", host)
 	for _, ip := range found {
 		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(nodeAddrs, ip.String())) {
 			continue

@@ -29,7 +29,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 					t.Errorf("the next node begins %s after the one before", apart)
 				}
 			}
-			l.WantLog(t, op, "gates say yes: etcd (3 members, no alarm), nodes (5 nodes, all Ready)", "shop (200 after")
+			l.WantLog(t, op, "gates pass: etcd (3 members, no alarm), nodes (5 nodes, all Ready)", "shop (200 after")
 		},
 		"one says no, and a person is asked": func(t *testing.T, l *operationtest.SmallLab, s *operationtest.Website) {
 			s.Status.Store(http.StatusFound)
@@ -55,7 +55,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			if err := l.Ops.Approve(t.Context(), "test", op.ID, "skip"); err != nil {
 				t.Fatal(err)
 			}
-			l.WantLog(t, l.WaitSuccess(t, op.ID), "it goes on without gate shop")
+			l.WantLog(t, l.WaitSuccess(t, op.ID), "it continues without gate shop")
 		},
 		"pods that were ill before keep nobody waiting, also when it is taken up again": func(t *testing.T, l *operationtest.SmallLab, _ *operationtest.Website) {
 			l.Mu.Lock()
@@ -118,7 +118,7 @@ func TestAGateCannotReachTheManagersNetwork(t *testing.T) {
 				t.Fatal(err)
 			}
 			results := rollout.New(l.Ops.Runner).CheckGates(t.Context(), l.Cluster, []fleet.Gate{g}, -1)
-			if results[0].Passed || !strings.Contains(results[0].Detail, "in a network of its own") {
+			if results[0].Passed || !strings.Contains(results[0].Detail, "in a private network") {
 				t.Errorf("%s: %+v", address, results[0])
 			}
 		}

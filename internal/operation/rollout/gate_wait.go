@@ -57,7 +57,7 @@ func (sc *scheduler) pollGates(ctx context.Context, active []int) (open bool, er
 	}
 	blocking := sc.c.blockingGates(g, results, sc.c.ops.Now())
 	if len(blocking) == 0 {
-		sc.run.Log(ctx, "gates say yes: %s", formatGateResults(results))
+		sc.run.Log(ctx, "gates pass: %s", formatGateResults(results))
 		g.Open, g.WaitingSince, g.PassingSince = true, time.Time{}, nil
 		return true, sc.save(ctx)
 	}
@@ -90,7 +90,7 @@ func (c *Controller) blockingGates(g *GateState, results []GateResult, now time.
 			g.PassingSince[result.Gate.Name] = now
 		}
 		if now.Sub(since) < c.ops.Paced(result.Gate.StableFor) {
-			result.Detail = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(result.Gate.StableFor), result.Detail)
+			result.Detail = fmt.Sprintf("passes, and must keep passing for %s (%s)", fleet.FormatDuration(result.Gate.StableFor), result.Detail)
 			unstable = append(unstable, result)
 		}
 	}
@@ -125,7 +125,7 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) e
 		return sc.save(ctx)
 	case answerSkip:
 		sc.state.Gates.Skipped = append(sc.state.Gates.Skipped, result.Gate.Name)
-		sc.run.Warn(ctx, "it goes on without gate %s", result.Gate.Name)
+		sc.run.Warn(ctx, "it continues without gate %s", result.Gate.Name)
 		sc.waitingFor = "the other gates"
 		return sc.save(ctx)
 	}
@@ -133,20 +133,20 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) e
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", result.Gate.Name, result.Detail).
-		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
+		WithHint("check the gates: %s. To continue with the nodes that are left: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
 }
 
 func (sc *scheduler) gateQuestion(result GateResult) fleet.Question {
 	timeout := fleet.FormatDuration(result.Gate.Timeout)
 	q := fleet.Question{
-		Title: fmt.Sprintf("How to go on, while gate %s says no?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop},
-		Detail: fmt.Sprintf("It wants that %s. %s%s", result.Gate.Description(), fleet.AsSentence("It saw: "+result.Detail), sc.describePending()),
+		Title: fmt.Sprintf("Gate %s does not pass. What should happen?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Detail: fmt.Sprintf("It requires that %s. %s%s", result.Gate.Description(), fleet.AsSentence("It saw: "+result.Detail), sc.describePending()),
 		Choices: []fleet.QuestionChoice{
 			{Answer: answerRetry, Label: "Wait for " + timeout, Meaning: "The roll-out continues when the gate passes. If it still fails, you are asked again."},
 			stopChoice,
 			{Answer: answerSkip, Label: "Continue without this gate", Meaning: "It is not checked again during this roll-out."},
 		},
 	}
-	q.Text = fmt.Sprintf("%s %s Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", q.Title, q.Detail, answerRetry, timeout, answerSkip, answerStop)
+	q.Text = fmt.Sprintf("%s %s Answer %s to wait for it for another %s; %s to continue without this gate; %s to end this here.", q.Title, q.Detail, answerRetry, timeout, answerSkip, answerStop)
 	return q
 }

@@ -89,7 +89,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Errorf("%d reboots for 2 nodes", got)
 			}
 		},
-		"a node fails, and nobody else goes before a person has said how to go on": func(t *testing.T, l *operationtest.SmallLab) {
+		"a node fails, and nobody else goes before a person has said how to continue": func(t *testing.T, l *operationtest.SmallLab) {
 			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			asks := l.Wait(t, op.ID, time.Hour)
@@ -130,7 +130,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool {
-				return strings.Contains(op.WaitingFor, "To go on without it, cancel this")
+				return strings.Contains(op.WaitingFor, "To continue without it, cancel this")
 			})
 			l.WantFailure(t, op.ID, "waited 4 min for node worker-1 to be Ready", "operation retry")
 		},

@@ -35,7 +35,7 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) 
 		return err
 	}
 	if known, err := run.Get(StateKey, &sc.state); err != nil || !known {
-		return fleet.Errorf(fleet.Refused, "it is not written down which nodes are left").WithHint("%s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "the remaining nodes are not recorded").WithHint("%s", operation.RetryCommand(run))
 	}
 	if sc.control, err = c.ControlOf(ctx, run.ID()); err != nil {
 		return err
@@ -267,12 +267,12 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 		return sc.skipNode(ctx, n, n.Reason)
 	}
 	return fleet.Errorf(fleet.Refused, "ended at %s: %s", n.Name, n.Reason).
-		WithHint("see what stopped it: %s. To go on with the nodes that are left: %s", fleet.Command("operation show", n.OperationID), operation.RetryCommand(sc.run))
+		WithHint("see what stopped it: %s. To continue with the nodes that are left: %s", fleet.Command("operation show", n.OperationID), operation.RetryCommand(sc.run))
 }
 
 func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Question {
 	q := fleet.Question{
-		Title: fmt.Sprintf("How to go on after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Title: fmt.Sprintf("How to continue after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop},
 		Detail: fleet.AsSentence(n.Reason) + sc.describePending(), FailedID: n.OperationID,
 		Choices: []fleet.QuestionChoice{
 			{Answer: answerRetry, Label: "Try " + n.Name + " again", Meaning: "If it works this time, the roll-out continues."},
@@ -284,7 +284,7 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 	if op, err := sc.c.ops.Store.Operation(ctx, n.OperationID); err == nil && op.Hint != "" {
 		hint = " " + fleet.AsSentence(op.Hint)
 	}
-	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again; %s to go on with the others; %s to end this here.",
+	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again; %s to continue with the others; %s to end this here.",
 		q.Title, fleet.AsSentence(n.Reason), hint, sc.describePending(), answerRetry, n.Name, answerSkip, answerStop)
 	return q
 }
@@ -303,7 +303,7 @@ func (sc *scheduler) describePending() string {
 // stop ends a roll-out that a person asked to stop after its active nodes.
 func (sc *scheduler) stop(ctx context.Context) error {
 	pending := sc.state.Names(sc.state.IndexesWithStatus(NodePending))
-	sc.run.Log(ctx, "these were not begun with: %s", fleet.JoinTruncated(pending, maxNamesInSentence))
+	sc.run.Log(ctx, "these were not started: %s", fleet.JoinTruncated(pending, maxNamesInSentence))
 	if err := sc.save(ctx); err != nil { // flushes the log; a cancelled operation writes nothing more
 		return err
 	}
@@ -333,7 +333,7 @@ func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err er
 		}
 	}
 	if anotherRound = len(sc.state.IndexesWithStatus(NodePending)) > 0; anotherRound {
-		sc.run.Log(ctx, "all have come to the version between, and go on to the next")
+		sc.run.Log(ctx, "all run the intermediate version, and continue with the next")
 	}
 	return anotherRound, sc.save(ctx)
 }

@@ -195,7 +195,7 @@ func setupPage(f planForm) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<li><span>then</span><span>You get a key to save. Without it nobody can open a backup, not even this manager.</span></li><li><span>later</span><span>The next backups are made by themselves. If they fail, the first page says so.</span></li></ol></section>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<li><span>then</span><span>You get a key to save. Without it nobody can open a backup, not even this manager.</span></li><li><span>later</span><span>The next backups are made automatically. If they fail, the overview says so.</span></li></ol></section>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -66,7 +66,7 @@ func (f planForm) field(name, label, value, hint string) page.Field {
 func (f planForm) destinationChoices() []page.Choice {
 	all := []page.Choice{
 		{Value: toDisk, Name: "The disk of this manager", Meaning: f.Folder + ". Lost together with this machine."},
-		{Value: toBucket, Name: "A bucket", Meaning: "Hetzner Object Storage, or another one that speaks S3"},
+		{Value: toBucket, Name: "A bucket", Meaning: "Hetzner Object Storage, or other S3 storage"},
 	}
 	if f.Plan.Destination != "" {
 		all = append(all, page.Choice{Value: toNowhere, Name: "Nowhere", Meaning: "No more backups are made. The existing files stay."})

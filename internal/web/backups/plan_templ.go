@@ -117,7 +117,7 @@ func planPage(f planForm) templ.Component {
 		})
 		templ_7745c5c3_Err = page.ActionPage(page.ActionForm{
 			Name: planFormName, Title: "Change the backup plan of " + f.Cluster.Name, Post: clusterURL(f.Cluster, "/backup-plan"), Back: tabURL(f.Cluster), Button: "Save the plan",
-			Summary: "A new place or key gets its first backup at once. Backups that the plan no longer keeps are deleted after the next one.",
+			Summary: "A new target or key gets its first backup at once. Backups that the plan no longer keeps are deleted after the next one.",
 		}).Render(templ.WithChildren(ctx, templ_7745c5c3_Var2), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err

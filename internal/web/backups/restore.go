@@ -101,7 +101,7 @@ func takeKey(r *http.Request) (key []byte, field string, err error) {
 	defer func() { r.Form, r.PostForm = url.Values{}, url.Values{"form": {restoreFormName}} }()
 	// The body is limited to the same size, so no part of it is written to a temporary file.
 	if err := r.ParseMultipartForm(page.MaxFormBytes); err != nil && !errors.Is(err, http.ErrNotMultipart) {
-		return nil, "file", fleet.Errorf(fleet.Invalid, "the file is too large for a key, or did not arrive whole").WithHint("choose the key, not the backup")
+		return nil, "file", fleet.Errorf(fleet.Invalid, "the file is too large for a key, or arrived incomplete").WithHint("choose the key, not the backup")
 	}
 	if file, _, err := r.FormFile("file"); err == nil {
 		defer file.Close()

@@ -153,7 +153,7 @@ func parseLifetime(days string) (time.Duration, error) {
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(days))
 	if err != nil || n < 1 || n > 10*366 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of days", days).WithHint("write it as 30")
+		return 0, fleet.Errorf(fleet.Invalid, "%q is not a number of days", days).WithHint("write it as 30")
 	}
 	return time.Duration(n) * 24 * time.Hour, nil
 }

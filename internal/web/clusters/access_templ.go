@@ -195,7 +195,7 @@ func downloadCards(d accessData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: "kubeconfig", Name: "user", Label: "Name", Required: true, Hint: "Roles of Kubernetes say what this person may do: kubectl create clusterrolebinding anna --clusterrole=view --user=anna"}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: "kubeconfig", Name: "user", Label: "Name", Required: true, Hint: "Kubernetes roles decide what this person may do: kubectl create clusterrolebinding anna --clusterrole=view --user=anna"}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -439,7 +439,7 @@ func grantsCard(d grantList) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if len(d.Grants)+len(d.Downloads) == 0 {
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 27, "<p>Nobody downloaded one yet.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 27, "<p>None was downloaded yet.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -28,7 +28,7 @@ func (s *Site) LoadDeletePage(r *http.Request) (page.View, error) {
 
 	form := page.ActionForm{
 		Name: "delete", Title: "Delete the cluster " + c.Name, Post: "/clusters/" + c.ID + "/delete", Button: "Delete " + c.Name + " and its secrets", Back: "/clusters/" + c.ID,
-		Summary: "The manager forgets the cluster. If its nodes still run anywhere, nobody can log in to them any more.", LosesData: true, Small: true,
+		Summary: "The manager forgets the cluster. If its nodes still run anywhere, you can no longer log in to them.", LosesData: true, Small: true,
 	}
 	if servers > 0 {
 		form.Refusal = fmt.Sprintf("%s still has %s. Take %s out of the cluster first.", c.Name, page.FormatCount(servers, "server"), page.Plural(servers, "it", "them"))

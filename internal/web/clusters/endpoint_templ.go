@@ -55,7 +55,7 @@ func endpointPage(form page.ActionForm, endpoint, warning string) templ.Componen
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, " <ul class=\"bullets\"><li>Kubeconfigs that people have still name the old endpoint.</li><li>A node that does not answer keeps the old one. Set the same endpoint again when it is back.</li></ul>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, " <ul class=\"bullets\"><li>Existing kubeconfigs still name the old endpoint.</li><li>A node that does not answer keeps the old one. Set the same endpoint again when it is back.</li></ul>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

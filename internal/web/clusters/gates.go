@@ -84,12 +84,12 @@ func readGate(r *http.Request) (g fleet.Gate, err error) {
 	}
 	if status := value("status"); status != "" {
 		if g.Status, err = strconv.Atoi(status); err != nil {
-			return g, fleet.Errorf(fleet.Invalid, "%q is no HTTP status", status).WithHint("write 200, for example")
+			return g, fleet.Errorf(fleet.Invalid, "%q is not an HTTP status", status).WithHint("write 200, for example")
 		}
 	}
 	if duration := value("for"); duration != "" {
 		if g.StableFor, err = time.ParseDuration(duration); err != nil {
-			return g, fleet.Errorf(fleet.Invalid, "%q is no duration", duration).WithHint("write it as 30s or 2m")
+			return g, fleet.Errorf(fleet.Invalid, "%q is not a duration", duration).WithHint("write it as 30s or 2m")
 		}
 	}
 	return g, nil

@@ -57,8 +57,8 @@ func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy
 	if err != nil && page.IsStream(r) {
 		status.Summary = "The next upgrade is not known now: " + err.Error()
 	}
-	status.Summary, _, _ = strings.Cut(status.Summary, " To go on:") // the card has a button instead of the command
-	status.At = time.Time{}                                          // it may be now, which would change the part's key on every load
+	status.Summary, _, _ = strings.Cut(status.Summary, " To continue:") // the card has a button instead of the command
+	status.At = time.Time{}                                             // it may be now, which would change the part's key on every load
 	return status
 }
 

@@ -60,7 +60,7 @@ func (s *Site) DownloadSnapshot(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Content-Length", strconv.FormatInt(kept.Size, 10)) // lets the browser detect a truncated file
 	if _, err := io.Copy(w, data); err != nil {
-		s.Log.Warn("a snapshot of etcd was not sent to its end", "snapshot", kept.ID, "error", err)
+		s.Log.Warn("the download of an etcd snapshot was interrupted", "snapshot", kept.ID, "error", err)
 	}
 	return nil
 }

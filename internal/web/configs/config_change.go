@@ -79,7 +79,7 @@ func (c configChange) toEdit() (patches.Edit, error) {
 	case "move":
 		position, err := strconv.Atoi(c.formValue("value"))
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is no place", c.patch, c.formValue("value"))
+			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is not a position", c.patch, c.formValue("value"))
 		}
 		return patches.MovePatchEdit(c.ref, c.patch, position), nil
 	case "switch":

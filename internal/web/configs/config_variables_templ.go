@@ -98,9 +98,9 @@ func ownVariables(d configVariablesData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var4 string
-				templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs("A variable is a value that patches use as ${name}: a registry, a mirror, or an address that each server has its own of.")
+				templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs("A variable is a value that patches use as ${name}: a registry, a mirror, or an address that differs for each server.")
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_variables.templ`, Line: 20, Col: 130}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_variables.templ`, Line: 20, Col: 127}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var4))
 				if templ_7745c5c3_Err != nil {

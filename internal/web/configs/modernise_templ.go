@@ -987,7 +987,7 @@ func replacePatchForm(d moderniseData) templ.Component {
 				}
 			}
 			if len(d.Rewrite.Schematics) > 0 {
-				templ_7745c5c3_Err = page.SelectField(page.Field{Form: moderniseForm, Name: "schematic", Label: "Schematic for the parts that are no patch any more", Options: d.Schematics}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.SelectField(page.Field{Form: moderniseForm, Name: "schematic", Label: "Schematic for the parts that can no longer be a patch", Options: d.Schematics}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -260,7 +260,7 @@ func parseSchematicForm(form url.Values, current fleet.Customization) (manage.Sc
 	if size := value("sectorSize"); size != "" {
 		n, err := strconv.ParseUint(size, 10, 32)
 		if err != nil {
-			return edit, fleet.Errorf(fleet.Invalid, "sector size %q is no number", size).WithHint("choose 512 or 4096")
+			return edit, fleet.Errorf(fleet.Invalid, "sector size %q is not a number", size).WithHint("choose 512 or 4096")
 		}
 		c.SectorSize = uint(n)
 	}

@@ -40,7 +40,7 @@ func (s *Site) LoadAddServerPage(r *http.Request) (page.View, error) {
 		Commands: []page.Command{
 			{Label: "Add a server by hand", CLI: "server add rack-7 198.51.100.7 --probe", API: `POST /api/v1/servers {"name": "rack-7", "address": "198.51.100.7"}`},
 			{Label: "Check what answers there", CLI: "server probe rack-7", API: "POST /api/v1/servers/rack-7/probe"},
-			{Label: "Show the key to let in", CLI: "ssh-key show"},
+			{Label: "Show the manager's SSH key", CLI: "ssh-key show"},
 		},
 	}, nil
 }

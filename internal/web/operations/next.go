@@ -89,7 +89,7 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cl
 	policy, err := s.Store.Policy(ctx, c.ID)
 	if done.Kind != kubernetesKind && policy.Channel == fleet.NoChannel {
 		all = append(all, offer{
-			Title: "Let the next fixes come by themselves", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
+			Title: "Install patch releases automatically", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
 			Actions: []page.Action{{Label: "Automatic upgrades…", Href: "/clusters/" + c.ID + "/settings#at-policy"}},
 		})
 	}

@@ -106,7 +106,7 @@ func timelineCard(d timelineData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</ul></div><div class=\"scroll\"><table class=\"timeline\"><thead><tr><th scope=\"col\">Operation</th><th scope=\"col\" class=\"timeline-axis\"><span class=\"visually-hidden\">On one axis of time, from its start</span> <svg width=\"100%\" height=\"16\" aria-hidden=\"true\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</ul></div><div class=\"scroll\"><table class=\"timeline\"><thead><tr><th scope=\"col\">Operation</th><th scope=\"col\" class=\"timeline-axis\"><span class=\"visually-hidden\">On one time axis, from its start</span> <svg width=\"100%\" height=\"16\" aria-hidden=\"true\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

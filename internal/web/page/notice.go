@@ -100,7 +100,7 @@ func CheckConfirmation(r *http.Request, what, name string) error {
 	if r.PostFormValue("confirm") == name {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotConfirmed).WithHint("type %s into the field to go on", name)
+	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotConfirmed).WithHint("type %s into the field to continue", name)
 }
 
 // SummarizeRejections combines the errors of a bulk action into one, which also counts the servers that succeeded. problems must

@@ -79,7 +79,7 @@ func (d StopData) headline() string {
 	case op.State == fleet.Failed:
 		return "stopped at " + page.Quote(op.Step)
 	case op.Question.IsDiskChoice():
-		return "on which disk is Talos to be installed?"
+		return "on which disk should Talos be installed?"
 	case erasesNode:
 		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
 	case len(op.Question.Disks) > 0 && d.SharedAnswer == fleet.AnswerHide:

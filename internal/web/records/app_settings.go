@@ -54,7 +54,7 @@ func (a AppSettings) ImageSettings() []Setting {
 	}
 	how := "Servers fetch images from the factory themselves, unless an install says otherwise"
 	if a.ViaManager {
-		how = "Servers get images from this program, which fetches each once"
+		how = "Servers get images from the manager, which downloads each once"
 	}
 	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", page.FormatDiskSize(a.ImageBytes), "IMAGE_CACHE_SIZE"})
 }
@@ -65,7 +65,7 @@ func (a AppSettings) NetworkSettings() []Setting {
 	if a.TrustedProxies == "" {
 		proxies.Value = "none: the address of a request is its peer’s"
 	}
-	listen := Setting{"Listens on", a.Listen + ", plain HTTP: a proxy before it does TLS", "LISTEN"}
+	listen := Setting{"Listens on", a.Listen + ", plain HTTP: a proxy in front of it does TLS", "LISTEN"}
 	if a.TLS {
 		listen.Value = a.Listen + ", TLS"
 	}

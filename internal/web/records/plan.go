@@ -132,7 +132,7 @@ func planServerNames(all []patches.PlanServer) []string {
 
 // AlreadyBrokenNotice reports servers whose machine config was invalid even before the change.
 func AlreadyBrokenNotice(b patches.BrokenGroup) page.Notice {
-	n := BrokenNotice("This change is not to blame, but no config can be made for ", b)
+	n := BrokenNotice("This change is not the cause, but no config can be made for ", b)
 	n.Tone = page.Attention
 	return n
 }

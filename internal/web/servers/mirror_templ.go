@@ -85,7 +85,7 @@ func mirrorView(d mirrorData) templ.Component {
 					}()
 				}
 				ctx = templ.InitializeContext(ctx)
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>The manager can fetch the images of containers once for all nodes, and give them while a registry does not answer. Start it with <code>--mirror-listen :5000</code>, then point the nodes to it with a machine config.</p><p><a class=\"button\" href=\"/recipes/manager-mirror\">Recipe for the machine configs</a></p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<p>The manager can be a registry cache: it pulls each container image once for all nodes, and serves it while a registry is down. Start it with <code>--mirror-listen :5000</code>, then point the nodes to it with a machine config.</p><p><a class=\"button\" href=\"/recipes/manager-mirror\">Recipe for the machine configs</a></p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -119,7 +119,7 @@ func mirrorView(d mirrorData) templ.Component {
 						}()
 					}
 					ctx = templ.InitializeContext(ctx)
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<p>Nodes ask here for the images of containers when their machine configs say so.</p><p><a class=\"button\" href=\"/recipes/manager-mirror\">Recipe for the machine configs</a></p>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 5, "<p>Nodes pull container images from this registry cache if their machine configs point to it.</p><p><a class=\"button\" href=\"/recipes/manager-mirror\">Recipe for the machine configs</a></p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}

@@ -1747,7 +1747,7 @@ func boardChangedNotice(d overviewData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 94, "</span>, and the board’s is another one now: it was exchanged.</p><p class=\"hint\">Disks that Talos encrypted by nodeID open with the old UUID only.</p>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 94, "</span>, and the board’s is different now: the board was replaced.</p><p class=\"hint\">Disks that Talos encrypted by nodeID open with the old UUID only.</p>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -140,7 +140,7 @@ func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 	ctx, id, action := r.Context(), r.FormValue("service"), r.FormValue("do") // the button of a cause has them in its address
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, action) {
-		err = fleet.Errorf(fleet.Invalid, "a service cannot be told to %s", action)
+		err = fleet.Errorf(fleet.Invalid, "a service has no action %s", action)
 	}
 	if err == nil {
 		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, action)

@@ -106,7 +106,7 @@ func (s *Site) TestNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
-	return s.RedirectDone(w, r, "/notifiers", n.Name+" has taken a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" accepted a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
 }
 
 func (s *Site) RemoveNotifier(w http.ResponseWriter, r *http.Request) error {

@@ -210,7 +210,7 @@ func editNotifierPanel(n fleet.Notifier) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "change-" + n.ID, Name: "address", Label: "New address", Hint: "Empty: it stays. A new one has to take a test message."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "change-" + n.ID, Name: "address", Label: "New address", Hint: "Empty: it stays. A new one must accept a test message."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -53,7 +53,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		Parts: []page.Part{{ID: "settings-tokens", Key: page.HashKey(d.Tokens), Component: tokensCard(d)}}, ReloadOn: page.MatchTables("tokens"),
 		Sheet: func() (page.Sheet, error) { return tokenSheet(d.Tokens), nil },
 		Commands: []page.Command{
-			{Label: "Print the versions of this program", CLI: "version", API: "GET /api/v1/version"},
+			{Label: "Print the program's version", CLI: "version", API: "GET /api/v1/version"},
 			{Label: "Test the public address", CLI: "address check", API: "POST /api/v1/address/check"},
 			{Label: "Show the SSH key of rescue systems", CLI: "ssh-key show", API: "GET /api/v1/ssh-key"},
 			{Label: "List the API tokens", CLI: "token list", API: "GET /api/v1/tokens"},

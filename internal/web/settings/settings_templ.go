@@ -38,7 +38,7 @@ func settingsPage(d settingsData) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Settings</h1><p class=\"sentence\"><span>To change a setting with a name like <code>HOST</code>, change it where the program starts, and restart the program.</span></p></div><div class=\"columns\"><div class=\"main-column\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<div class=\"head\"><h1>Settings</h1><p class=\"sentence\"><span>To change a setting with a name like <code>HOST</code>, change it where the manager starts, and restart the manager.</span></p></div><div class=\"columns\"><div class=\"main-column\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
