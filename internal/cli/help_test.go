@@ -55,6 +55,9 @@ func TestExamplesHaveValidCommandsAndFlags(t *testing.T) {
 	substitutionPattern, n := regexp.MustCompile(`\$\([^)]*\)`), 0
 	for _, c := range allCommands((&program{}).root()) {
 		for line := range strings.Lines(strings.ReplaceAll(wrapExamples(c.Example, 80), "\\\n", " ")) {
+			if strings.Contains(line, "…") || strings.Contains(line, "...") {
+				t.Errorf("%s: an example cannot be typed: %s", c.CommandPath(), line)
+			}
 			line = substitutionPattern.ReplaceAllString(strings.ReplaceAll(line, ">>", ">"), "WORD")
 			for _, args := range findInvocations(line) {
 				n++

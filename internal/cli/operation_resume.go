@@ -16,10 +16,10 @@ func (p *program) operationRetry() *cobra.Command {
 	var w waitFlags
 	var alike bool
 	cmd := &cobra.Command{
-		Use: "retry OPERATION...", Short: "Continue failed or cancelled operations where they stopped",
-		Long: `Continue failed or cancelled operations at the step where they stopped. --alike also continues all others that stopped for the
+		Use: "retry OPERATION...", Short: "Continue failed or cancelled operations",
+		Long: `Continue failed or cancelled operations. Steps that are safe to repeat may run again. --alike also continues all others that stopped for the
 same reason. If one is refused, the others continue. No operation starts twice.`,
-		Example: "  talos-manager operation retry d0f3k2… --wait\n  talos-manager operation retry d0f3k2… --alike", Args: expectArgs("OPERATION..."),
+		Example: "  talos-manager operation retry ID --wait\n  talos-manager operation retry ID --alike", Args: expectArgs("OPERATION..."),
 		ValidArgsFunction: p.completeArgs(operationIDs, true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -51,7 +51,7 @@ func (p *program) operationApprove() *cobra.Command {
 
 Two answers work for several operations, because no data is lost: "smallest" installs each server on its smallest disk, if that
 is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.`,
-		Example: "  talos-manager operation approve d0f3k2…\n  talos-manager operation approve d0f3k2… --answer S64GNX0T\n  talos-manager operation approve d0f3k2… --alike --answer smallest",
+		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --alike --answer smallest",
 		Args:    expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) > 1 || alike {

@@ -32,8 +32,7 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	target, names, example := "SERVER...", serverNames, "worker-1"
 	if v.Target() == verb.Cluster {
 		target, names, example = "CLUSTER...", clusterNames, "prod"
-	}
-	if v.Kind == verb.RenewEtcd.Kind {
+	} else if strings.Contains(v.Command(), "etcd") { // workers have none
 		example = "control-plane-1"
 	}
 

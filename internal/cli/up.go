@@ -62,7 +62,7 @@ unfinished installs, and shows the health of the cluster.
 Without a terminal, flags give the answers. --yes never deletes data: that needs
 --answer with the disk's serial number, or --disk-policy.`,
 		Example: `  talos-manager up
-  HCLOUD_TOKEN=… talos-manager up prod --servers cp-1,worker-1 --yes
+  HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,
 		Args: expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -91,7 +91,7 @@ func (o *upFlags) add(cmd *cobra.Command) {
 	f.StringArrayVar(&o.answers, "answer", nil, "answer to an install's question: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which chooses that disk and deletes its data")
 	f.StringVar(&o.diskPolicy, "disk-policy", "", "what new installs overwrite without a question: clean-only, wipe-ours or wipe-all")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before the servers restart")
-	f.DurationVar(&o.timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the work continues; 0 is never")
+	f.DurationVar(&o.timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the installs continue. The default is no limit")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	cmd.MarkFlagsMutuallyExclusive("token-stdin", "password-stdin")
 	cmd.MarkFlagsMutuallyExclusive("token-stdin", "user")
