@@ -7,7 +7,8 @@ import (
 
 // Rolled is the progress of one node in a roll-out. A roll-out runs an operation on the nodes of a cluster, one after another.
 type Rolled struct {
-	Name      string `json:"name"`
+	Name      string `json:"name" doc:"name of its server"`
+	Node      string `json:"node,omitempty" doc:"name of the node, if it differs"`
 	Turn      string `json:"turn" enum:"waiting,under way,done,failed,left out"`
 	Operation string `json:"operation,omitempty" doc:"id of the operation on this node"`
 	Why       string `json:"why,omitempty" doc:"why it failed or was left out"`
@@ -30,7 +31,7 @@ func (c *Client) StopOperation(ctx context.Context, id string) (o Operation, err
 
 // LeftOut is the request for LeaveOut.
 type LeftOut struct {
-	Node string `json:"node" minLength:"1" doc:"name of its server"`
+	Node string `json:"node" minLength:"1" doc:"its name, or the name, address or id of its server"`
 	Why  string `json:"why,omitempty" doc:"reason; the roll-out shows it"`
 }
 

@@ -16,10 +16,14 @@ import (
 func (a *api) listOperations(ctx context.Context, in *client.OperationFilter) (*body[client.List[client.Operation]], error) {
 	f := store.OperationFilter{States: parseOperationStates(in.States), Kind: in.Kind, Limit: in.Limit, Before: in.Before}
 	var err error
-	if f.ServerID, err = a.serverID(ctx, in.Server); err != nil {
+	if f.ClusterID, err = a.clusterID(ctx, in.Cluster); err != nil {
 		return nil, err
 	}
-	if f.ClusterID, err = a.clusterID(ctx, in.Cluster); err != nil {
+	server, err := a.store.ServerIn(ctx, f.ClusterID, in.Server)
+	if f.ServerID = server.ID; fleet.KindOf(err) == fleet.NotFound { // it may have left the cluster
+		f.ServerID, err = a.serverID(ctx, in.Server)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if in.Before != "" {

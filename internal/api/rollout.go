@@ -45,7 +45,7 @@ func (a *api) rolloutNodes(ctx context.Context, o fleet.Operation) (all []client
 		if status == rollout.NodePending {
 			status = "waiting"
 		}
-		all = append(all, client.Rolled{Name: n.Name, Turn: string(status), Operation: n.OperationID, Why: n.Reason})
+		all = append(all, client.Rolled{Name: n.Name, Node: n.NodeName(), Turn: string(status), Operation: n.OperationID, Why: n.Reason})
 	}
 	return all, err
 }

@@ -143,6 +143,22 @@ func (w *serverWords) addFlag(use serverUse, flag pflag.Value) {
 	}
 }
 
+// preferCluster replaces each word that means one server of the cluster in --cluster with its ID, if the flag says where the
+// servers are. For server assign it says where they go.
+func (w *serverWords) preferCluster(ctx context.Context, c *client.Client, cmd *cobra.Command) error {
+	command := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	if command != "operation list" && command != "server adopt" || !cmd.Flags().Changed("cluster") {
+		return nil
+	}
+	resolved, err := resolveServers(ctx, c, cmd.Flag("cluster").Value.String(), mapSlice(w.anywhere, func(word *string) string { return *word })...)
+	for i, r := range resolved {
+		if len(r.Servers) == 1 {
+			*w.anywhere[i] = r.Servers[0].ID
+		}
+	}
+	return err
+}
+
 // chooseServersOfCommand calls chooseServers for the arguments and flags that name servers, and changes them in place.
 func (p *program) chooseServersOfCommand(ctx context.Context, c *client.Client, cmd *cobra.Command, args []string) error {
 	var w serverWords
@@ -162,6 +178,9 @@ func (p *program) chooseServersOfCommand(ctx context.Context, c *client.Client, 
 		for i, name := range chosen {
 			*words[i] = name
 		}
+		return err
+	}
+	if err := w.preferCluster(ctx, c, cmd); err != nil {
 		return err
 	}
 	if err := choose("", w.anywhere); err != nil {

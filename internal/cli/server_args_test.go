@@ -45,7 +45,10 @@ func TestEveryCommandRefusesAnAmbiguousNameBeforeItBegins(t *testing.T) {
 	url := newAmbiguousManager(t)
 	serverArgument := regexp.MustCompile(`SERVER|NODE|MEMBER|OTHER|LAYER`)
 	serverFlag := regexp.MustCompile(`^(with|servers?|nodes?|lost|member|target|canary|layer|publish)$`)
-	notServers := []string{"server accept --layer", "server apply --layer", "server edit --layer", "machine-config render --node"} // a scope; a file's node
+	exempt := []string{
+		"server accept --layer", "server apply --layer", "server edit --layer", // a scope, not a layer's name
+		"up --servers", // it may first have to start the manager and add an account, and then calls chooseServers itself
+	}
 	count := 0
 	check := func(line ...string) {
 		var stderr bytes.Buffer
@@ -76,7 +79,7 @@ func TestEveryCommandRefusesAnAmbiguousNameBeforeItBegins(t *testing.T) {
 			}
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if serverFlag.MatchString(f.Name) && strings.HasPrefix(f.Value.Type(), "string") && !slices.Contains(notServers, strings.Join(path, " ")+" --"+f.Name) {
+			if serverFlag.MatchString(f.Name) && strings.HasPrefix(f.Value.Type(), "string") && !slices.Contains(exempt, strings.Join(path, " ")+" --"+f.Name) {
 				check(slices.Concat(path, plain, []string{"--" + f.Name, twin(f.Name)})...)
 			}
 		})

@@ -34,7 +34,7 @@ func TestEveryPageOffersTheServersThatANameMeans(t *testing.T) {
 			p := l.get(t, strings.Replace(address, "%", "twin", 1), http.StatusConflict)
 			p.assertText(t, "Which server?", "heir (node twin of cluster prod", "twin (in no cluster")
 			for _, id := range []string{old.ID, heir.ID} {
-				if !p.linksTo(strings.Replace(address, "%", id, 1)) {
+				if !p.linksTo(strings.Replace(p.path, "twin", id, 1)) {
 					t.Errorf("no link for %s", id)
 				}
 			}

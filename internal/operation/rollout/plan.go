@@ -321,7 +321,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {
-		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.ChangesNetwork})
+		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, Hostname: p.Request.Server.Assignment.Hostname, ChangesNetwork: p.ChangesNetwork})
 		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
 	}
 	if len(planned) == 0 {

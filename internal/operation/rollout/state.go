@@ -11,11 +11,20 @@ import (
 type Node struct {
 	ServerID       string     `json:"server"`
 	Name           string     `json:"name"`
+	Hostname       string     `json:"hostname,omitempty"` // "" unless the node has a name of its own
 	Status         NodeStatus `json:"turn,omitempty"`
 	OperationID    string     `json:"operation,omitempty"` // its child operation
 	Reason         string     `json:"why,omitempty"`       // why it was left out or has failed
 	QuestionLogged bool       `json:"asked,omitempty"`     // the log already shows its operation's question
 	ChangesNetwork bool       `json:"network,omitempty"`
+}
+
+// NodeName returns the node's name if it differs from its server's, or else "".
+func (n Node) NodeName() string {
+	if n.Hostname == n.Name {
+		return ""
+	}
+	return n.Hostname
 }
 
 // NodeStatus is a node's progress in a roll-out.

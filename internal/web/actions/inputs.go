@@ -221,7 +221,7 @@ func (s *Site) controlPlaneChoices(ctx context.Context, c fleet.Cluster, source 
 		all = []page.Choice{{Name: "All members"}}
 	}
 	for _, v := range planes {
-		choice := page.Choice{Value: v.Ref(), Name: v.Name, Meaning: page.Capitalize(v.StateReason)}
+		choice := page.Choice{Value: v.Ref(), Name: v.Name, Meaning: strings.TrimSpace(describeNodeName(&v) + " " + page.Capitalize(v.StateReason))}
 		if source == verb.EtcdMembers && len(fleet.MatchServers(planes, v.Hostname())) == 1 {
 			choice.Value = v.Hostname()
 		}

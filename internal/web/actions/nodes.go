@@ -86,6 +86,14 @@ func rowKey(v *fleet.Server, grouped bool) string {
 	return "workers-" + records.SiteOf(v.Location)
 }
 
+// describeNodeName returns a sentence with the node's name if it differs from the server's, or else "".
+func describeNodeName(v *fleet.Server) string {
+	if v.Hostname() == v.Name {
+		return ""
+	}
+	return "Its node is " + v.Hostname() + "."
+}
+
 func (sel nodeSelection) isPartial() bool {
 	return slices.ContainsFunc(sel.groups, func(g nodeGroup) bool { return !g.ticked })
 }
@@ -205,7 +213,7 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 	if v.Hostname() == f.leader {
 		role = "Control plane. It leads etcd, so it goes last."
 	}
-	row = planRow{Name: v.Name, Detail: role + operation.JoinSentences([]string{f.steps[v.ID].Summary, f.steps[v.ID].Pods}), Skipped: f.skipReason(v)}
+	row = planRow{Name: v.Name, Detail: role + operation.JoinSentences([]string{describeNodeName(v), f.steps[v.ID].Summary, f.steps[v.ID].Pods}), Skipped: f.skipReason(v)}
 	if !g.ticked {
 		row.Skipped = "it is not ticked"
 	}

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -103,6 +104,13 @@ func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 
 func (s *Site) loadEvents(ctx context.Context, f eventFilter, query store.EventFilter) (d eventsData, err error) {
 	d.Filter = f
+	if f.Target != "" && (f.Subject == "" || f.Subject == "server") {
+		server, err := s.Store.ServerIn(ctx, "", f.Target)
+		if err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return d, err
+		}
+		query.TargetID = cmp.Or(server.ID, f.Target)
+	}
 	all, err := s.Store.Events(ctx, query)
 	if err != nil {
 		return d, err

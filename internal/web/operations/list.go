@@ -169,7 +169,10 @@ func (s *Site) loadList(ctx context.Context, q listQuery) (d listData, err error
 	}
 
 	if q.Server != "" {
-		server, err := s.Store.Server(ctx, q.Server)
+		server, err := s.Store.ServerIn(ctx, q.Cluster, q.Server)
+		if fleet.KindOf(err) == fleet.NotFound { // it may have left the cluster
+			server, err = s.Store.ServerIn(ctx, "", q.Server)
+		}
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return d, err
 		}

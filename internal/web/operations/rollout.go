@@ -41,7 +41,7 @@ func (s *Site) loadRollout(ctx context.Context, op fleet.Operation) (d rolloutDa
 		d.Nodes = append(d.Nodes, rolloutNode(n, children[n.OperationID], skipReason, op.State.IsFinal()))
 		d.Active = d.Active || n.Status == rollout.NodeActive
 		if n.Status == rollout.NodePending && skipReason == "" && !op.State.IsFinal() {
-			d.Pending = append(d.Pending, page.Option{Value: n.Name, Name: n.Name})
+			d.Pending = append(d.Pending, page.Option{Value: n.ServerID, Name: n.Name})
 		}
 	}
 	return d, nil
@@ -65,9 +65,13 @@ func (s *Site) loadListedChildren(ctx context.Context, state rollout.State) (map
 
 // rolloutNode returns a node's row. child is zero if it was not read, or does not exist.
 func rolloutNode(n rollout.Node, child fleet.Operation, skipReason string, over bool) runNode {
-	node := runNode{Name: n.Name, Href: "/servers/" + n.ServerID}
+	name := n.Name
+	if n.NodeName() != "" {
+		name += " (node " + n.NodeName() + ")"
+	}
+	node := runNode{Name: name, Href: "/servers/" + n.ServerID}
 	if child.ID != "" && n.Status != rollout.NodePending { // a pending node's child is from the previous round
-		node = newRunNode(n.Name, child)
+		node = newRunNode(name, child)
 	}
 
 	switch {
