@@ -70,6 +70,9 @@ func writeRolloutTable(t *table, all []client.Rolled) {
 		if i == 0 {
 			t.row("NODE", "TURN", "OPERATION", "WHY")
 		}
+		if n.Node != "" {
+			n.Name += " (node " + n.Node + ")"
+		}
 		t.row(n.Name, n.Turn, n.Operation, n.Why)
 	}
 }

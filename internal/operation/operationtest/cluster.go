@@ -78,10 +78,7 @@ func (l *Lab) CreateCluster(t testing.TB, dedicated, cloud []string) fleet.Clust
 func (l *Lab) Assign(t testing.TB, name string, c fleet.Cluster) {
 	t.Helper()
 	change := client.AssignmentChange{Cluster: &c.Name}
-	s, err := l.Store.Server(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := l.Server(t, name)
 	if s.Provider == fleet.HetznerRobot {
 		change.InstallDisk = &l.Machine(t, name).Disks[0].WWN
 	}

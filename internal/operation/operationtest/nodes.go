@@ -33,10 +33,7 @@ func (l *Lab) WithNode(t *testing.T, name string, do func(n *talos.Node) error) 
 // TalosVersion returns the version that a node runs, and checks that its record agrees.
 func (l *Lab) TalosVersion(t *testing.T, name string) string {
 	t.Helper()
-	s, err := l.Store.Server(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := l.Server(t, name)
 	n, err := l.Ops.Connect(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)

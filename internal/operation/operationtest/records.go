@@ -8,9 +8,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-func (l *Lab) Server(t *testing.T, name string) fleet.Server {
+// Server returns the server of this name, also if the node of another server has it.
+func (l *Lab) Server(t testing.TB, name string) fleet.Server {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
+	if ambiguity := fleet.AmbiguityOf(err); ambiguity != nil {
+		for _, c := range ambiguity.Servers {
+			if c.Name == name {
+				s, err = l.Store.Server(t.Context(), c.ID)
+			}
+		}
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,20 +27,13 @@ func (l *Lab) Server(t *testing.T, name string) fleet.Server {
 
 func (l *Lab) ServerID(t testing.TB, name string) string {
 	t.Helper()
-	s, err := l.Store.Server(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.ID
+	return l.Server(t, name).ID
 }
 
 // SetState overwrites the state in the record of a server.
 func (l *Lab) SetState(t testing.TB, name string, state fleet.State) {
 	t.Helper()
-	s, err := l.Store.Server(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := l.Server(t, name)
 	if err := l.Store.SetState(context.WithoutCancel(t.Context()), s.ID, s.State, state); err != nil {
 		t.Fatal(err)
 	}
