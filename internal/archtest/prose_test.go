@@ -25,6 +25,7 @@ var (
 		`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*`:  "names of disks",
 		`^/proc/(\d+|self`:                      "names of files",
 		`[^a-z0-9]+`:                            "derives a name from an address",
+		`'[^']*'|"[^"]*"`:                       "the words of an example in a help text",
 		`\bFILE\b`:                              "a placeholder in a command",
 		`^[^\s:{}]+\.(ya?ml|json)$`:             "what a person types",
 		`([,"]|$)`:                              "the same",
