@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -73,7 +74,9 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 		return err
 	}
 	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+name, func(control *Control, state State) error {
-		i := slices.IndexFunc(state.Nodes, func(n Node) bool { return n.ServerID == serverID })
+		i := slices.IndexFunc(state.Nodes, func(n Node) bool {
+			return n.ServerID == cmp.Or(serverID, node) || serverID == "" && strings.EqualFold(n.Name, node) // it may have been renamed
+		})
 		switch {
 		case i < 0:
 			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
@@ -88,7 +91,7 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 	})
 }
 
-// findNode returns the ID and the name of the server that ref means in the cluster of an operation. If there is none, both are ref.
+// findNode returns the ID and the name of the server that ref means in the cluster of an operation. If there is none, the ID is "".
 func (c *Controller) findNode(ctx context.Context, id, ref string) (serverID, name string, err error) {
 	op, err := c.ops.Store.Operation(ctx, id)
 	if err != nil {
@@ -96,7 +99,7 @@ func (c *Controller) findNode(ctx context.Context, id, ref string) (serverID, na
 	}
 	s, err := c.ops.Store.ServerIn(ctx, op.ClusterID, ref)
 	if fleet.KindOf(err) == fleet.NotFound {
-		return ref, ref, nil
+		return "", ref, nil
 	}
 	return s.ID, s.Name, err
 }
