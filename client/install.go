@@ -24,7 +24,7 @@ const (
 type InstallOptions struct {
 	Wipe          bool   `json:"wipe,omitempty" doc:"overwrite data without a question: the same as the disk policy wipe-all"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what to overwrite without a question; absent: the policy of the server or its cluster"`
-	Delivery      string `json:"delivery,omitempty" enum:"pull,push" doc:"how the server gets its machine config; absent: push if it cannot reach the manager (HOST is not set, or is private), else pull"`
+	Delivery      string `json:"delivery,omitempty" enum:"pull,push" doc:"how the server gets its machine config; absent: push if it cannot reach the manager (HOST is not set, or is private and the server has no private network), else pull"`
 	Boot          string `json:"boot,omitempty" enum:"image,kexec,auto" doc:"how Talos starts the first time; absent: image"`
 	OverrideUUID  bool   `json:"overrideUUID,omitempty" doc:"if the board has no proper UUID, give the server a permanent one in META"`
 	StaticNetwork bool   `json:"staticNetwork,omitempty" doc:"keep the addresses of the rescue system, through META; for networks without DHCP"`

@@ -7,7 +7,7 @@
 # Environment: LISTEN.
 #listen: :8080
 
-# Public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty or private: the manager sends servers their machine configs.
+# Public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty: the manager sends servers their machine configs.
 # Environment: HOST.
 #host: ""
 

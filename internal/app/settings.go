@@ -33,7 +33,7 @@ type Setting struct {
 // List lists every setting, in the order of the sample file.
 var List = []Setting{
 	{"listen", "LISTEN", ":8080", "address to listen on; PORT sets only the port", false},
-	{"host", "HOST", "", "public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty or private: the manager sends servers their machine configs", false},
+	{"host", "HOST", "", "public address of the manager, like https://talos-manager.example.com; https:// is the default. Empty: the manager sends servers their machine configs", false},
 	{"tls-cert", "TLS_CERT", "", "file with the certificate chain, to serve TLS without a proxy", false},
 	{"tls-key", "TLS_KEY", "", "file with the private key for tls-cert", false},
 	{"acme-email", "ACME_EMAIL", "", "contact address for Let's Encrypt; if set, the manager obtains the certificate for host itself and must be reachable on port 443", false},

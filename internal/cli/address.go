@@ -18,7 +18,7 @@ func (p *program) addressCheck() *cobra.Command {
 		Use: "check", Short: "Test the public address of the manager",
 		Long: `The manager tests its public address (HOST) from where it runs: the name, the certificate, /healthz and /config, where
 servers fetch their machine configs. It cannot see firewalls between the servers and itself. The exit code is 8 if the
-address does not work. Without HOST there is only a warning: the manager then sends each server its machine config.`,
+address does not work, or is not set. Installs work without HOST: the manager then sends each server its machine config.`,
 		Example: "  talos-manager address check", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.CheckAddress(ctx)

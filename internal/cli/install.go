@@ -130,7 +130,7 @@ func addInstallFlags(cmd *cobra.Command, o *client.InstallOptions) {
 	f := cmd.Flags()
 	f.BoolVar(&o.Wipe, "wipe", false, "the same as --disk-policy wipe-all")
 	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what to overwrite without a question: clean-only, wipe-ours or wipe-all; the default is the server's policy, then the cluster's")
-	f.StringVar(&o.Delivery, "delivery", "", "how the server gets its machine config: pull (it fetches it) or push (the manager sends it); the default is push if HOST is not set or private, else pull")
+	f.StringVar(&o.Delivery, "delivery", "", "how the server gets its machine config: pull (it fetches it) or push (the manager sends it); the default is push if HOST is not set or the server cannot reach it, else pull")
 	f.StringVar(&o.Boot, "boot", "", "how Talos starts the first time: image (from the disk), kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
 	f.BoolVar(&o.OverrideUUID, "override-uuid", false, "if the board has no usable UUID, give the server a permanent one")
 	f.BoolVar(&o.StaticNetwork, "static-network", false, "keep the addresses of the rescue system; for networks without DHCP")

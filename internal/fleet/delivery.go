@@ -35,14 +35,22 @@ func (d Delivery) Note() string {
 		"and pins the certificate, but there is no one-time code, so an attacker on the network path could pose as the server."
 }
 
-// DefaultDelivery returns Push if a server at the address cannot reach the manager at managerURL, and Pull otherwise. It neither
-// resolves names nor tries a connection, because an attacker could then force the weaker method.
-func DefaultDelivery(managerURL, address string) Delivery {
+// DefaultDelivery returns Push if the server cannot reach the manager at managerURL, and Pull otherwise. It neither resolves names
+// nor tries a connection, because an attacker could then force the weaker method.
+func DefaultDelivery(managerURL string, s Server) Delivery {
 	u, err := url.Parse(managerURL)
-	if err != nil || u.Hostname() == "" || scopeOf(u.Hostname()) < scopeOf(address) {
+	if err != nil || u.Hostname() == "" || scopeOf(u.Hostname()) < narrowestScope(s) {
 		return Push
 	}
 	return Pull
+}
+
+// narrowestScope returns the most private scope that a server may reach. The networks of a manually added server are unknown.
+func narrowestScope(s Server) scope {
+	if s.Assignment.PrivateIP != "" || s.InNetwork || s.VSwitchID != "" || s.Provider == Manual {
+		return min(scopeOf(s.Address()), privateScope)
+	}
+	return scopeOf(s.Address())
 }
 
 // IsPublicHost reports whether the form of a name or an IP address allows the internet to reach it.

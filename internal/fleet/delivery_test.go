@@ -32,8 +32,20 @@ func TestAConfigIsPushedOnlyWhereTheServerCannotReachTheManager(t *testing.T) {
 		{"the exposed demo", "http://127.0.0.1:8080", "127.18.0.2", Pull},
 		{"a simulated server without IPv4", "http://127.0.0.1:8080", "2001:db8::2", Pull},
 	} {
-		if got := DefaultDelivery(tc.manager, tc.server); got != tc.want {
+		if got := DefaultDelivery(tc.manager, Server{IPv4: tc.server}); got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.why, got, tc.want)
+		}
+	}
+}
+
+func TestAServerInAPrivateNetworkPullsFromAPrivateHost(t *testing.T) {
+	t.Parallel()
+	for _, s := range []Server{{Assignment: Assignment{PrivateIP: "10.0.0.5"}}, {InNetwork: true}, {VSwitchID: "1"}, {Provider: Manual}} {
+		s.IPv4 = "95.216.0.10"
+		for manager, want := range map[string]Delivery{"https://10.0.0.2": Pull, "https://manager.internal": Pull, "http://127.0.0.1:8080": Push, "": Push} {
+			if got := DefaultDelivery(manager, s); got != want {
+				t.Errorf("HOST %q: %s, want %s for %+v", manager, got, want, s)
+			}
 		}
 	}
 }

@@ -69,6 +69,7 @@ type Server struct {
 	IPv6         string // the address that we use: ::1 of the /64, or ::2 at Robot; "" if none
 	IPv6Net      string // 2001:db8:10:20::/64; "" if none
 	VSwitchID    string
+	InNetwork    bool // attached to a private network of the Cloud
 	Cancelled    bool
 	CreatedAt    time.Time
 	SeenAt       time.Time // last listing that contained it

@@ -80,6 +80,7 @@ type Server struct {
 	IPv4         string // "" if none
 	IPv6Net      string // "2001:db8::/64", "" if none
 	VSwitch      string // provider id, "" if none or unknown
+	InNetwork    bool   // attached to a private network of the Cloud
 	RescueArmed  bool   // not included in a Robot listing
 	CreatedAt    time.Time
 	// Image is the stock image that was last installed on the server. It is "" for a custom or unknown image.

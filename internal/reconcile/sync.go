@@ -194,7 +194,7 @@ func serversFromListing(a fleet.Account, l provider.Listing) []fleet.Server {
 		out = append(out, fleet.Server{
 			Provider: a.Provider, ProviderID: s.ProviderID, Name: s.Name, Product: s.Product, Location: s.Location,
 			Architecture: s.Architecture, Status: s.Status, Power: s.Power, Locked: s.Locked, Cancelled: s.Cancelled,
-			IPv4: s.IPv4, IPv6: hostAddress(a.Provider, s.IPv6Net), IPv6Net: s.IPv6Net, VSwitchID: s.VSwitch, CreatedAt: s.CreatedAt,
+			IPv4: s.IPv4, IPv6: hostAddress(a.Provider, s.IPv6Net), IPv6Net: s.IPv6Net, VSwitchID: s.VSwitch, InNetwork: s.InNetwork, CreatedAt: s.CreatedAt,
 		})
 	}
 	return out

@@ -37,6 +37,7 @@ func serverListingColumns(v *fleet.Server) columns {
 		{"ipv6", &v.IPv6},
 		{"ipv6_net", &v.IPv6Net},
 		{"vswitch_id", nullStringAdapter{&v.VSwitchID}},
+		{"in_network", &v.InNetwork},
 		{"cancelled", &v.Cancelled},
 		{"created_at", timeAdapter{&v.CreatedAt}},
 		{"seen_at", timeAdapter{&v.SeenAt}},

@@ -139,6 +139,11 @@ func TestSyncOfVSwitches(t *testing.T) {
 		if san := must(s.VSwitch(ctx, all[1].ID))(t); !san.MissingAt.IsZero() {
 			t.Error("a vSwitch that is back is still missing")
 		}
+		servers[0].InNetwork = true
+		must(s.SyncServers(ctx, a.ID, servers, lan, noon))(t)
+		if !must(s.Server(ctx, v.ID))(t).InNetwork {
+			t.Error("a network that was attached later is not recorded")
+		}
 		_, err := s.VSwitch(ctx, "nope")
 		wantError(t, err, fleet.NotFound, "nope")
 	})

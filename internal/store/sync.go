@@ -142,7 +142,7 @@ type providerFields struct {
 	name, product, location, status string
 	architecture                    fleet.Architecture
 	power                           fleet.Power
-	locked, cancelled               bool
+	locked, cancelled, inNetwork    bool
 	ipv4, ipv6, ipv6Net, vswitch    string
 	createdAt                       int64
 }
@@ -150,7 +150,7 @@ type providerFields struct {
 func providerFieldsOf(v fleet.Server) providerFields {
 	return providerFields{
 		provider: v.Provider, name: v.Name, product: v.Product, location: v.Location, status: v.Status,
-		architecture: v.Architecture, power: v.Power, locked: v.Locked, cancelled: v.Cancelled,
+		architecture: v.Architecture, power: v.Power, locked: v.Locked, cancelled: v.Cancelled, inNetwork: v.InNetwork,
 		ipv4: v.IPv4, ipv6: v.IPv6, ipv6Net: v.IPv6Net, vswitch: v.VSwitchID, createdAt: toMicros(v.CreatedAt),
 	}
 }

@@ -36,7 +36,7 @@ func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
 	u, err := url.Parse(o.URL)
 	if o.URL == "" || err != nil {
 		return []AddressCheck{{
-			Title: "An address is set", Warning: true, Problem: "HOST is not set. Installs work without it: the manager sends each server its machine config",
+			Title: "An address is set", Problem: "HOST is not set. Installs work without it: the manager sends each server its machine config",
 			Hint: "set HOST to the manager's public address, so that each server fetches its config with a one-time code",
 		}}
 	}
@@ -63,7 +63,7 @@ func checkScheme(u *url.URL) AddressCheck {
 func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressCheck {
 	c := AddressCheck{Title: "Its name has a public IP address"}
 	if !fleet.IsPublicHost(u.Hostname()) {
-		c.Warning, c.Problem = true, u.Hostname()+" is not public: the manager sends servers on the internet their machine configs"
+		c.Warning, c.Problem = true, u.Hostname()+" is not public: servers without a private network get their machine configs by push"
 		c.Hint = "set HOST to a public address, so that each server fetches its config with a one-time code"
 		return c
 	}

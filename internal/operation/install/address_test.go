@@ -60,8 +60,8 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		}
 	}
 
-	if all := install.New(cluster.New(operation.New(operation.Env{}))).CheckPublicAddress(t.Context()); !all[0].Warning {
-		t.Errorf("installs work without HOST, but the check fails: %+v", all)
+	if all := install.New(cluster.New(operation.New(operation.Env{}))).CheckPublicAddress(t.Context()); all[0].Warning || !strings.Contains(all[0].Problem, "Installs work") {
+		t.Errorf("scripts rely on a failure without HOST: %+v", all)
 	}
 
 	// A private address and an address without TLS are reported, but still checked.

@@ -13,7 +13,7 @@ import (
 // withDelivery returns the options with the delivery method decided. An install stores them when it is requested, so a restart,
 // a retry or another HOST cannot change the method.
 func (o *Operations) withDelivery(s fleet.Server, options Options) Options {
-	options.Delivery = cmp.Or(options.Delivery, fleet.DefaultDelivery(o.URL, s.Address()))
+	options.Delivery = cmp.Or(options.Delivery, fleet.DefaultDelivery(o.URL, s))
 	return options
 }
 

@@ -49,7 +49,7 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	for _, warning := range replacement.Warnings {
 		text = append(text, "Not taken over: "+warning+".")
 	}
-	if note := fleet.DefaultDelivery(o.URL, successor.Address()).Note(); note != "" {
+	if note := fleet.DefaultDelivery(o.URL, successor).Note(); note != "" {
 		text = append(text, note)
 	}
 	q.Text = strings.Join(text, " ")

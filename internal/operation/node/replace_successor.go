@@ -59,7 +59,7 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	state := replaceState{NewServerID: s.ID, Replacement: replacement, Delivery: fleet.DefaultDelivery(o.URL, s.Address())}
+	state := replaceState{NewServerID: s.ID, Replacement: replacement, Delivery: fleet.DefaultDelivery(o.URL, s)}
 	state.recordEndpoint(req)
 	if err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		n, err := k.Node(ctx, req.Server.Hostname())

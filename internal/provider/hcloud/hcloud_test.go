@@ -103,11 +103,12 @@ func TestAPartialPageIsAnError(t *testing.T) {
 
 func TestAServerWithoutOptionalFieldsIsRead(t *testing.T) {
 	d := driverWithFixedResponse(200, "application/json", `{"server":{"id":4711,"name":"a","status":"off","created":null,
-		"public_net":{"ipv4":null,"ipv6":null},"server_type":{"name":"cax11","architecture":"arm"},"location":{"name":"hel1"}}}`)
+		"public_net":{"ipv4":null,"ipv6":null},"server_type":{"name":"cax11","architecture":"arm"},"location":{"name":"hel1"},
+		"private_net":[{"network":1,"ip":"10.0.0.5"}]}}`)
 	got, err := d.Server(t.Context(), "4711")
 	want := provider.Server{
 		ProviderID: "4711", Name: "a", Product: "cax11", Location: "hel1", Architecture: fleet.ARM64,
-		Status: "off", Power: fleet.PowerOff,
+		Status: "off", Power: fleet.PowerOff, InNetwork: true,
 	}
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)

@@ -606,7 +606,7 @@ func defaultsCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "/config</span>. If that address is private, the manager sends it to servers on the internet. <a href=\"/settings\">Test the address</a>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "/config</span>. If that address is private, the manager sends it to servers without a private network. <a href=\"/settings\">Test the address</a>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

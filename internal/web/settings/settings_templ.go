@@ -139,7 +139,7 @@ func addressCard(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "</span> is where people find this page, and where servers fetch their machine config during an install. It is the setting <code>HOST</code>. If it is private, the manager sends servers on the internet their configs.</p><form method=\"get\" action=\"/settings\"><input type=\"hidden\" name=\"ask\" value=\"now\"> <button data-busy=\"Asking…\">Test it from here</button></form>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "</span> is where people find this page, and where servers fetch their machine config during an install. It is the setting <code>HOST</code>. If it is private, the manager sends servers without a private network their configs.</p><form method=\"get\" action=\"/settings\"><input type=\"hidden\" name=\"ask\" value=\"now\"> <button data-busy=\"Asking…\">Test it from here</button></form>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
