@@ -40,6 +40,9 @@ func TestAManagerMovesWithAllItKnows(t *testing.T) {
 	r.write(r.root+remoteData+"/seal.key", "another manager's")
 	r.expect(5, "a manager already", key, r.moveArgs("root@server")...)
 	r.remove(r.root + remoteData + "/seal.key")
+	r.write(r.root+remoteData+".move-other-1/data/move-id", "other-1")
+	r.expect(5, "the move of another data folder", key, r.moveArgs("root@server")...)
+	r.remove(r.root + remoteData + ".move-other-1")
 	if !r.answersHere() || r.everStartedThere() {
 		t.Fatal("a refused move has stopped or started a manager")
 	}
@@ -82,6 +85,7 @@ func TestAManagerMovesWithAllItKnows(t *testing.T) {
 
 	r.expectNoStartHere(6, "has moved to root@server")
 	r.expect(0, "has moved", key, r.moveArgs("root@server")...)
+	r.expect(5, "change LISTEN from", key, r.moveArgs("root@server", "--listen", "127.0.0.1:1")...)
 	r.expect(6, "has moved to root@server", key, r.moveArgs("root@other")...)
 	r.remove(r.dataDir + "/moved.json") // earlier releases do not read it
 	r.expectNoStartHere(3, "is a directory")
@@ -137,6 +141,10 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 	r.write(r.root+"/usr/local/bin/install", "#!/bin/sh\nexit 1") // the data is in place, but not the settings
 	r.expect(8, "Repeat the command", nil, move...)
 	r.remove(r.root + "/usr/local/bin/install")
+	id := r.read(r.root + remoteData + "/move-id")
+	r.remove(r.root + remoteData + "/move-id") // as the way back in the manual does
+	r.expect(8, "was moved back", nil, move...)
+	r.write(r.root+remoteData+"/move-id", id)
 	if r.everStartedThere() || r.answersHere() {
 		t.Fatal("a manager has started too early")
 	}
@@ -149,6 +157,7 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 		t.Errorf("the server's log is missing:\n%s", out)
 	}
 
+	r.expect(5, "change HOST from", nil, r.moveArgs("root@server", "--host", "127.0.0.1:1")...)
 	r.expect(0, "has moved", nil, move...)
 	if out := r.expect(0, "first", nil, "config", "list"); !strings.Contains(out, "second") { // through a new context
 		t.Errorf("an older copy has started:\n%s", out)

@@ -19,6 +19,16 @@ const runningFile = "running.json"
 type Running struct {
 	PID int    `json:"pid"`
 	URL string `json:"url"` // where programs on this computer reach it
+	// Namespace is the PID namespace, on Linux. The PID of a manager in a container means another process outside of it.
+	Namespace string `json:"namespace,omitempty"`
+}
+
+// SharesPIDs reports whether r.PID names the manager for this process, too.
+func (r Running) SharesPIDs() bool { return r.Namespace == pidNamespace() }
+
+func pidNamespace() string {
+	name, _ := os.Readlink("/proc/self/ns/pid") // other systems have no namespaces
+	return name
 }
 
 // FindRunning returns the manager that runs on the SQLite database in dataDir. It finds a manager from the end of its start until
@@ -42,7 +52,7 @@ func (a *App) markRunning(l net.Listener) {
 	if a.Settings.DatabaseURL != "" {
 		return
 	}
-	f, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l)})
+	f, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l), Namespace: pidNamespace()})
 	if err != nil {
 		a.log.Warn("commands on this computer will not find the manager by its data folder", "error", err)
 		return

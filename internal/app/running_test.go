@@ -30,7 +30,7 @@ func TestAManagerIsFoundByItsDataFolderWhileItRuns(t *testing.T) {
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx, l) }()
-	want := Running{PID: os.Getpid(), URL: "http://" + l.Addr().String()}
+	want := Running{PID: os.Getpid(), URL: "http://" + l.Addr().String(), Namespace: pidNamespace()}
 	answer, err := http.Get(want.URL + "/readyz")
 	if err != nil {
 		t.Fatal(err)

@@ -69,6 +69,11 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 	}
 	defer m.Close()
 
+	if m.Mark.State == app.MoveDone && o.https != (move.HTTPS{}) {
+		if err := m.CheckSettings(ctx, o.https); err != nil {
+			return err
+		}
+	}
 	if m.Mark.State == "" {
 		plan, err := p.confirmMove(ctx, m, o)
 		if err != nil {
@@ -79,7 +84,7 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 		}
 	}
 	if m.Mark.State == app.MoveHandedOver {
-		if err := m.Start(ctx, o.timeout); err != nil {
+		if err := m.Start(ctx, o.https, o.timeout); err != nil {
 			return err
 		}
 		usesToken, err := p.switchContexts(local.DataDir, m.Mark)

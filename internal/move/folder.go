@@ -2,6 +2,8 @@ package move
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -29,6 +31,13 @@ func (f folder) path(name string) string { return filepath.Join(string(f), name)
 func (f folder) has(name string) bool {
 	_, err := os.Lstat(f.path(name))
 	return err == nil
+}
+
+// owner tells this folder's attempts from those of other folders and computers. The ID of each attempt begins with it.
+func (f folder) owner() string {
+	computer, _ := os.Hostname() // without it, the path must do
+	sum := sha256.Sum256([]byte(computer + ":" + string(f)))
+	return hex.EncodeToString(sum[:6])
 }
 
 func (f folder) noManagerError() error {
@@ -69,7 +78,7 @@ func (f folder) stopManager(ctx context.Context) (unlock func(), err error) {
 	err = wait.Until(ctx, "the manager here to stop", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		if r, ok := app.FindRunning(string(f)); ok && r.PID != signaled {
 			signaled = r.PID
-			return false, terminate(r.PID)
+			return false, terminate(r)
 		}
 		var err error
 		if unlock, err = store.Lock(ctx, string(f)); fleet.KindOf(err) == fleet.Conflict {
@@ -80,16 +89,16 @@ func (f folder) stopManager(ctx context.Context) (unlock func(), err error) {
 	return unlock, err
 }
 
-func terminate(pid int) error {
-	err := errors.New("it runs in a container") // there it is process 1, which is another process here
-	if pid > 1 {
+func terminate(r app.Running) error {
+	err := errors.New("it runs in another PID namespace, such as a container's")
+	if r.SharesPIDs() && r.PID > 0 {
 		var process *os.Process
-		if process, err = os.FindProcess(pid); err == nil {
+		if process, err = os.FindProcess(r.PID); err == nil {
 			err = process.Signal(syscall.SIGTERM)
 		}
 	}
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fleet.Errorf(fleet.Refused, "stop the manager here (process %d): %w", pid, err).WithHint("stop it yourself, then repeat the command")
+		return fleet.Errorf(fleet.Refused, "stop the manager here (process %d): %w", r.PID, err).WithHint("stop it yourself, then repeat the command")
 	}
 	return nil
 }

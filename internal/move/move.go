@@ -98,7 +98,7 @@ func (m *Move) Close() error { return m.lock.Close() }
 
 // HandOver stops the manager and prepares its copy on the server. If it fails, the manager may run here again.
 func (m *Move) HandOver(ctx context.Context, p *Plan) error {
-	m.Mark = app.MoveMark{ID: fleet.NewID(), State: app.MoveCopying, Server: m.Server, URL: m.url, TokenName: m.TokenName}
+	m.Mark = app.MoveMark{ID: m.folder.owner() + "-" + fleet.NewID(), State: app.MoveCopying, Server: m.Server, URL: m.url, TokenName: m.TokenName}
 	if err := m.sendProgram(ctx, p); err != nil {
 		m.discard(ctx)
 		return withAdvice(err, "The manager here was not touched")
@@ -155,11 +155,15 @@ func (m *Move) discard(ctx context.Context) {
 }
 
 // Start starts the manager on the server, and waits until the copy that was sent answers at the public name.
-func (m *Move) Start(ctx context.Context, timeout time.Duration) error {
+func (m *Move) Start(ctx context.Context, https HTTPS, timeout time.Duration) error {
 	m.Progress("starting the manager on %s", m.Server)
 	if _, err := m.server.run(ctx, "start", m.Mark.ID, nil); err != nil {
 		return withAdvice(err, fmt.Sprintf("The manager is handed over to %s and may run there, so it does not start here. "+
 			"Repeat the command to finish, or see \"Move it back\" in docs/install-manager.md", m.Mark.Server))
+	}
+
+	if err := m.CheckSettings(ctx, https); err != nil {
+		return err
 	}
 
 	m.Progress("waiting for %s", m.url)

@@ -67,6 +67,48 @@ func TestOnlyHTTPSNamesAreAccepted(t *testing.T) {
 	}
 }
 
+func TestTheListenAddressMustFitHTTPS(t *testing.T) {
+	for _, c := range []struct {
+		email, listen, publicPort, refusal string
+		warns                              bool
+	}{
+		{listen: "127.0.0.1:8080"},
+		{listen: "10.0.0.2:8080"},
+		{listen: ":8080", warns: true},
+		{listen: "95.216.0.10:8080", warns: true},
+		{email: "ops@example.com", listen: ":443", publicPort: "443"},
+		{email: "ops@example.com", listen: ":443", publicPort: "8443", refusal: "has port 8443"},
+	} {
+		p := newPlan()
+		p.HTTPS = HTTPS{ACMEEmail: c.email, Listen: c.listen}
+		if checkError(t, c.listen, p.checkHTTPS(c.publicPort), c.refusal); len(p.Warnings) > 0 != c.warns {
+			t.Errorf("%s: the warnings are %q", c.listen, p.Warnings)
+		}
+	}
+}
+
+func TestFlagsAreComparedWithTheServersSettings(t *testing.T) {
+	there := facts{"HOST": {`"https://old.example.com"`, "Manager.example.com"}, "LISTEN": {`":443"`}, "ACME_EMAIL": {`"ops@example.com"`}}
+	for _, c := range []struct {
+		host  string
+		https HTTPS
+		want  string
+	}{
+		{"manager", HTTPS{}, ""},
+		{"manager", HTTPS{ACMEEmail: "ops@example.com"}, ""},
+		{"old", HTTPS{}, `HOST from "https://manager.example.com" to "https://old.example.com"`},
+		{"manager", HTTPS{Listen: ":8080"}, `ACME_EMAIL from "ops@example.com" to "", LISTEN from ":443" to ":8080"`},
+	} {
+		if got := strings.Join(findEdits(there, "https://"+c.host+".example.com", c.https), ", "); got != c.want {
+			t.Errorf("%s %+v: %s", c.host, c.https, got)
+		}
+	}
+}
+
+func TestAManagerInAContainerGetsNoSignal(t *testing.T) {
+	checkError(t, "another namespace", terminate(app.Running{PID: os.Getpid(), Namespace: "pid:[1]"}), "stop it yourself")
+}
+
 func TestAnotherArchitectureNeedsTheSameVersion(t *testing.T) {
 	machine, arch := "aarch64", "arm64"
 	if runtime.GOARCH == "arm64" {
@@ -119,7 +161,7 @@ func TestNoSettingIsLostSilently(t *testing.T) {
 }
 
 func TestRecordsThatAreTiedToThisComputerAreFound(t *testing.T) {
-	ctx, s := t.Context(), storetest.SQLite(t).Open(t)
+	ctx, s, p := t.Context(), storetest.SQLite(t).Open(t), newPlan()
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -129,7 +171,7 @@ func TestRecordsThatAreTiedToThisComputerAreFound(t *testing.T) {
 	check := func(last map[string]string, refusal string, warnings ...string) {
 		t.Helper()
 		var c dataCopy
-		checkError(t, "records", c.checkRecords(ctx, s, last, newPlan()), refusal)
+		checkError(t, "records", c.checkRecords(ctx, s, last, p), refusal)
 		for _, want := range warnings {
 			if !strings.Contains(strings.Join(c.warnings, "\n"), want) {
 				t.Errorf("no warning has %q: %q", want, c.warnings)
@@ -143,18 +185,30 @@ func TestRecordsThatAreTiedToThisComputerAreFound(t *testing.T) {
 	must(s.AddServer(ctx, fleet.Server{ID: server, AccountID: account, Provider: fleet.Manual, ProviderID: "203.0.113.7:22", Name: "tools", IPv4: "203.0.113.7"}))
 	must(nil, s.SetBackupPlan(ctx, fleet.BackupPlan{ClusterID: cluster, Destination: "/home/ada/backups"}))
 	must(s.CreateConfig(ctx, fleet.Config{ID: fleet.NewID(), Name: "base", Contents: fleet.Contents{
-		Patches: []fleet.Patch{{Name: "logs", Text: "endpoint: tcp://10.0.0.2:5044/"}}, Variables: map[string]string{"kms": "grpc://10.0.0.2:4050"},
+		Patches: []fleet.Patch{{Name: "logs", Text: "endpoint: tcp://10.0.0.2:5044/"}},
 	}}, "ada"))
 	must(nil, s.CreateOperation(ctx, fleet.Operation{ID: install, Kind: "server.install", ServerID: server, CreatedAt: time.Now()}, nil))
 	check(nil, "have not ended: server.install")
 
 	must(nil, s.UpdateAndFence(ctx, install, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Failed}, nil }))
 	check(map[string]string{"NODE_LOGS_LISTEN": ":5044", "HOST": "old.example.com"}, "",
-		"lists its new server as tools", "10.0.0.2:5044 in patch logs", "cluster prod stay here", "stopped on tools")
-	check(map[string]string{"KMS_LISTEN": ":4050"}, "disks would no longer open")
+		"lists its new server as tools", "10.0.0.2:5044 in patch logs", "cluster prod stay here", "stopped on tools", "ask https://old.example.com again after a reset")
 
 	must(s.Assign(ctx, server, fleet.Assignment{ClusterID: cluster, Role: fleet.Worker}))
 	check(nil, "would erase the manager")
+
+	p.addresses = nil
+	kms := map[string]string{"KMS_LISTEN": ":4050"}
+	const key = "keys: [{slot: 0, kms: {endpoint: 'https://keys.example.com'}}]"
+	check(kms, "", "KMS_LISTEN is set")
+	must(nil, s.SetState(ctx, server, fleet.Known, fleet.Ready))
+	must(nil, s.SetConfigDrift(ctx, server, 1, "hash"))
+	check(kms, "unapplied changes")
+	must(nil, s.SetVolumeConfig(ctx, server, []byte(key)))
+	check(kms, "kms keys in node tools")
+	must(s.CreateConfig(ctx, fleet.Config{ID: fleet.NewID(), Name: "disks", Contents: fleet.Contents{Patches: []fleet.Patch{{Name: "keys", Text: key}}}}, "ada"))
+	check(kms, "kms keys in patch keys")
+	check(nil, "", "kms keys in patch keys")
 }
 
 func TestARollbackFindsTheDatabaseAfterAnyCrash(t *testing.T) {

@@ -28,6 +28,8 @@ type HTTPS struct {
 	Listen    string // "" means port 443
 }
 
+const defaultListen = ":443"
+
 // Plan describes what a move will do.
 type Plan struct {
 	HTTPS
@@ -54,16 +56,17 @@ func (m *Move) Check(ctx context.Context, https HTTPS) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	https.Listen = cmp.Or(https.Listen, ":443")
+	https.Listen = cmp.Or(https.Listen, defaultListen)
 	p := &Plan{HTTPS: https, Server: m.Server, URL: m.url, hostname: u.Hostname()}
-	if err := p.validate(); err != nil {
+	port := cmp.Or(u.Port(), "443")
+	if err := p.checkHTTPS(port); err != nil {
 		return nil, err
 	}
 	if err := m.folder.check(ctx); err != nil {
 		return nil, err
 	}
 
-	f, err := m.server.run(ctx, "inspect", "", nil)
+	f, err := m.server.run(ctx, "inspect", m.folder.owner(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +76,7 @@ func (m *Move) Check(ctx context.Context, https HTTPS) (*Plan, error) {
 	if err := m.planProgram(p, f); err != nil {
 		return nil, err
 	}
-	if err := p.checkName(ctx, cmp.Or(u.Port(), "443")); err != nil {
+	if err := p.checkName(ctx, port); err != nil {
 		return nil, err
 	}
 
@@ -86,13 +89,23 @@ func (m *Move) Check(ctx context.Context, https HTTPS) (*Plan, error) {
 	return p, p.checkRoom(f, c)
 }
 
-func (p *Plan) validate() error {
-	_, port, err := net.SplitHostPort(p.Listen)
+// checkHTTPS checks that the manager can be reached with HTTPS at the public port, and only so.
+func (p *Plan) checkHTTPS(publicPort string) error {
+	host, port, err := net.SplitHostPort(p.Listen)
 	if n, _ := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return fleet.Errorf(fleet.Invalid, "--listen: %q is not an address with a port", p.Listen).WithHint("write it as 127.0.0.1:8080")
 	}
 	if p.ACMEEmail == "" {
+		if isWildcard(host) || fleet.IsPublicHost(host) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("On %s, the web page and the API are open to the internet in plain HTTP. "+
+				"Close that port with a firewall, or use --listen 127.0.0.1:8080.", p.Listen))
+		}
 		return nil
+	}
+
+	if port != publicPort {
+		return fleet.Errorf(fleet.Invalid, "--host has port %s, but the manager would listen on port %s", publicPort, port).
+			WithHint("with --acme-email, leave out --listen and the port of --host: Let's Encrypt connects to port 443")
 	}
 	if _, err := mail.ParseAddress(p.ACMEEmail); err != nil {
 		return fleet.Errorf(fleet.Invalid, "--acme-email: %q is not an e-mail address", p.ACMEEmail).WithHint("write it as ops@example.com")

@@ -22,10 +22,17 @@ func (c *dataCopy) checkRecords(ctx context.Context, s *store.Store, last map[st
 	if err := c.checkOwnServers(ctx, s, p); err != nil {
 		return err
 	}
-	if err := c.checkPatches(ctx, s, last); err != nil {
+	records, err := s.Records(ctx, nil)
+	if err != nil {
 		return err
 	}
+	if err := c.checkDiskKeys(ctx, s, records.Layers(""), last["KMS_LISTEN"]); err != nil {
+		return err
+	}
+	c.checkPatches(records.Layers(""), last)
 	if old := last["HOST"]; old != "" && !strings.EqualFold(withScheme(old), p.URL) {
+		c.warnf("Nodes that pulled their machine config ask %s again after a reset, unless they were upgraded since. "+
+			"Keep that name until all are upgraded: its next owner could configure them.", withScheme(old))
 		if err := c.checkStoppedInstalls(ctx, s, withScheme(old)); err != nil {
 			return err
 		}
@@ -66,28 +73,71 @@ func (c *dataCopy) checkOwnServers(ctx context.Context, s *store.Store, p *Plan)
 	return nil
 }
 
-// checkPatches finds patches that send nodes to a port of the manager.
-func (c *dataCopy) checkPatches(ctx context.Context, s *store.Store, last map[string]string) error {
-	records, err := s.Records(ctx, nil)
+// kmsKey matches a disk key of kind kms, in YAML or JSON.
+var kmsKey = regexp.MustCompile(`\bkms["']?:[\s{]`)
+
+// checkDiskKeys refuses a move while disks may get their keys from this manager. Even the same name does not help: the scheme
+// changes with TLS, and a node that cannot boot takes no patch. The port tells nothing, because it may be forwarded.
+func (c *dataCopy) checkDiskKeys(ctx context.Context, s *store.Store, layers []fleet.Layer, listen string) error {
+	servers, err := s.Servers(ctx, store.ServerFilter{})
 	if err != nil {
 		return err
 	}
+	volumes, err := s.VolumeConfigs(ctx)
+	if err != nil {
+		return err
+	}
+	uses := findKMSPatches(layers)
+	var unapplied []string
+	for _, v := range servers {
+		if v.IsNode() && kmsKey.Match(volumes[v.ID]) {
+			uses = append(uses, "node "+v.Hostname())
+		}
+		if v.DriftedFields > 0 || v.PendingReboot.IsPending() {
+			unapplied = append(unapplied, v.Hostname())
+		}
+	}
+
+	switch {
+	case listen == "" && len(uses) > 0:
+		c.warnf("There are kms keys in %s. If their key server is on this computer, these disks need it there.", fleet.JoinTruncated(uses, 3))
+	case listen == "":
+	case len(uses) > 0:
+		return fleet.Errorf(fleet.Refused, "encrypted disks would no longer open after the move: KMS_LISTEN is set, and there are kms keys in %s", fleet.JoinTruncated(uses, 3)).
+			WithHint("change these disks to another kind of key first, and back to kms after the move: docs/security.md. " +
+				"If they use another key server, restart the manager without KMS_LISTEN")
+	case len(unapplied) > 0:
+		return fleet.Errorf(fleet.Refused, "KMS_LISTEN is set, and nodes with unapplied changes may still get their disk keys from this manager: %s", fleet.JoinTruncated(unapplied, 3)).
+			WithHint("apply the changes first, and reboot the nodes that wait for it")
+	default:
+		c.warnf("KMS_LISTEN is set, but no patch or node is known to have a kms key. A disk that still has only such a key will not open after the move.")
+	}
+	return nil
+}
+
+func findKMSPatches(layers []fleet.Layer) (found []string) {
+	for _, l := range layers {
+		for _, patch := range l.Patches {
+			if !patch.Off && kmsKey.MatchString(patch.Text) {
+				found = append(found, "patch "+patch.Name)
+			}
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
+// checkPatches warns of patches that send nodes to a port of the manager.
+func (c *dataCopy) checkPatches(layers []fleet.Layer, last map[string]string) {
 	for _, setting := range nodeListeners {
 		_, port, err := net.SplitHostPort(last[setting])
 		if err != nil {
 			continue
 		}
-		uses := fleet.JoinTruncated(findAddresses(records.Layers(""), port), 3)
-		switch {
-		case uses == "":
-		case setting == "KMS_LISTEN": // even under the same name: the scheme changes with TLS, and a node that cannot boot takes no patch
-			return fleet.Errorf(fleet.Refused, "encrypted disks would no longer open after the move: nodes get their keys from %s", uses).
-				WithHint("change these disks to another kind of key first, and back to kms after the move: docs/security.md")
-		default:
+		if uses := fleet.JoinTruncated(findAddresses(layers, port), 3); uses != "" {
 			c.warnf("Nodes will still use %s (%s). Unless that will lead to the server, change it after the move, and apply it.", uses, setting)
 		}
 	}
-	return nil
 }
 
 // findAddresses describes the addresses with this port in patches and variables.

@@ -1,11 +1,13 @@
 #!/bin/sh
 # The server's side of a move. It runs as root: server.sh STEP ID. Secrets arrive on stdin only.
 #
-# Each attempt prepares its files under names with its ID. Nothing uses them until "start" renames them.
+# Each attempt prepares its files under names with its ID. Nothing uses them until "start" renames them. An ID begins with the
+# owner, which stands for the data folder. Another owner's files may be handed over already, so they are never removed.
 set -eu
 umask 077
 PATH=$PATH:/usr/sbin:/sbin
 step=$1 id=$2
+owner=${id%%-*}
 
 program=/usr/bin/talos-manager
 unit=/etc/systemd/system/talos-manager.service
@@ -48,6 +50,12 @@ inspect() {
 	for folder in /var/lib/talos-manager $data; do
 		[ -z "$(ls -A "$folder/" 2>/dev/null)" ] || echo "taken=$folder is not empty"
 	done
+	for folder in $data.move-*; do
+		case $folder in
+		"$data.move-$owner"-*) ;;
+		*) [ ! -e "$folder" ] || echo "taken=$folder is from the move of another data folder" ;;
+		esac
+	done
 	if grep -qs '^[[:space:]]*[A-Za-z_]' $env; then echo "taken=$env has settings"; fi
 	if systemctl -q is-active talos-manager || systemctl -q is-enabled talos-manager; then
 		echo "taken=the service talos-manager is running or enabled"
@@ -56,9 +64,9 @@ inspect() {
 	[ ! -x $program ] || print_version $program
 }
 
-# discard removes what attempts have prepared.
+# discard removes what the owner's attempts have prepared.
 discard() {
-	rm -rf $data.move-* $program.move-*
+	rm -rf "$data.move-$owner"-* "$program.move-$owner"-*
 }
 
 # receive_program reads the program from stdin, and prints its version.
@@ -71,7 +79,7 @@ receive_program() {
 
 # receive_data reads a tar archive from stdin, and restores the database in it. The restore checks the copy and the key.
 receive_data() {
-	rm -rf $data.move-*
+	rm -rf "$data.move-$owner"-*
 	for folder in /var/lib/talos-manager $data; do
 		[ -L "$folder" ] || [ ! -e "$folder" ] || rmdir "$folder"
 	done
@@ -93,7 +101,7 @@ start() {
 	if [ -e "$staged/data/move-id" ]; then
 		mv -T "$staged/data" $data # fails if another manager's data has appeared
 	fi
-	[ "$(cat $data/move-id 2>/dev/null)" = "$id" ] || fail "the copy that was sent is not in $data"
+	[ "$(cat $data/move-id 2>/dev/null)" = "$id" ] || fail "the copy that was sent is not in $data, or was moved back"
 
 	if [ -e "$staged/environment" ]; then
 		[ ! -e "$staged_program" ] || mv "$staged_program" $program
@@ -108,6 +116,11 @@ start() {
 	systemctl start talos-manager
 }
 
+# settings prints the settings that the flags of a move decide.
+settings() {
+	sed -nE 's/^[[:space:]]*(HOST|LISTEN|ACME_EMAIL)[[:space:]]*=/\1=/p' $env
+}
+
 report() {
 	echo "state=$(systemctl is-active talos-manager)"
 	journalctl -q -u talos-manager -n 300 -o cat | grep -E 'level=ERROR|"level":"ERROR"|^error: |^hint: |Failed' | sed 's/^/log=/'
@@ -119,6 +132,7 @@ receive-program) receive_program ;;
 receive-data) receive_data ;;
 discard) discard ;;
 start) start ;;
+settings) settings ;;
 report) report ;;
 *) fail "there is no step $step" ;;
 esac

@@ -1,6 +1,8 @@
 package move
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -124,6 +126,43 @@ func formatEnvFile(all map[string]string) (string, error) {
 		fmt.Fprintf(&b, "%s=\"%s\"\n", name, escape.Replace(all[name]))
 	}
 	return b.String(), nil
+}
+
+// CheckSettings compares the flags of a repeated move with the server's settings, which only the user changes after the handover.
+// An empty https is not compared.
+func (m *Move) CheckSettings(ctx context.Context, https HTTPS) error {
+	there, err := m.server.run(ctx, "settings", m.Mark.ID, nil)
+	if err != nil {
+		return err
+	}
+	edits := findEdits(there, m.url, https)
+	if len(edits) == 0 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Conflict, "the manager is handed over to %s with other settings than these flags give", m.Server).
+		WithHint("in %s there, change %s. Run `systemctl restart talos-manager` there, and repeat the command. Or repeat it with the server's values",
+			remoteEnvFile, strings.Join(edits, ", "))
+}
+
+// findEdits describes how the server's settings must change to agree with the flags.
+func findEdits(there facts, url string, https HTTPS) (edits []string) {
+	want := map[string]string{"HOST": url}
+	if https != (HTTPS{}) {
+		want["LISTEN"], want["ACME_EMAIL"] = cmp.Or(https.Listen, defaultListen), https.ACMEEmail
+	}
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		got := ""
+		if lines := there[name]; len(lines) > 0 {
+			got = strings.Trim(lines[len(lines)-1], ` "'`) // the last one counts
+		}
+		if name == "HOST" && got != "" {
+			got = strings.ToLower(withScheme(got))
+		}
+		if got != want[name] {
+			edits = append(edits, fmt.Sprintf("%s from %q to %q", name, got, want[name]))
+		}
+	}
+	return edits
 }
 
 // oldURLs returns the URLs under which a context may know the manager on this computer.
