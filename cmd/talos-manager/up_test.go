@@ -193,6 +193,18 @@ func TestUpSaysWhyItsManagerDoesNotStart(t *testing.T) {
 	t.Parallel()
 	u := startNewUser(t)
 	u.expect("SEAL_KEY=short talos-manager up", 3, "The manager did not start", "error: setting seal-key (SEAL_KEY)")
+
+	serve := func(flags string) {
+		u.expect("talos-manager serve --listen 127.0.0.1:0 --log-level warn --data-dir "+u.dataDir+flags+" >log 2>&1 &", 0)
+		eventually(t, "serve runs", func() bool { _, ok := app.FindRunning(u.dataDir); return ok })
+		u.killManager()
+	}
+	serve(" --backup-dir daily --backup-keep 14 --password a-long-secret")
+	u.expect("talos-manager up", 6, "would drop: BACKUP_DIR, BASIC_AUTH_PASSWORD hint", "talos-manager serve --data-dir "+u.dataDir)
+	serve("")
+	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up", 4, "runs in the background now", "no free server")
+	u.killManager()
+
 	u.expect(`echo '{"state": "done", "server": "root@tools", "url": "https://manager.example.com"}' >`+filepath.Join(u.dataDir, app.MoveMarkFile), 0)
 	u.expect("talos-manager up", 6, "has moved to root@tools", "hint: use it at https://manager.example.com")
 }

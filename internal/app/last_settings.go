@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// lastSettingsFile, in the data directory, holds the settings of the last start, so that a move can take them along. It is sealed
-// because some are secrets. A start never reads it.
+// lastSettingsFile, in the data directory, holds the settings of the last start, so that a move can take them along and
+// up does not drop them. It is sealed because some are secrets. serve never reads it.
 const lastSettingsFile = "last-settings.sealed"
 
 // recordSettings writes lastSettingsFile. A failure must not keep the manager from running.

@@ -122,6 +122,7 @@ func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
 		}
 	}
 	result.ID = a.box.KeyID()
+	a.recordSettings()
 	result.Sealed, err = a.Store.Reseal(ctx)
 	return result, err
 }

@@ -55,6 +55,7 @@ func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 	}
 	file := filepath.Join(dir, "seal.key")
 	was := readKeyFile(t, file)
+	a.recordSettings()
 	for range 2 {
 		k, err := a.Manager.RotateSealKey(t.Context(), "anna")
 		if err != nil {
@@ -76,6 +77,9 @@ func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 	}
 	if err := checkKeyOpensDatabase(t, dir, keys[0]); err != nil {
 		t.Errorf("the new key alone: %v", err)
+	}
+	if _, _, err := LastSettings(Settings{DataDir: dir, SealKey: keys[0]}); err != nil {
+		t.Errorf("the new key alone does not open the last settings: %v", err)
 	}
 	if err := checkKeyOpensDatabase(t, dir, was[0]); err == nil {
 		t.Error("the old key opens it still")

@@ -34,6 +34,12 @@ var inheritedSettings = []string{
 	"robot-url", "cloud-url", "factory-url", "rescue-ssh-port", "pace",
 }
 
+// dispensableSettings may be left out at a restart. Accounts stay in the database, and a start without its key fails by itself.
+var dispensableSettings = []string{
+	"listen", "data-dir", "db-adapter", "drain", "log-format", "log-level", "seal-key-file", "seal-key-command",
+	"hetzner-cloud-api-token", "hetzner-webservice-user", "hetzner-webservice-password",
+}
+
 // ensureRunning returns the manager that runs on dir, and starts one if there is none. It prefers address.
 func (p *program) ensureRunning(ctx context.Context, dir, address string) (r app.Running, started bool, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, managerStartTimeout,
@@ -49,6 +55,9 @@ func (p *program) ensureRunning(ctx context.Context, dir, address string) (r app
 		return r, false, err
 	}
 
+	if err := checkNoSettingIsLost(dir); err != nil {
+		return r, false, err
+	}
 	if !isFreeAddress(address) {
 		address = anyLocalAddress
 	}
@@ -60,6 +69,30 @@ func (p *program) ensureRunning(ctx context.Context, dir, address string) (r app
 		return r, false, p.reportFailedStart(dir, exit)
 	}
 	return r, true, err
+}
+
+// checkNoSettingIsLost refuses a folder whose manager last ran with settings that up would not give it. Its alerts, backups or
+// disk keys would stop unnoticed.
+func checkNoSettingIsLost(dir string) error {
+	if err := app.CheckNotMoved(dir); err != nil {
+		return err
+	}
+	s := app.Settings{DataDir: dir, SealKey: os.Getenv("SEAL_KEY"), SealKeyFile: os.Getenv("SEAL_KEY_FILE"), SealKeyCommand: os.Getenv("SEAL_KEY_COMMAND")}
+	last, _, _ := app.LastSettings(s) // either none are recorded, or the start will report the wrong key
+
+	var lost []string
+	for _, s := range app.List {
+		inherited := slices.Contains(inheritedSettings, s.Name) && os.Getenv(s.Env) != ""
+		if value := last[s.Env]; value != "" && value != s.Default && !inherited && !slices.Contains(dispensableSettings, s.Name) {
+			lost = append(lost, s.Env)
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "the manager of %s last ran with settings that up would drop: %s", dir, strings.Join(lost, ", ")).
+		WithHint("start it yourself, with these settings, or once without them to drop them: %s",
+			fleet.Command("serve", "", "--data-dir", quoteForShell(dir), "--listen", quoteForShell(last["LISTEN"])))
 }
 
 func isServing(ctx context.Context, url string) bool {
