@@ -24,8 +24,8 @@ func (p *program) serveCommand() *cobra.Command {
 	var accept bool
 	cmd := &cobra.Command{
 		Use: "serve", Short: "Start a manager",
-		Long: `Start a manager. It needs no setting: it prints a link that logs you in once and leads to your first cluster. If HOST, a
-password or DATABASE_URL is set, it prints the link only to a terminal.
+		Long: `Start a manager. It needs no setting: it prints a link that logs you in once and leads to your first cluster. If the
+database has records, or HOST, a password or DATABASE_URL is set, it prints the link only to a terminal.
 
 You can give each setting as a flag, as an environment variable or in a file (--config). Flags win over variables, and
 variables over the file.`,
@@ -89,7 +89,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	p.greet(a, managerURL(s, l))
+	p.greet(ctx, a, managerURL(s, l))
 	return errors.Join(a.Run(ctx, l), a.Close())
 }
 

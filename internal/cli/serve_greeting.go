@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -10,7 +11,7 @@ import (
 )
 
 // greet prints where a manager is and how to log in. The link comes last, where the eye lands.
-func (p *program) greet(a *app.App, url string) {
+func (p *program) greet(ctx context.Context, a *app.App, url string) {
 	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, url)
 	if a.NewDatabase {
 		fmt.Fprintf(p.out, "Data: %s\n  It is new and empty. Expected your clusters? Check DATA_DIR and DATABASE_URL.\n", describeDataLocation(a.Settings))
@@ -21,20 +22,24 @@ func (p *program) greet(a *app.App, url string) {
 		fmt.Fprintf(p.out, "Password: in the file %s\n", file)
 	}
 
-	if showsLoginLink(a.Settings, terminalWidth(p.out) > 0) && !isJournal(p.out) {
+	identity, err := a.Store.Identity(ctx)
+	if showsLoginLink(p.out, a.Settings, err == nil && identity.Empty()) {
 		code, ttl := a.Access.NewLoginCode()
 		fmt.Fprintf(p.out, "\nOpen this link to log in. It works once, within %s:\n\n  %s/login?code=%s\n\n", fleet.FormatDuration(ttl), url, code)
 	}
 }
 
-// showsLoginLink keeps the link out of the output of a manager that is set up for lasting use: log collectors keep that output,
-// and more people read logs than may log in.
-func showsLoginLink(s app.Settings, terminal bool) bool {
-	return terminal || s.URL == "" && s.Password == "" && s.DatabaseURL == ""
+// showsLoginLink keeps the link out of the output of a manager that is in use, or set up for lasting use: log collectors keep
+// that output, and more people read logs than may log in.
+func showsLoginLink(w io.Writer, s app.Settings, emptyDatabase bool) bool {
+	if terminalWidth(w) > 0 {
+		return true
+	}
+	return emptyDatabase && s.URL == "" && s.Password == "" && s.DatabaseURL == "" && !isJournal(w)
 }
 
-// isJournal reports whether w leads to systemd's journal, as in the package's service before anybody has set HOST. The variable
-// alone does not tell, because child processes inherit it. Source: systemd.exec(5).
+// isJournal reports whether w leads to systemd's journal, as in the package's service at its first start without HOST. The
+// variable alone does not tell, because child processes inherit it. Source: systemd.exec(5).
 func isJournal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok || os.Getenv("JOURNAL_STREAM") == "" {
