@@ -62,15 +62,18 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 	return writeBackup(ctx, s, from, file)
 }
 
-// checkDatabaseIsHere refuses the data directory of a manager that has moved to a server. A move in progress passes, because it
-// takes a backup itself.
+// checkDatabaseIsHere refuses the data directory of a manager that has moved to a server. A move that still copies passes,
+// because it takes a backup itself.
 func checkDatabaseIsHere(s Settings) error {
 	if s.DatabaseURL != "" {
 		return nil
 	}
 	m, err := ReadMoveMark(s.DataDir)
-	if err != nil || m.State != MoveDone {
+	if err != nil || m.State == "" || m.State == MoveCopying {
 		return err
+	}
+	if m.State != MoveDone {
+		return CheckNotMoved(s.DataDir)
 	}
 	return fleet.Errorf(fleet.Refused, "the manager of %s has moved to %s", s.DataDir, m.Server).
 		WithHint("run this command there as root, with --data-dir /var/lib/talos-manager")

@@ -52,7 +52,7 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			if err != nil {
 				return err
 			}
-			if settings.DatabaseURL == "" {
+			if settings.DatabaseURL == "" && cmd != restore {
 				settings.DataDir = p.existingDataDir(settings)
 			}
 			settings.Stdin = p.in

@@ -23,7 +23,6 @@ start it with DATABASE_URL. The old database stays, under another name.`,
 		if err != nil {
 			return err
 		}
-		settings.DataDir = p.existingDataDir(settings)
 		m, err := app.MoveDatabase(cmd.Context(), settings)
 		if err != nil {
 			return err

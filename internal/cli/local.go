@@ -39,13 +39,14 @@ func (p *program) localDataDir() (string, error) {
 	return filepath.Join(home, ".local", "share", "talos-manager"), nil
 }
 
-// existingDataDir returns the data directory for a command that opens the database itself: the one that serve would use. If
-// nobody named it and it does not exist, the directory of a manager that up has started takes its place.
+// existingDataDir returns the data directory for a command that only reads it. That is serve's directory. If nobody named it
+// and it does not exist, the directory of a manager that up has started takes its place.
 func (p *program) existingDataDir(s app.Settings) string {
 	if s.Explicit["data-dir"] || isDir(s.DataDir) {
 		return s.DataDir
 	}
 	if dir, err := p.localDataDir(); err == nil && isDir(dir) {
+		p.notef("using the data folder %s", dir)
 		return dir
 	}
 	return s.DataDir
