@@ -52,6 +52,9 @@ control-plane, master or cp are control planes, all others workers.`,
 			}
 			return p.runPlan(ctx, c, r)
 		}
+		if servers, err = pinServers(ctx, c, servers); err != nil { // the first one's node may get the name of the second
+			return err
+		}
 		var assigned client.List[client.Server]
 		var problems []error
 		for _, ref := range servers {

@@ -99,7 +99,12 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	return cmd
 }
 
-func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any, w waitFlags) error {
+func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any, w waitFlags) (err error) {
+	if v.Target() == verb.Server {
+		if refs, err = pinServers(ctx, c, refs); err != nil {
+			return err
+		}
+	}
 	if err := p.confirmOperations(ctx, c, v, refs, options); err != nil {
 		return err
 	}

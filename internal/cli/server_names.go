@@ -45,6 +45,18 @@ func (p *program) chooseServers(ctx context.Context, c *client.Client, cluster s
 	return chosen, errors.Join(problems...)
 }
 
+// pinServers replaces each name that means one server with its ID, so that it still means that server after a question or a change.
+func pinServers(ctx context.Context, c *client.Client, names []string) ([]string, error) {
+	resolved, err := resolveServers(ctx, c, "", names...)
+	pinned := slices.Clone(names)
+	for i, r := range resolved {
+		if len(r.Servers) == 1 {
+			pinned[i] = r.Servers[0].ID
+		}
+	}
+	return pinned, err
+}
+
 // resolveServers returns the servers that each name means. It returns nothing if the cluster is unknown, which the command
 // reports itself, or if the manager is of an earlier release and lacks the route.
 func resolveServers(ctx context.Context, c *client.Client, cluster string, names ...string) ([]client.ResolvedName, error) {

@@ -71,10 +71,10 @@ func MatchServers(servers []Server, ref string) []Server {
 	}
 	address := CanonicalAddress(ref)
 	if found := where(func(s *Server) bool { return s.Name == ref || s.Hostname() == ref || s.hasCanonicalAddress(address) }); found != nil {
-		return preferListed(found)
+		return preferListed(found, ref)
 	}
 	if found := where(func(s *Server) bool { return strings.EqualFold(s.Name, ref) || strings.EqualFold(s.Hostname(), ref) }); found != nil {
-		return preferListed(found)
+		return preferListed(found, ref)
 	}
 	if !IsShortID(ref) {
 		return nil
@@ -86,9 +86,9 @@ func (s *Server) hasCanonicalAddress(address string) bool {
 	return address != "" && (s.HasAddress(address) || CanonicalAddress(s.Assignment.PrivateIP) == address) // earlier releases stored it as typed
 }
 
-// preferListed drops missing servers in favour of listed ones. A missing server that is still in a cluster yields only to a
-// server of the same name: people need its name to take it out, and must not get another machine instead.
-func preferListed(servers []Server) []Server {
+// preferListed drops missing servers in favour of listed ones. A missing server that is named ref, or is still in a cluster,
+// yields only to a server of the same name: people need its name to remove it, and must not get another machine instead.
+func preferListed(servers []Server, ref string) []Server {
 	listed := map[string]bool{}
 	for i := range servers {
 		if servers[i].MissingAt.IsZero() {
@@ -96,7 +96,8 @@ func preferListed(servers []Server) []Server {
 		}
 	}
 	return slices.DeleteFunc(servers, func(s Server) bool {
-		return !s.MissingAt.IsZero() && (listed[s.Name] || len(listed) > 0 && !s.Assignment.Assigned())
+		needed := strings.EqualFold(s.Name, ref) || s.Assignment.Assigned()
+		return !s.MissingAt.IsZero() && (listed[s.Name] || len(listed) > 0 && !needed)
 	})
 }
 

@@ -74,7 +74,7 @@ func TestEveryWayToNameAServerFindsIt(t *testing.T) {
 			{"the node of the given cluster", prod.ID, "db", "prod-db"},
 			{"an ID of another cluster", prod.ID, servers["test-db"].ID, ""},
 			{"a listed server beats a missing one of its name", "", "twice", "again"},
-			{"a listed node beats a missing server without a cluster", "", "cancelled", "heir"},
+			{"a cancelled server does not yield to the node that kept its name", "", "cancelled", "gone-free heir"},
 			{"a missing node does not yield to another name", "", "lost", "gone-node rival"},
 			{"nothing", "", "", ""},
 			{"a pattern", "", "worker%", ""},
