@@ -200,5 +200,5 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	if err := os.Remove(filepath.Join(d.dir, "good.tar.age")); err != nil {
 		t.Fatal(err)
 	}
-	says("a backup that somebody deleted", 4, fleet.DrillFailed, []string{"good.tar.age is not in", "take another one"}, "--backup", "good.tar.age")
+	says("a backup that somebody deleted", 4, fleet.DrillFailed, []string{"good.tar.age is not in", "use another backup"}, "--backup", "good.tar.age")
 }
