@@ -15,8 +15,9 @@ emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestLefto
 # The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from raced_demos.
 raced_demos = TestTheDemoSurvivesInjectedFaults|TestAServiceAnswersWhileEachNodeIsUpgraded
 raced = $(addprefix ./internal/,access bootconfig kube provider/hcloud provider/robot talos workflow)
-mixed = ./client $(addprefix ./internal/,api imagecache manage patches reconcile store web)
-concurrent = Stream|Change|Watch|Browsers|AtOnce|Log|Goes|Turns|Reloads|Resumes|Switches|Replica|Load|Many|Hundred|Concurrent|Wins|Batch|Fetched
+mixed = ./client $(addprefix ./internal/,api imagecache patches reconcile store web)
+live_updates = Stream|Watch|Browsers|Publish|ChangeReaches|ManyChanges|AsTheyChange|Followed|Outlives|Reloads|SwitchesTo
+concurrent = $(live_updates)|AtOnce|Replica|UnderLoad|Concurrent|Wins|Batch|NotBothSaved|WhileOthers|OneDownload|StillFetched|Resumes|ManyDeadNodes
 # SQLite is C translated to Go. The race detector cannot see its memory, and would make it ten times slower.
 race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-race=false)
 
