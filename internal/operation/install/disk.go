@@ -171,12 +171,12 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 		run.Log(ctx, "%s", note)
 	}
 	if len(v.ToConfirm) == 0 {
-		why := "policy " + string(policy)
+		why := "the disk policy is " + string(policy)
 		if v.StockSystem != "" && policy != fleet.WipeAll {
-			why = "only " + v.StockSystem + " is there, as its provider installed it"
+			why = "it has only the provider's unused " + v.StockSystem
 		}
 		for _, l := range v.Losses {
-			run.Warn(ctx, "not asked for (%s): disk %s: %s", why, l.Name, strings.Join(l.Effects, "; "))
+			run.Warn(ctx, "overwriting disk %s without a question, because %s: %s", l.Name, why, strings.Join(l.Effects, "; "))
 		}
 		return nil
 	}

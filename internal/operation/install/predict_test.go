@@ -43,7 +43,7 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 				}
 				l.StartEngine(t, workflow.Options{})
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 120*time.Second)
-				if tc.asks == "" && op.State == fleet.Succeeded && l.LogContains(t, op.ID, "only Debian GNU/Linux 12 is there, as its provider installed it") {
+				if tc.asks == "" && op.State == fleet.Succeeded && l.LogContains(t, op.ID, "it has only the provider's unused Debian GNU/Linux 12") {
 					return
 				}
 				if tc.asks == "" || op.State != fleet.Asking || !l.LogContains(t, op.ID, tc.asks) {
