@@ -79,6 +79,11 @@ func (c *Client) AddAccount(ctx context.Context, n NewAccount) (a Account, err e
 	return a, c.call(ctx, http.MethodPost, apiPath("/accounts"), nil, n, &a)
 }
 
+// FindAccounts returns the accounts that have exactly these credentials. It changes nothing.
+func (c *Client) FindAccounts(ctx context.Context, credentials Credentials) (l List[Ref], err error) {
+	return l, c.call(ctx, http.MethodPost, apiPath("/accounts/find"), nil, credentials, &l)
+}
+
 // RemoveAccount deletes an account from the manager; nothing changes at the provider. It fails while the account's servers are in use.
 func (c *Client) RemoveAccount(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, apiPath("/accounts/%s", ref), nil, nil, nil)

@@ -5,8 +5,14 @@ import (
 	"net/http"
 )
 
-// FindForeignNodes returns the servers that are in none of the manager's clusters, but where a configured Talos answers. It
-// changes nothing. It misses nodes that are off or behind a firewall.
-func (c *Client) FindForeignNodes(ctx context.Context) (l List[Ref], err error) {
+// ForeignNode is a server that is, or may be, a node of a cluster that the manager does not know.
+type ForeignNode struct {
+	Server Ref  `json:"server"`
+	Silent bool `json:"silent,omitempty" doc:"its Talos port neither answers nor refuses: it is off, or a firewall may hide a node"`
+}
+
+// FindForeignNodes returns the servers that are not nodes of the manager's clusters, but where a configured Talos answers or may
+// be hidden. It changes nothing.
+func (c *Client) FindForeignNodes(ctx context.Context) (l List[ForeignNode], err error) {
 	return l, c.call(ctx, http.MethodPost, apiPath("/servers/find-foreign-nodes"), nil, nil, &l)
 }

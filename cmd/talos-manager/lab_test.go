@@ -21,6 +21,8 @@ import (
 
 const pace = 40
 
+var readOnlyToken = hetzner.Token("read-only")
+
 // lab is a simulated Hetzner on real sockets, with a Robot login and a Cloud project.
 type lab struct {
 	t        *testing.T
@@ -37,7 +39,7 @@ func newLab(t *testing.T, dedicated, cloud int) *lab {
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: pace, Expose: true, Unprivileged: os.Geteuid() != 0},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{l.login}},
-		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.token}}},
+		Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.token, ReadOnlyTokens: []string{readOnlyToken}}}},
 	})
 	if err != nil {
 		t.Fatal(err)

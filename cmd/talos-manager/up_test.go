@@ -151,12 +151,12 @@ func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 	// Two run at once, and one is killed. The other must not wait for a worker whose control plane has failed.
 	plane.SetFaults(func(f *world.Faults) { f.DiskFails = true })
 	u.expect(up+" >first 2>&1 & first=$!; "+up+" >second 2>&1 & second=$!", 0)
-	u.expect("until grep -q rescue first; do sleep 0.05; done; kill -9 $first; wait $second", 10)
+	u.expect("until grep -q '^[0-9:]*  a  ' first; do sleep 0.05; done; kill -9 $first; wait $second", 10)
 	u.expect("cat second", 0, `server.install a failed at "write the image"`, "To try again")
 
 	// The manager is killed during the next attempt.
 	plane.SetFaults(func(f *world.Faults) { f.DiskFails = false })
-	u.expect(up+" >third 2>&1 & until grep -q 'a  .*rescue' third; do sleep 0.05; done", 0)
+	u.expect(up+" >third 2>&1 & until grep -q '^[0-9:]*  a  ' third; do sleep 0.05; done", 0)
 	u.killManager()
 	u.expect("wait $!", 8)
 	u.expect("cat third", 0, "try again a", "the manager has stopped", "talos-manager up prod --servers all --yes")

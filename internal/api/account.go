@@ -133,3 +133,8 @@ func serverNames(all []fleet.Server) []string {
 	}
 	return out
 }
+
+func (a *api) findAccounts(ctx context.Context, in *body[client.Credentials]) (*body[client.List[client.Ref]], error) {
+	found, err := a.Manager.FindAccounts(ctx, in.Body)
+	return respond(toList(found, func(v fleet.Account) client.Ref { return client.Ref{ID: v.ID, Name: v.Name} }), err)
+}

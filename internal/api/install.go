@@ -62,7 +62,7 @@ func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanReq
 	}
 	n, err := a.loadNames(ctx)
 	return respond(toList(all, func(o install.StartResult) client.Ordered {
-		out := client.Ordered{Server: client.Ref{ID: o.Server.ID, Name: o.Server.Name}}
+		out := client.Ordered{Server: toServerRef(o.Server)}
 		if o.Err != nil {
 			out.Error = &newErrorResponse(o.Err).Body
 			return out
@@ -113,7 +113,7 @@ func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanReque
 
 func toPlannedInstall(s install.PlannedInstall) client.PlannedInstall {
 	return client.PlannedInstall{
-		Server: client.Ref{ID: s.ServerID, Name: s.Server}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account, Delivery: string(s.Delivery),
+		Server: client.Ref{ID: s.ServerID, Name: s.Server, UseID: s.UseID}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account, Delivery: string(s.Delivery),
 		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertSliceOrNil(s.Problems, toProblem), Warnings: convertSliceOrNil(s.Warnings, toProblem),
 		Phases: convertSliceOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
 	}

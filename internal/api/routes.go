@@ -11,6 +11,7 @@ func (a *api) routes(h huma.API) {
 
 	addRoute(a, h, "list-accounts", "GET /accounts", "List the accounts", a.listAccounts)
 	addRoute(a, h, "add-account", "POST /accounts", "Test credentials and add them as an account", a.addAccount, statusCreated)
+	addRoute(a, h, "find-accounts", "POST /accounts/find", "Find the accounts that have given credentials", a.findAccounts)
 	addRoute(a, h, "show-account", "GET /accounts/{ref}", "Show an account", a.showAccount)
 	addRoute(a, h, "remove-account", "DELETE /accounts/{ref}", "Remove an account", a.removeAccount)
 	addRoute(a, h, "check-account", "POST /accounts/{ref}/check", "Test the credentials of an account", a.checkAccount)
@@ -22,7 +23,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "sync-servers", "POST /servers/sync", "Read the servers of all accounts from their providers now", a.syncServers)
 	addRoute(a, h, "resolve-servers", "POST /servers/resolve", "Show which servers names, addresses and short ids mean", a.resolveServers)
 	addRoute(a, h, "add-server", "POST /servers", "Add a server of another provider by its address", a.addServer, statusCreated)
-	addRoute(a, h, "find-foreign-nodes", "POST /servers/find-foreign-nodes", "Find servers without a cluster where a configured Talos answers", a.findForeignNodes)
+	addRoute(a, h, "find-foreign-nodes", "POST /servers/find-foreign-nodes", "Find servers that are, or may be, nodes of unknown clusters", a.findForeignNodes)
 	addRoute(a, h, "show-server", "GET /servers/{ref}", "Show a server", a.showServer)
 	addRoute(a, h, "change-server", "PATCH /servers/{ref}", "Change a server at its provider", a.changeServer)
 	addRoute(a, h, "remove-server", "DELETE /servers/{ref}", "Remove a server that no account lists", a.removeServer)

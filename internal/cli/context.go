@@ -192,6 +192,9 @@ func (p *program) login(ctx context.Context, name string, m managerContext, pass
 		return err
 	}
 
+	if old := all.Contexts[name]; sameAddress(old.URL, m.URL) {
+		m.DataDir = old.DataDir // up can still start it
+	}
 	all.Context, all.Contexts[name] = name, m
 	if err := all.write(); err != nil {
 		return err

@@ -14,16 +14,16 @@ const serveDataDir = "talos-manager-data"
 
 // localDataDir returns the absolute path of the data directory of this computer's manager. It need not exist yet.
 func (p *program) localDataDir() (string, error) {
-	if dir := os.Getenv("DATA_DIR"); dir != "" {
-		return filepath.Abs(dir)
-	}
-
 	all, err := readContexts()
 	if err != nil {
 		return "", err
 	}
-	if dir := all.Contexts[cmp.Or(p.context, all.Context)].DataDir; dir != "" {
-		return dir, nil
+	current := all.Contexts[cmp.Or(p.context, all.Context)]
+	if dir := os.Getenv("DATA_DIR"); dir != "" && !current.isLocal() {
+		return filepath.Abs(dir)
+	}
+	if current.DataDir != "" {
+		return current.DataDir, current.checkDataDirVariable()
 	}
 
 	if isDir(serveDataDir) {
@@ -37,6 +37,16 @@ func (p *program) localDataDir() (string, error) {
 		return "", fleet.Errorf(fleet.Invalid, "find the manager's data folder: %w", err).WithHint("set DATA_DIR to a folder")
 	}
 	return filepath.Join(home, ".local", "share", "talos-manager"), nil
+}
+
+// checkDataDirVariable refuses a DATA_DIR that names another manager than a local context does. Either one might be meant.
+func (m managerContext) checkDataDirVariable() error {
+	given := os.Getenv("DATA_DIR")
+	if dir, err := filepath.Abs(given); err != nil || given == "" || !m.isLocal() || dir == m.DataDir {
+		return err
+	}
+	return fleet.Errorf(fleet.Conflict, "DATA_DIR is %s, but the manager of the context has its data in %s", given, m.DataDir).
+		WithHint("unset DATA_DIR. For a second manager, set TALOS_MANAGER_CONFIG to a new file as well")
 }
 
 // existingDataDir returns the data directory for a command that only reads it. That is serve's directory. If nobody named it

@@ -41,7 +41,8 @@ type upRun struct {
 	cluster client.Cluster // without an ID until it is created
 	answers installAnswers
 
-	foreignNodes []client.Ref // set by listFreeServers
+	account      client.Ref                    // has the given credentials; zero if none were given
+	foreignNodes map[string]client.ForeignNode // by server ID; set by findForeignNodes
 }
 
 func (p *program) upCommand() *cobra.Command {
@@ -258,6 +259,10 @@ func healthProblems(h client.ClusterHealth) []string {
 		problems = append(problems, "it has no nodes")
 	}
 	return problems
+}
+
+func (u *upRun) noteWrapped(text string) {
+	u.notef("%s", wrapWords(stripControlChars(text), maxTextWidth, splitKeepingCommands))
 }
 
 func formatCount(n int, noun string) string {

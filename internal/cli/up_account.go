@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // givenAccount returns the account that flags and variables describe, without secrets from stdin. Provider is "" if they
@@ -37,6 +39,36 @@ func (u *upRun) checkCredentialsGiven() error {
 	case n.Provider == client.HetznerRobot && n.Password == "" && !u.flags.stdin.password:
 		return missingAnswer("the Robot password", "set HETZNER_WEBSERVICE_PASSWORD, or add --password-stdin")
 	}
+	return nil
+}
+
+// findGivenAccount limits up to the account that has the given credentials. It refuses unknown ones if the manager has accounts:
+// they may belong to another project, or to a known one whose servers a second account would list twice.
+func (u *upRun) findGivenAccount(ctx context.Context) error {
+	if u.givenAccount().Provider == "" {
+		return nil
+	}
+	accounts, err := u.client.Accounts(ctx)
+	if err != nil || len(accounts.Items) == 0 {
+		return err
+	}
+	n, err := u.askForAccount(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := u.client.FindAccounts(ctx, field.Convert[client.Credentials](n))
+	if err != nil {
+		return u.explainMissingRoute(err)
+	}
+
+	if len(found.Items) == 0 {
+		names := mapSlice(accounts.Items, func(a client.Account) string { return a.Name })
+		return fleet.Errorf(fleet.Conflict, "no account of the manager has the given credentials; it has %s", summarizeNames(names)).
+			WithHint("leave them out, to use these accounts.\n" +
+				"If they are for another project: talos-manager account add --name NAME\n" +
+				"If they replace those of an account: talos-manager account rotate ACCOUNT")
+	}
+	u.account = found.Items[0]
 	return nil
 }
 

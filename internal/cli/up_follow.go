@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -17,12 +18,8 @@ const (
 	healthTimeout      = 10 * time.Minute // after the last install
 )
 
-// awaitCluster follows the installs to their end, waits until the cluster is healthy, and returns its last health. Without
-// installs it only checks once.
+// awaitCluster follows the installs to their end, waits until the cluster is healthy, and returns its last health.
 func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (h client.ClusterHealth, err error) {
-	if len(installs) == 0 {
-		return u.client.ClusterHealth(ctx, u.cluster.ID)
-	}
 	if u.flags.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, u.flags.timeout,
@@ -31,12 +28,7 @@ func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (
 	}
 
 	if err = u.followInstalls(ctx, installs); err == nil {
-		u.notef("")
-		deadline := u.now().Add(healthTimeout)
-		err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (done bool, err error) {
-			h, err = u.client.ClusterHealth(ctx, u.cluster.ID)
-			return isHealthy(h) || u.now().After(deadline), err
-		})
+		h, err = u.awaitHealth(ctx)
 	}
 	select {
 	case <-u.interrupted:
@@ -46,10 +38,47 @@ func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (
 	return h, err
 }
 
+// awaitHealth waits only shortly after an install, also one of an earlier run. Later, a problem will not pass by itself.
+func (u *upRun) awaitHealth(ctx context.Context) (h client.ClusterHealth, err error) {
+	last, err := u.lastJoinTime(ctx)
+	if err != nil {
+		return h, err
+	}
+	noted := false
+	err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (bool, error) {
+		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isHealthy(h) || u.now().Sub(last) > healthTimeout {
+			return true, err
+		}
+		if !noted {
+			u.noteWrapped("Waiting until the cluster is healthy: " + healthProblems(h)[0])
+		}
+		noted = true
+		return false, nil
+	})
+	return h, err
+}
+
+// lastJoinTime returns when the cluster's last install succeeded, or a server last began to join.
+func (u *upRun) lastJoinTime(ctx context.Context) (time.Time, error) {
+	installs, err := u.client.Operations(ctx, client.OperationFilter{Cluster: u.cluster.ID, Kind: verb.Install.Kind, States: []string{client.Succeeded}})
+	if err != nil {
+		return time.Time{}, err
+	}
+	joining, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Conditions: []string{"joining"}})
+
+	times := slices.Concat([]time.Time{{}},
+		mapSlice(installs.Items, func(o client.Operation) time.Time { return o.FinishedAt }),
+		mapSlice(joining.Items, func(s client.Server) time.Time { return s.Condition.Since }))
+	return slices.MaxFunc(times, time.Time.Compare), err
+}
+
 func (u *upRun) continueHint() string { return "to continue here: " + u.commandLineWith() }
 
 // followInstalls shows the progress and interrupts it for questions. A failed install ends it only if the others depend on it.
 func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation) error {
+	if len(installs) == 0 {
+		return nil
+	}
 	planes, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Role: client.ControlPlane})
 	if err != nil {
 		return err
@@ -58,7 +87,9 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 		return o.Err() != nil && u.cluster.BootstrappedAt.IsZero() && containsServer(planes.Items, client.Server{ID: o.Server.ID})
 	}
 	view := newProgressView(u.err)
-	view.hidesQuestions = true
+	view.summarize = installSummary{}.nextLine
+	u.notef("The full logs are at %s/operations", u.client.URL())
+	defer u.notef("")
 
 	for {
 		if err := u.followUntil(ctx, view, installs, func(o client.Operation) bool { return o.State == client.Asking || blocksOthers(o) }); err != nil {
@@ -105,6 +136,9 @@ func (u *upRun) joinFailures(installs []watchedOperation) error {
 	var last *client.Error
 	for _, o := range installs {
 		if e, failed := errors.AsType[*client.Error](o.Err()); failed {
+			if o.Cause != nil && o.Cause.Code == string(fleet.CodeCredentials) {
+				e.Hint += "\nTo replace the credentials: talos-manager account rotate ACCOUNT"
+			}
 			failures, last = append(failures, e), e
 		}
 	}

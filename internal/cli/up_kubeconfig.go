@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -90,7 +91,8 @@ func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeco
 }
 
 // renameKubeconfig returns the current context of text under names that replace nothing of another cluster in existing: NAME and
-// admin@NAME as Talos has them, else NAME-2 and so on. formerCAs are the cluster's fingerprints before a CA rotation.
+// admin@NAME as Talos has them, else NAME-2 and so on. Entries for the same cluster at the same address only get new
+// certificates. formerCAs are the cluster's fingerprints before a CA rotation.
 func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, formerCAs []string) (*kubeconfig.Config, error) {
 	from, err := clientcmd.Load(text)
 	if err != nil {
@@ -104,14 +106,22 @@ func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, for
 	ownCAs := append(fleet.CertificateFingerprints(cluster.CertificateAuthorityData), formerCAs...)
 
 	name = firstUsableName(name, func(name string) bool {
-		old := existing.Clusters[name]
+		old, oldUser, oldContext := existing.Clusters[name], existing.AuthInfos["admin@"+name], existing.Contexts["admin@"+name]
 		if old == nil {
-			return existing.Contexts["admin@"+name] == nil && existing.AuthInfos["admin@"+name] == nil
+			return oldUser == nil && oldContext == nil
 		}
-		return slices.ContainsFunc(fleet.CertificateFingerprints(old.CertificateAuthorityData), func(ca string) bool { return slices.Contains(ownCAs, ca) })
+		return old.Server == cluster.Server && (oldUser == nil || len(oldUser.ClientKeyData) > 0) &&
+			(oldContext == nil || oldContext.Cluster == name && oldContext.AuthInfo == "admin@"+name) &&
+			slices.ContainsFunc(fleet.CertificateFingerprints(old.CertificateAuthorityData), func(ca string) bool { return slices.Contains(ownCAs, ca) })
 	})
+
+	admin := "admin@" + name
 	to := kubeconfig.NewConfig()
-	to.CurrentContext, current.Cluster, current.AuthInfo = "admin@"+name, name, "admin@"+name
-	to.Clusters[name], to.AuthInfos[current.AuthInfo], to.Contexts[to.CurrentContext] = cluster, user, current
+	to.CurrentContext, current.Cluster, current.AuthInfo = admin, name, admin
+	to.Contexts[admin] = cmp.Or(existing.Contexts[admin], current)
+	to.Clusters[name] = cmp.Or(existing.Clusters[name], cluster).DeepCopy()
+	to.Clusters[name].CertificateAuthorityData = cluster.CertificateAuthorityData
+	to.AuthInfos[admin] = cmp.Or(existing.AuthInfos[admin], user).DeepCopy()
+	to.AuthInfos[admin].ClientCertificateData, to.AuthInfos[admin].ClientKeyData = user.ClientCertificateData, user.ClientKeyData
 	return to, nil
 }

@@ -82,6 +82,9 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 	}
 
 	m := u.local
+	if err := m.checkDataDirVariable(); err != nil {
+		return err
+	}
 	if m.isEmpty() {
 		if m.contextName != "" { // a new manager would take the nodes of the old one for free servers
 			return fleet.Errorf(fleet.NotFound, "the data of the manager of context %s is not in %s any more", m.contextName, m.DataDir).
@@ -107,7 +110,9 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 	if err := m.saveContext(); err != nil {
 		return err
 	}
-	u.printLocalManager(running, started)
+	if started {
+		u.printLocalManager(running)
+	}
 	return nil
 }
 
@@ -126,7 +131,7 @@ func (m *localManager) login(ctx context.Context) (*client.Client, error) {
 	password, err := os.ReadFile(m.passwordFile())
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Unauthorized, "log in to the manager at %s: %w", m.URL, err).
-			WithHint("log in with its password: talos-manager context add NAME --url %s", m.URL)
+			WithHint("log in with its password: talos-manager context add %s --url %s", cmp.Or(m.contextName, "NAME"), m.URL)
 	}
 	c, err := client.New(client.Options{URL: m.URL, Password: strings.TrimSpace(string(password))})
 	if err != nil {
@@ -170,12 +175,8 @@ func firstUsableName(base string, isUsable func(string) bool) string {
 	return name
 }
 
-func (u *upRun) printLocalManager(r app.Running, started bool) {
-	if started {
-		u.notef("A manager runs in the background now, for this computer only.")
-	} else {
-		u.notef("The manager runs already.")
-	}
+func (u *upRun) printLocalManager(r app.Running) {
+	u.notef("A manager runs in the background now, for this computer only.")
 	u.notef("  web page  %s, as admin", r.URL)
 	if _, err := os.Stat(u.local.passwordFile()); err == nil {
 		u.notef("  password  %s", u.local.passwordFile())

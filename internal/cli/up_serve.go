@@ -121,7 +121,7 @@ func startManager(ctx context.Context, dir, address string) (r app.Running, err 
 	}
 	log, err := createManagerLog(dir)
 	if err != nil {
-		return r, fleet.Errorf(fleet.Invalid, "start the manager: %w", err).WithHint("set DATA_DIR to a folder that you may write")
+		return r, fleet.Errorf(fleet.Invalid, "start the manager: %w", err).WithHint("make that folder writable, or for a new manager set DATA_DIR to another one")
 	}
 	defer log.Close()
 

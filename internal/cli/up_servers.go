@@ -17,6 +17,7 @@ import (
 type serverChoice struct {
 	members []client.Server // in the cluster already
 	free    []client.Server // offered, in the order of the numbered list
+	named   []client.Server // by the flags, members included
 	added   []client.Server
 	planes  []client.Server // the control planes among added
 }
@@ -64,12 +65,16 @@ func (o *upFlags) namesNewServer(members []client.Server) bool {
 func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew bool) error {
 	names, planeNames := slices.Clone(u.flags.servers), slices.Clone(u.flags.controlPlanes)
 	if !isNew {
+		if slices.ContainsFunc(slices.Concat(names, planeNames), isPattern) {
+			u.noteWrapped(`note: patterns and "all" choose servers only for a new cluster. To add servers to ` + u.cluster.Name + ", name them.")
+		}
 		names, planeNames = slices.DeleteFunc(names, isPattern), slices.DeleteFunc(planeNames, isPattern)
 	}
 	servers, err := u.findServers(ctx, *c, names)
 	if err != nil {
 		return err
 	}
+	c.added = servers
 	planes, err := u.findServers(ctx, *c, planeNames)
 	if err != nil {
 		return err
@@ -80,7 +85,8 @@ func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew
 		}
 	}
 
-	c.planes, c.added = withoutMembers(planes), withoutMembers(appendNew(servers, planes...))
+	c.named = appendNew(servers, planes...)
+	c.planes, c.added = withoutMembers(planes), withoutMembers(c.named)
 	return nil
 }
 
@@ -107,7 +113,8 @@ func isPattern(name string) bool { return name == "all" || strings.Contains(name
 func (u *upRun) findServers(ctx context.Context, c serverChoice, names []string) (servers []client.Server, err error) {
 	for _, name := range names {
 		if isPattern(name) {
-			found := matchServers(slices.Concat(c.members, c.free), name)
+			free := filterServers(c.free, func(s client.Server) bool { return !u.isSilent(s) || containsServer(c.added, s) })
+			found := matchServers(slices.Concat(c.members, free), name)
 			if len(found) == 0 {
 				return nil, fleet.Errorf(fleet.NotFound, "no free server matches %q", name).WithHint(rentHint)
 			}
@@ -184,7 +191,11 @@ func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Ser
 	t := &table{w: newTableWriter(u.err)}
 	t.row("  #", "NAME", "PRODUCT", "LOCATION", "ADDRESS")
 	for i, s := range c.free {
-		t.row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, s.Address())
+		address := s.Address()
+		if u.isSilent(s) {
+			address += " (no answer)"
+		}
+		t.row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, address)
 	}
 	if err := t.w.Flush(); err != nil {
 		return nil, err

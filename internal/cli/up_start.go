@@ -18,9 +18,10 @@ import (
 // upWork is what is left to do in a cluster.
 type upWork struct {
 	serverChoice
-	unstarted []client.Server    // members that need an install
-	stopped   []client.Operation // installs to retry
-	running   []string           // IDs of installs
+	unstarted   []client.Server    // members that need an install
+	stopped     []client.Operation // installs to retry
+	running     []string           // IDs of installs
+	unavailable []client.Server    // members that up never installs
 }
 
 // startInstalls asks for what is missing, starts the installs that are left, and returns them with the running ones. It changes
@@ -31,9 +32,19 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 		return nil, err
 	}
 	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == len(w.members)
+	if err := u.findGivenAccount(ctx); err != nil {
+		if isNew || u.flags.namesServers() || len(w.unstarted)+len(w.stopped) > 0 {
+			return nil, err
+		}
+		u.noteWrapped("note: " + err.Error()) // nothing would use them
+	}
 	if w.serverChoice, err = u.chooseAdditions(ctx, w.members, isNew); err != nil {
 		return nil, err
 	}
+	for _, s := range filterServers(w.named, func(s client.Server) bool { return containsServer(w.unavailable, s) }) {
+		u.noteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
+	}
+	u.dropUnnamedMembers(&w)
 	if err := u.resolveAnswers(ctx); err != nil {
 		return nil, err
 	}
@@ -50,6 +61,9 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 	}
 
 	if err := u.checkControlPlanes(w); err != nil {
+		return nil, err
+	}
+	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {
 		return nil, err
 	}
 	if err := u.confirm(ctx, w); err != nil {
@@ -79,7 +93,11 @@ func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 			w.running = append(w.running, s.Operation.ID)
 			continue
 		}
-		if state == fleet.Ready || state == fleet.Unhealthy || s.Assignment.Draft || s.Condition != nil && s.Condition.Code == "runs-already" {
+		if state == fleet.Ready || state == fleet.Unhealthy {
+			continue
+		}
+		if s.Condition != nil && (s.Assignment.Draft || s.Condition.Code == "runs-already") {
+			w.unavailable = append(w.unavailable, s)
 			continue
 		}
 
@@ -94,6 +112,42 @@ func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 		}
 	}
 	return w, nil
+}
+
+// dropUnnamedMembers keeps a running cluster's unstarted and cancelled installs only if a flag names their servers. Somebody may
+// have assigned, reset or stopped them on purpose.
+func (u *upRun) dropUnnamedMembers(w *upWork) {
+	if u.cluster.BootstrappedAt.IsZero() {
+		return
+	}
+	left := filterServers(w.members, func(s client.Server) bool {
+		cancelled := slices.ContainsFunc(w.stopped, func(o client.Operation) bool { return o.Server.ID == s.ID && o.State == client.Cancelled })
+		return (cancelled || containsServer(w.unstarted, s)) && !containsServer(w.named, s)
+	})
+	if len(left) == 0 {
+		return
+	}
+
+	w.unstarted = slices.DeleteFunc(w.unstarted, func(s client.Server) bool { return containsServer(left, s) })
+	w.stopped = slices.DeleteFunc(w.stopped, func(o client.Operation) bool { return containsServer(left, client.Server{ID: o.Server.ID}) })
+	u.noteWrapped("Assigned, but not installed: " + summarizeNames(namesOf(left)) + ". To install such a server, name it with --servers.")
+}
+
+// checkUnstarted refuses members that are nodes of another cluster, as checkFree does for other servers.
+func (u *upRun) checkUnstarted(ctx context.Context, members []client.Server) error {
+	if len(members) == 0 {
+		return nil
+	}
+	problems := []error{u.findForeignNodes(ctx)}
+	for _, s := range filterServers(members, u.isForeignNode) {
+		problems = append(problems, fleet.Errorf(fleet.Refused, "server %s is not installed, but a Talos node runs on it", s.Name).
+			WithHint("%s\n%s", freeNodeHint(s.Arg()), dropServerHint(s.Arg())))
+	}
+	return errors.Join(problems...)
+}
+
+func dropServerHint(server string) string {
+	return "To go on without it, leave it out of --servers after this: talos-manager server assign " + quoteForShell(server) + " --cluster ''"
 }
 
 func (u *upRun) isStoppedInstall(o client.Operation) bool {
@@ -188,6 +242,9 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
 
 	paragraphs := []string{"These servers restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w), deliveryNote}
+	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
+		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
+	}
 	if len(w.withRole(client.ControlPlane, w.members, w.added)) == 2 {
 		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
 	}
@@ -259,7 +316,7 @@ func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
 		notes[0] += ". The same goes for " + formatCount(len(notes)-1, "more server")
 	}
 	if len(notes) > 0 {
-		u.notef("%s", wrapWords(stripControlChars("note: "+notes[0]), maxTextWidth, splitKeepingCommands))
+		u.noteWrapped("note: " + notes[0])
 	}
 	return nil
 }
@@ -318,7 +375,7 @@ func (u *upRun) checkPlan(ctx context.Context, servers []string) error {
 	var problems []error
 	for _, s := range plan.Servers {
 		for _, problem := range s.Problems {
-			problems = append(problems, &client.Error{Kind: client.Refused, Message: problem.Text, Hint: problem.Hint})
+			problems = append(problems, &client.Error{Kind: client.Refused, Message: problem.Text, Hint: strings.TrimSpace(problem.Hint + "\n" + dropServerHint(s.Server.Arg()))})
 		}
 		if len(s.Questions) > 0 && len(s.Problems) == 0 && !u.isInteractive() && !u.answers.hasAnyFor(s.Server.ID) {
 			problems = append(problems, u.checkAsksNothing(ctx, s.Server))
@@ -339,7 +396,7 @@ func (u *upRun) checkAsksNothing(ctx context.Context, server client.Ref) error {
 	if err != nil || v.Question == "" {
 		return err
 	}
-	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+quoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question")
+	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+quoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question\n"+dropServerHint(server.Arg()))
 }
 
 // watchFromNow calls get, which may also continue the operation, and prepares to follow only the new log lines.

@@ -1,8 +1,14 @@
 package cli
 
 import (
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/client"
 )
@@ -83,6 +89,68 @@ func TestOnlyItsSerialNumberChoosesADiskWithData(t *testing.T) {
 	for typed, want := range map[string]string{"1": "1", "2": "BLANK", "": "", "DATA": "DATA"} {
 		if got := translateAnswer(q, typed); got != want {
 			t.Errorf("%q became %q, want %q", typed, got, want)
+		}
+	}
+}
+
+func TestUpShowsPhasesAndLongWaits(t *testing.T) {
+	summary, start := installSummary{}, time.Now()
+	for _, c := range []struct {
+		minute, until           time.Duration
+		state, step, wait, want string
+	}{
+		{0, 0, client.Running, "check the records", "", ""},
+		{0, 0, client.Running, "boot the rescue system", "", "restarting into the rescue system"},
+		{0, 40, client.Waiting, "boot the rescue system", "the budget", "waits for the budget"},
+		{41, 41, client.Waiting, "reach the rescue system", "SSH", ""},
+		{44, 44, client.Waiting, "reach the rescue system", "SSH", "waits for SSH"},
+		{50, 50, client.Waiting, "reach the rescue system", "SSH", ""},
+		{51, 0, client.Asking, "choose the disk", "", ""},
+		{90, 0, client.Running, "release the disk", "", "writing Talos"},
+		{91, 91, client.Waiting, "write the image", "the image", ""},
+		{92, 0, client.Succeeded, "", "", "Ready"},
+	} {
+		o := client.Operation{State: c.state, Step: c.step, WaitingFor: c.wait, UpdatedAt: start.Add(c.minute * time.Minute), WaitUntil: start.Add(c.until * time.Minute)}
+		if got := summary.nextLine(o); got != c.want {
+			t.Errorf("minute %d: got %q, want %q", c.minute, got, c.want)
+		}
+	}
+}
+
+func TestUpKeepsWhatTheUserSetInTheKubeconfig(t *testing.T) {
+	ca := base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("ca")}))
+	file := func(cluster, context, user string) []byte {
+		return fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: admin@prod, clusters: [{name: prod, cluster: {certificate-authority-data: %s, %s}}],
+			contexts: [{name: admin@prod, context: {cluster: prod, user: admin@prod, %s}}], users: [{name: admin@prod, user: {%s}}]}`, ca, cluster, context, user)
+	}
+	const server, oldKey = `server: "https://a"`, "client-key-data: b2xk"
+	for _, c := range []struct{ why, cluster, user, want string }{
+		{"only the key is replaced", server + `, proxy-url: "http://proxy"`, oldKey, "admin@prod https://a http://proxy shop new"},
+		{"a tunnel keeps its name", `server: "https://tunnel"`, oldKey, "admin@prod-2 https://a  default new"},
+		{"another login keeps its name", server, "token: secret", "admin@prod-2 https://a  default new"},
+	} {
+		existing, err := clientcmd.Load(file(c.cluster, "namespace: shop", c.user))
+		if err != nil {
+			t.Fatal(err)
+		}
+		added, err := renameKubeconfig(file(server, "namespace: default", "client-key-data: bmV3"), existing, "prod", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		context := added.Contexts[added.CurrentContext]
+		cluster, key := added.Clusters[context.Cluster], added.AuthInfos[context.AuthInfo].ClientKeyData
+		if got := fmt.Sprintf("%s %s %s %s %s", added.CurrentContext, cluster.Server, cluster.ProxyURL, context.Namespace, key); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.why, got, c.want)
+		}
+	}
+}
+
+func TestPatternsLeaveOutServersThatDoNotAnswer(t *testing.T) {
+	u := &upRun{foreignNodes: map[string]client.ForeignNode{"b": {Silent: true}}}
+	for added, want := range map[string]string{"": "a", "b": "a b"} {
+		found, err := u.findServers(t.Context(), serverChoice{free: serversNamed("a b"), added: serversNamed(added)}, []string{"all"})
+		if got := strings.Join(namesOf(found), " "); err != nil || got != want {
+			t.Errorf("with %q chosen by name: got %q, want %q: %v", added, got, want, err)
 		}
 	}
 }

@@ -42,10 +42,11 @@ func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []w
 
 // progressView prints the progress of operations as permanent lines. On a terminal it also keeps a status line below them.
 type progressView struct {
-	w              io.Writer
-	isTerminal     bool
-	subjectWidth   int  // of the column of subjects
-	hidesQuestions bool // the caller presents them
+	w            io.Writer
+	isTerminal   bool
+	subjectWidth int // of the column of subjects
+	// summarize, if set, replaces the log and the steps. It returns the line for a change of an operation, or "".
+	summarize func(client.Operation) string
 
 	mu        sync.Mutex
 	lastState map[string]client.Operation
@@ -100,7 +101,7 @@ func (v *progressView) handleEvent(id, subject string, e client.Event) {
 		v.printLine(time.Now(), "", message)
 	}
 	switch {
-	case e.Line != nil && v.hidesQuestions && strings.HasPrefix(e.Line.Text, questionPrefix):
+	case e.Line != nil && v.summarize != nil:
 	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, questionPrefix)):
 		v.flushHeldLine(id, subject)
 		v.heldLines[id] = *e.Line
@@ -169,11 +170,18 @@ func (v *progressView) printStateChange(id, subject string, o client.Operation) 
 	}
 	v.lastState[id] = o
 	at := o.UpdatedAt
+	if v.summarize != nil {
+		if text := v.summarize(o); text != "" {
+			v.printLine(at, subject, text)
+		}
+		return
+	}
+
 	if o.Step != "" && o.Step != previous.Step && !o.Final() {
 		v.printLine(at, subject, "— "+o.Step)
 	}
 	switch {
-	case o.State == client.Asking && !v.hidesQuestions && (previous.State != o.State || previous.Question != o.Question):
+	case o.State == client.Asking && (previous.State != o.State || previous.Question != o.Question):
 		v.printLine(at, subject, "asks: "+o.Question)
 		v.printLine(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
 	case o.Final() && previous.State != o.State:

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/field"
@@ -59,6 +60,14 @@ func (m *Manager) checkDuplicateCredentials(ctx context.Context, a fleet.Account
 		}
 	}
 	return nil
+}
+
+// FindAccounts returns the accounts that have the given credentials. It does not ask the provider.
+func (m *Manager) FindAccounts(ctx context.Context, c client.Credentials) ([]fleet.Account, error) {
+	all, err := m.Store.Accounts(ctx)
+	return slices.DeleteFunc(all, func(a fleet.Account) bool {
+		return a.Provider == fleet.Manual || a.Token != c.Token || a.User != c.User || a.Password != c.Password
+	}), err
 }
 
 // CheckAccount verifies an account's credentials with the provider and records the result.

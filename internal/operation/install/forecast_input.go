@@ -164,7 +164,7 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 		return installJob{}, err
 	}
 	j := installJob{
-		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, Role: s.Assignment.Role, Account: account.name},
+		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, UseID: s.Ref() != s.Name, Role: s.Assignment.Role, Account: account.name},
 		ref:            s.Ref(), accountID: s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
 		manualBoot: s.Provider == fleet.Manual, kexec: kexec, cannotKexec: o.checkKexecPossible(s) != nil,
 	}

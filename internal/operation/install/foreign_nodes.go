@@ -2,27 +2,36 @@ package install
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"syscall"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// FindForeignNodes returns the unassigned servers where a configured Talos answers. They look free in the records, but are nodes
-// of somebody else's cluster.
-func (o *Operations) FindForeignNodes(ctx context.Context) (nodes []fleet.Server, err error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{Unassigned: true, WithoutFacts: true})
+// ForeignNode is a server that is no node in the records, but is or may be a node of somebody else's cluster.
+type ForeignNode struct {
+	Server fleet.Server
+	Silent bool // its Talos port neither answers nor refuses, so nothing is known
+}
+
+// FindForeignNodes returns the unassigned or uninstalled servers where a configured Talos answers, or may be hidden.
+func (o *Operations) FindForeignNodes(ctx context.Context) (nodes []ForeignNode, err error) {
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}
-	configured := make([]bool, len(servers))
-	operation.ForEachParallel(len(servers), func(i int) {
-		configured[i] = servers[i].Address() != "" && o.ProbeTalos(ctx, servers[i]).Configured
+	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool {
+		return s.Address() == "" || s.Assignment.Assigned() && s.State != fleet.Known
 	})
+	probes := make([]operation.TalosProbe, len(servers))
+	operation.ForEachParallel(len(servers), func(i int) { probes[i] = o.ProbeTalos(ctx, servers[i]) })
 
-	for i, s := range servers {
-		if configured[i] {
-			nodes = append(nodes, s)
+	for i, p := range probes {
+		if silent := p.Err != nil && !errors.Is(p.Err, syscall.ECONNREFUSED); silent || p.Configured {
+			nodes = append(nodes, ForeignNode{servers[i], silent})
 		}
 	}
 	return nodes, ctx.Err()

@@ -44,6 +44,7 @@ func (p *Plan) DeliveryNote() string {
 type PlannedInstall struct {
 	ServerID string
 	Server   string // name
+	UseID    bool   // the name may mean another server
 	Cluster  string
 	Role     fleet.Role
 	Account  string // name
