@@ -70,7 +70,7 @@ func (p *program) showHealthHistory(ctx context.Context, c *client.Client, clust
 
 // writeHealthTable adds a row for each node of the cluster, and for each Kubernetes node that matches no server.
 func writeHealthTable(t *table, h client.ClusterHealth) {
-	etcd := "no control plane told of members"
+	etcd := "no control plane listed the members"
 	if e := h.Etcd; e.Voters > 0 {
 		etcd = fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum)
 	}

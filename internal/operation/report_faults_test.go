@@ -46,7 +46,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		{
 			"nobody tells of etcd",
 			operation.ClusterReport{Nodes: []operation.NodeReport{plane("a", "no answer")}, Kubernetes: down},
-			[]string{"etcd: no control plane told", "node a: no answer", "node a: Kubernetes says"},
+			[]string{"etcd: no control plane listed", "node a: no answer", "node a: Kubernetes says"},
 		},
 		{
 			"only we do not reach Talos",
@@ -70,7 +70,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 				Nodes: []operation.NodeReport{plane("a", "no answer"), plane("b", "no answer")}, Members: []etcd.Member{member("a", ""), member("b", "")},
 				Kubernetes: operation.KubernetesReport{Problem: "no answer"},
 			},
-			[]string{"etcd: no control plane told of members", "Kubernetes API: no answer", "node a: no answer", "node b: no answer"},
+			[]string{"etcd: no control plane listed the members", "Kubernetes API: no answer", "node a: no answer", "node b: no answer"},
 		},
 		{
 			"a member that is no server here is dead, and another is not",

@@ -231,12 +231,12 @@ func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
 }
 
 // The commands in a page's footer work exactly as shown.
-func TestServerCommandsAreShellQuoted(t *testing.T) {
+func TestServerCommandsAvoidNamesThatAShellWouldChange(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addRobotAccount(t, "odd", "it's a box")
 	s := l.serverNamed(t, "it's a box")
-	l.get(t, "/servers/"+s.ID, http.StatusOK).assertText(t, `talos-manager server show 'it'\''s a box'`, "GET /api/v1/servers/"+s.ID)
+	l.get(t, "/servers/"+s.ID, http.StatusOK).assertText(t, "talos-manager server show "+s.ID, "GET /api/v1/servers/"+s.ID)
 }
 
 func TestACauseStandsAboveTheTabsOfItsServer(t *testing.T) {

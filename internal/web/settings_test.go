@@ -29,7 +29,7 @@ func TestThePublicAddressIsTestedOnRequest(t *testing.T) {
 	p.assertText(t, "/healthz answers there", "where machines fetch their configs, answers there", "It is plain HTTP", "This test does not see")
 	p.assertNoText(t, "Fails")
 	l.app.Operations.URL = ""
-	l.submit(t, p, "/settings", nil, http.StatusOK).assertText(t, "Look at it", "Installs work without it")
+	l.submit(t, p, "/settings", nil, http.StatusOK).assertText(t, "Fails", "Installs work without it")
 }
 
 // A token's text appears only on the page that created it. It grants API access until it is revoked.

@@ -36,7 +36,7 @@ func newForecastInput(names ...string) *forecastInput {
 		if name[:2] == "cp" {
 			role = fleet.ControlPlane
 		}
-		in.add(installJob{PlannedInstall: PlannedInstall{Server: name, Role: role, Restarts: 1}, accountID: "a", clusterID: "c", provider: fleet.HetznerRobot, costs: robotResetCosts()}, 0)
+		in.add(installJob{PlannedInstall: PlannedInstall{Server: name, Role: role, Restarts: 1}, ref: name, accountID: "a", clusterID: "c", provider: fleet.HetznerRobot, costs: robotResetCosts()}, 0)
 	}
 	return in
 }

@@ -202,7 +202,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 				t.Errorf("%s: it shows %+v", options, f.Texts)
 			}
 		}
-		says(`{"to": "v1.37.0"}`, "which Talos has made: Deployment kube-system/coredns. They stay as they are.", false)
+		says(`{"to": "v1.37.0"}`, "no machine config has them any more: Deployment kube-system/coredns. They stay as they are.", false)
 		says(`{"to": "v1.37.0", "prune": true}`, "At the end, these objects are deleted, because Talos created them and no machine config has them any more: Deployment kube-system/coredns.", true)
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID), "Deployment kube-system/coredns is deleted")
 	})
