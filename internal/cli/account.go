@@ -46,7 +46,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		if err != nil {
 			return err
 		}
-		p.notef("account %s added, with %d servers; list them: talos-manager server list --account %s", a.Name, a.Servers, a.Name)
+		p.notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, formatCount(a.Servers, "server"), a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
