@@ -50,7 +50,7 @@ inspect() {
 	for folder in /var/lib/talos-manager $data; do
 		[ -z "$(ls -A "$folder/" 2>/dev/null)" ] || echo "taken=$folder is not empty"
 	done
-	for folder in $data.move-*; do
+	for folder in "$data".move-*; do
 		case $folder in
 		"$data.move-$owner"-*) ;;
 		*) [ ! -e "$folder" ] || echo "taken=$folder is from the move of another data folder" ;;
