@@ -1,6 +1,6 @@
 # The jobs of make test, and what each needs. Jobs that wait much come first, and the others fill the end.
 # To run one job: bash scripts/test.sh JOB.
-jobs = emulated race-demo tools web commands operations race protocols units lint
+jobs = emulated race-demo tools web commands operations race protocols emulated-disks units lint
 .PHONY: all packages compile machine-parts $(jobs)
 all: $(jobs)
 
@@ -60,7 +60,11 @@ race: race-demo tools
 	export CGO_ENABLED=1; $(go_test) $(race_flags) $(raced)
 	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(concurrent)' $(mixed)
 
-# One machine at a time: its clock goes on while it waits for a processor.
+# One machine at a time in each job: its clock goes on while it waits for a processor. As one job, they would end long after all others.
 emulated: machine-parts compile
-	$(go_test) -parallel 1 -run '$(emulated_tests)' ./cmd/talos-manager ./internal/rescue
+	$(go_test) -parallel 1 -run '$(emulated_tests)' ./cmd/talos-manager
+
+# It needs no tools, but waiting for them makes it start last.
+emulated-disks: tools
+	$(go_test) -parallel 1 -run '$(emulated_tests)' ./internal/rescue
 	$(go_test) -parallel 1 ./internal/simulator/emulated/...
