@@ -20,8 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// readerPrograms are the only programs on the reader's PATH, besides talos-manager. scripts/setup.sh installs those that are
-// not part of every Linux.
+// readerPrograms lists the programs that a page may call besides talos-manager. scripts/setup.sh installs the uncommon ones.
 var readerPrograms = strings.Fields(`age age-keygen curl jq kubectl ssh ssh-keygen
 	awk base64 bash cat chmod cp cut date diff env grep gzip head ls mkdir mv rm sed sh sleep sort tail tar tee touch tr wc xargs`)
 

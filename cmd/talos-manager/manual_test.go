@@ -23,8 +23,8 @@ var sharedDemos = [][]string{
 
 // TestTheManual types the commands of each page as they are printed, on a demo. With -v it shows their output.
 //
-// A command must end with exit code 0, or with the one that its comment names: "# exit code 6". A block that a demo cannot run
-// has the line "<!-- not in the demo: REASON -->" directly above it.
+// Every command must exit with 0, unless a comment such as "# exit code 6" says otherwise. The test skips a block if the line
+// above it is "<!-- not in the demo: REASON -->".
 func TestTheManual(t *testing.T) {
 	t.Parallel()
 	binaryPath(t)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -68,6 +69,12 @@ func (p *program) addTokenSourceHint(err error) error {
 		e.Hint = "it comes from TALOS_MANAGER_TOKEN: unset TALOS_MANAGER_TOKEN, then " + e.Hint
 	}
 	return err
+}
+
+// isMissingRoute reports whether err may come from a manager of an earlier release that lacks the route.
+func isMissingRoute(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
 }
 
 const loginHint = "log in: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"

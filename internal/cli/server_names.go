@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,7 +63,7 @@ func resolveServers(ctx context.Context, c *client.Client, cluster string, names
 		return nil, nil
 	}
 	l, err := c.ResolveServers(ctx, client.ServerNames{Names: names, Cluster: cluster})
-	if e, ok := errors.AsType[*client.Error](err); ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+	if isMissingRoute(err) {
 		return nil, nil
 	}
 	return l.Items, err

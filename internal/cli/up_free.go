@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -53,7 +51,7 @@ func (u *upRun) findForeignNodes(ctx context.Context) error {
 }
 
 func (u *upRun) explainMissingRoute(err error) error {
-	if e, ok := errors.AsType[*client.Error](err); ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+	if isMissingRoute(err) {
 		return fleet.Errorf(fleet.Refused, "the manager at %s is too old for up to add servers", u.client.URL()).WithHint("upgrade it to this version")
 	}
 	return err
