@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // verbCommands returns the commands under noun that are generated from package verb.
@@ -109,8 +111,29 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 		return err
 	}
 	return p.startOperations(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
-		return c.StartOperation(ctx, v.Kind, ref, options)
+		start := func() (client.Operation, error) { return c.StartOperation(ctx, v.Kind, ref, options) }
+		if w.wait && v.ReadOnly {
+			return p.retryWhileBusy(ctx, w.timeout, start)
+		}
+		return start()
 	})
+}
+
+// retryWhileBusy repeats start while another operation is in its way, for at most timeout unless that is 0. A scheduled backup
+// may start at any moment. It must not fail a script's backup, and cannot replace it, because its snapshot is older.
+func (p *program) retryWhileBusy(ctx context.Context, timeout time.Duration, start func() (client.Operation, error)) (client.Operation, error) {
+	begin := time.Now()
+	op, err := start()
+	if !hasKind(err, client.Conflict) {
+		return op, err
+	}
+
+	p.notef("%v: waiting for its end", err)
+	canceled := wait.Until(ctx, "the other operation to end", time.Second, func(context.Context) (bool, error) {
+		op, err = start()
+		return !hasKind(err, client.Conflict) || timeout > 0 && time.Since(begin) > timeout, nil
+	})
+	return op, cmp.Or(canceled, err)
 }
 
 // addOptionFlags adds a flag for each option of an operation, except the named ones.
