@@ -62,6 +62,7 @@ var allowedImports = map[string][]string{
 	"internal/mirror":                {"fleet", "redirect"},
 	"internal/notify":                {"fleet"},
 	"internal/extension":             {"fleet", "redirect"},
+	"internal/extension/squashfs":    {},
 	"internal/snapshot":              {"fleet"},
 	"internal/store":                 {"fleet", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "seal", "skip", "store", "wait"},
