@@ -42,7 +42,7 @@ const (
 	ProblemUUID  ServerProblem = "uuid"  // its UUID is missing, a placeholder, or shared with another server
 	ProblemGone  ServerProblem = "gone"  // it is in a cluster, but missing or cancelled at its provider
 	ProblemDraft ServerProblem = "draft" // its assignment is a draft
-	// ProblemConfig means that the node's machine config has drifted from the settings.
+	// ProblemConfig means that the node's machine config or image differs from the settings.
 	ProblemConfig ServerProblem = "config"
 	// ProblemReboot means that the node has settings that take effect only at its next boot.
 	ProblemReboot ServerProblem = "reboot"
@@ -83,7 +83,9 @@ type Server struct {
 	// ConfigHash is the hash of the rendered machine config that the node was last seen to run. It is "" if it was never seen to run one.
 	ConfigHash    string
 	PendingReboot PendingReboot
-	Observed      *Observed // nil unless it is a node that has been queried
+	Observed      *Observed  // nil unless it is a node that has been queried
+	Image         *NodeImage // nil unless it is a node that has been queried
+	ImageDrift    ImageDrift // as of the last comparison of Image with the settings
 	Facts         Facts
 	// UUIDOverride is the UUID in META (key 0xf) that Talos uses instead of the board's, or "". It survives a board replacement,
 	// so disks that are encrypted with it stay readable.

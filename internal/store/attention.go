@@ -7,9 +7,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// needsAttentionSQL must repeat the condition of the index servers_attention exactly. COALESCE keeps SQLite from choosing the
-// index of all assigned servers instead.
-const needsAttentionSQL = `COALESCE(cluster_id, '') <> '' AND (state = 'unhealthy' OR differs > 0 OR waits <> '' OR cancelled OR missing_at <> 0)`
+// needsAttentionSQL must repeat the condition of the index servers_attention_images exactly. COALESCE keeps SQLite from
+// choosing the index of all assigned servers instead.
+const needsAttentionSQL = `COALESCE(cluster_id, '') <> '' AND (state = 'unhealthy' OR differs > 0 OR image_drift <> '' OR waits <> '' OR cancelled OR missing_at <> 0)`
 
 // ServersNeedingAttention lists the servers of a cluster, or of all clusters for "", that are unhealthy, missing or cancelled, or
 // have unapplied settings. It omits their facts, and reads no other server.

@@ -48,3 +48,31 @@ func (s *Store) SetObserved(ctx context.Context, id string, o fleet.Observed) er
 		return err
 	})
 }
+
+// SetNodeImage records the image that a node was seen to run.
+func (s *Store) SetNodeImage(ctx context.Context, id string, image fleet.NodeImage) error {
+	return s.write(ctx, "note the image of the node on server "+id, func(t *tx) error {
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET image = $2 WHERE id = $1 AND image <> $2`, id, mustJSON(image)))
+		if n > 0 {
+			t.markChangedForReaders("servers", id)
+		}
+		return err
+	})
+}
+
+// SetImageDrifts stores the ImageDrift of each server. It leaves out a server whose Image has changed since it was read.
+func (s *Store) SetImageDrifts(ctx context.Context, servers []fleet.Server) error {
+	return s.write(ctx, "note how the images of nodes differ from the settings", func(t *tx) error {
+		for _, v := range servers {
+			drift := ""
+			if !v.ImageDrift.IsZero() {
+				drift = mustJSON(v.ImageDrift)
+			}
+			if _, err := t.ExecContext(ctx, `UPDATE servers SET image_drift = $2 WHERE id = $1 AND image = $3`, v.ID, drift, mustJSON(v.Image)); err != nil {
+				return err
+			}
+			t.markChangedForReaders("servers", v.ID)
+		}
+		return nil
+	})
+}

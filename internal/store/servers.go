@@ -63,6 +63,8 @@ func serverColumns(v *fleet.Server) columns {
 		{ifNodeSQL("waits", "''"), jsonAdapter{&v.PendingReboot}},
 		{ifNodeSQL("config_form", "''"), &v.ConfigForm},
 		{ifNodeSQL("observed", "''"), jsonAdapter{&v.Observed}},
+		{ifNodeSQL("image", "''"), jsonAdapter{&v.Image}},
+		{ifNodeSQL("image_drift", "''"), jsonAdapter{&v.ImageDrift}},
 	})
 }
 
@@ -161,7 +163,7 @@ func problemSQL(p fleet.ServerProblem) string {
 	case fleet.ProblemGone:
 		return `cluster_id IS NOT NULL AND (cancelled OR missing_at <> 0)`
 	case fleet.ProblemConfig:
-		return `differs > 0 AND ` + isNodeSQL
+		return `(differs > 0 OR image_drift <> '') AND ` + isNodeSQL
 	case fleet.ProblemReboot:
 		return `waits <> '' AND ` + isNodeSQL
 	case fleet.ProblemDraft:
@@ -252,7 +254,7 @@ func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes strin
 // SetInstalled records what an install wrote on a server, and clears what was known about its previous node.
 func (s *Store) SetInstalled(ctx context.Context, id string, install fleet.InstallRecord) error {
 	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '' WHERE id = $1`, id, mustJSON(install)))
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '', image = '', image_drift = '' WHERE id = $1`, id, mustJSON(install)))
 		t.markChanged("servers", id) // the config of a self-installing server names the disk
 		if err := requireRow(n, err, "server", id); err != nil {
 			return err

@@ -1,0 +1,32 @@
+package fleet
+
+import "testing"
+
+func TestCompareImage(t *testing.T) {
+	const hello1, hello2 = "hello.1111111111111111", "hello.2222222222222222"
+	gpu := WantedImage{SchematicName: "gpu", PlainSchematic: "g", Extensions: []string{"siderolabs/iscsi-tools", "siderolabs/nvidia"}}
+	iscsi := &NodeImage{Schematic: "i", PlainSchematic: "i", Extensions: []string{"siderolabs/iscsi-tools"}}
+	for _, c := range []struct {
+		reason string
+		seen   *NodeImage
+		wanted WantedImage
+		want   string
+	}{
+		{"never seen", nil, WantedImage{PlainSchematic: "g", OwnExtensions: []string{hello1}}, ""},
+		{"only the install's argument differs", &NodeImage{Schematic: "x", PlainSchematic: "g"}, gpu, ""},
+		{"the factory has not answered", &NodeImage{Schematic: "x"}, gpu, ""},
+		{"the settings name no schematic", iscsi, WantedImage{}, ""},
+		{"not from the factory, and nothing is wanted", &NodeImage{}, WantedImage{SchematicName: "empty", PlainSchematic: VanillaSchematic}, ""},
+		{"not from the factory", &NodeImage{}, gpu, "lacks schematic gpu (iscsi-tools, nvidia)"},
+		{"an official extension is missing", iscsi, gpu, "lacks schematic gpu (nvidia)"},
+		{"one too many", iscsi, WantedImage{SchematicName: "empty", PlainSchematic: VanillaSchematic}, "runs another schematic than empty"},
+		{"an own extension was lost", iscsi, WantedImage{OwnExtensions: []string{hello1}}, "lacks extension hello"},
+		{"other files", &NodeImage{OwnExtensions: []string{hello1}}, WantedImage{OwnExtensions: []string{hello2}}, "runs another version of extension hello"},
+		{"an own extension was removed", &NodeImage{OwnExtensions: []string{hello1}}, WantedImage{}, "still runs extension hello"},
+	} {
+		d := CompareImage(c.seen, c.wanted)
+		if got := d.Summary(); got != c.want || d.IsZero() != (c.want == "") {
+			t.Errorf("%s: got %q (zero: %t), want %q", c.reason, got, d.IsZero(), c.want)
+		}
+	}
+}
