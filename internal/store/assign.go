@@ -23,7 +23,7 @@ func assignmentColumns(a *fleet.Assignment) columns {
 
 // Assign writes a server's assignment; the zero assignment takes it out of its cluster. The error is fleet.Conflict if another
 // server of the cluster has the node name or private address, and fleet.NotFound if the cluster, config or schematic does not
-// exist.
+// exist. A server that leaves its cluster loses its own extensions.
 func (s *Store) Assign(ctx context.Context, id string, a fleet.Assignment) (v fleet.Server, err error) {
 	err = s.Edit(ctx, "assign server "+id, nil, func(e *Edit) error {
 		v, err = e.Assign(ctx, id, a)
@@ -47,10 +47,16 @@ func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fle
 	if isUniqueViolation(err) { // two concurrent assignments got past the lock, and the index caught it
 		return v, fleet.Errorf(fleet.Conflict, "assign server %s: another server just took its hostname or private address", v.Name).WithHint("try again")
 	}
+	if err := requireRow(n, err, "server", id); err != nil {
+		return v, err
+	}
+	if a.ClusterID != v.Assignment.ClusterID {
+		_, err = e.t.ExecContext(ctx, `DELETE FROM extension_uses WHERE owner_id = $1`, v.ID)
+	}
 	v.Assignment = a
 	e.t.markChanged("servers", v.ID)
 	e.t.assignmentsChanged = true
-	return v, requireRow(n, err, "server", id)
+	return v, err
 }
 
 // lockAssignmentRefs checks that the referenced records exist. On Postgres it also serializes assignments to one cluster.

@@ -9,7 +9,7 @@ import (
 // Change reports that a record was written. The zero Change means that changes were missed, because the reader was slow or the
 // database was unreachable. The reader must then reload everything.
 type Change struct {
-	Table string `json:"table"` // accounts, servers, vswitches, clusters, configs, rules, schematics, settings, events, tokens, arms, operations
+	Table string `json:"table"` // accounts, servers, vswitches, clusters, configs, rules, schematics, extensions, settings, events, tokens, arms, operations
 	ID    string `json:"id"`
 }
 

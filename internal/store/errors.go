@@ -136,6 +136,7 @@ var nameQueries = map[string]string{
 	"cluster":   `SELECT name FROM clusters`,
 	"config":    `SELECT name FROM configs`,
 	"schematic": `SELECT name FROM schematics`,
+	"extension": `SELECT DISTINCT name FROM extensions WHERE digest IS NOT NULL`,
 }
 
 // suggestSimilarNames adds a "did you mean" hint to a NotFound error.

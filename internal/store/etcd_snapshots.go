@@ -4,19 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"fmt"
 	"io"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// An etcd snapshot has hundreds of megabytes. It is stored in pieces that are written and read separately, so that others can
-// use the database meanwhile.
-
 const (
-	pieceSize = 1 << 20
 	// snapshotRetention is how long a snapshot is kept. An unfinished one is deleted after snapshotWriteTimeout.
 	snapshotRetention    = 14 * 24 * time.Hour
 	snapshotWriteTimeout = 6 * time.Hour
@@ -29,19 +23,9 @@ func (s *Store) SaveEtcdSnapshot(ctx context.Context, snapshot fleet.EtcdSnapsho
 		return snapshot, err
 	}
 
-	size, piece, part := int64(0), 0, make([]byte, pieceSize)
-	for {
-		n, err := io.ReadFull(data, part)
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return snapshot, fmt.Errorf("read the snapshot of etcd: %w", err)
-		}
-		if n == 0 {
-			break
-		}
-		if err := s.insertPiece(ctx, snapshot.ID, piece, part[:n]); err != nil {
-			return snapshot, err
-		}
-		size, piece = size+int64(n), piece+1
+	size, err := s.writePieces(ctx, snapshotPieces(snapshot.ID), data)
+	if err != nil {
+		return snapshot, err
 	}
 
 	snapshot.Size = size
@@ -74,15 +58,9 @@ func (s *Store) pruneSnapshots(ctx context.Context) error {
 	})
 }
 
-func (s *Store) insertPiece(ctx context.Context, id string, piece int, data []byte) error {
-	sealed := s.seal(data, "etcd_snapshot_pieces", "data", pieceKey(id, piece))
-	return s.write(ctx, "keep a snapshot of etcd", func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO etcd_snapshot_pieces (snapshot_id, piece, data) VALUES ($1, $2, $3)`, id, piece, sealed)
-		return err
-	})
+func snapshotPieces(id string) pieces {
+	return pieces{"etcd_snapshot_pieces", columns{{"snapshot_id", id}}, "the snapshot of etcd"}
 }
-
-func pieceKey(id string, piece int) string { return fmt.Sprintf("%s/%d", id, piece) }
 
 // EtcdSnapshots lists a cluster's snapshots, newest first.
 func (s *Store) EtcdSnapshots(ctx context.Context, clusterID string) ([]fleet.EtcdSnapshot, error) {
@@ -137,44 +115,5 @@ func (i intBool) Value() (driver.Value, error) {
 
 // OpenEtcdSnapshot returns a reader that loads the snapshot's data piece by piece.
 func (s *Store) OpenEtcdSnapshot(ctx context.Context, snapshot fleet.EtcdSnapshot) io.Reader {
-	return &snapshotReader{ctx: ctx, store: s, snapshot: snapshot}
-}
-
-// snapshotReader reads a snapshot. It returns an error, never io.EOF, if pieces are missing.
-type snapshotReader struct {
-	ctx      context.Context //nolint:containedctx // that of whoever reads: io.Reader has none
-	store    *Store
-	snapshot fleet.EtcdSnapshot
-	next     int
-	read     int64
-	unread   []byte
-}
-
-func (r *snapshotReader) Read(into []byte) (int, error) {
-	if len(r.unread) == 0 {
-		if r.read == r.snapshot.Size {
-			return 0, io.EOF
-		}
-		if err := r.loadNextPiece(); err != nil {
-			return 0, err
-		}
-	}
-	n := copy(into, r.unread)
-	r.unread, r.read = r.unread[n:], r.read+int64(n)
-	return n, nil
-}
-
-func (p *snapshotReader) loadNextPiece() error {
-	key := pieceKey(p.snapshot.ID, p.next)
-	all, err := queryAll(p.ctx, p.store.reader, func(r row) (data []byte, err error) {
-		return data, r.Scan(p.store.scanSealed(&data, "etcd_snapshot_pieces", "data", &key))
-	}, `SELECT data FROM etcd_snapshot_pieces WHERE snapshot_id = $1 AND piece = $2`, p.snapshot.ID, p.next)
-	if err != nil {
-		return p.store.wrapError("read a snapshot of etcd", err)
-	}
-	if len(all) == 0 {
-		return snapshotNotFoundError(p.snapshot.ID)
-	}
-	p.unread, p.next = all[0], p.next+1
-	return nil
+	return &pieceReader{ctx: ctx, store: s, pieces: snapshotPieces(snapshot.ID), left: snapshot.Size, missing: snapshotNotFoundError(snapshot.ID)}
 }

@@ -32,6 +32,7 @@ func sealedColumns() []sealedColumn {
 		{"operation_values", "value", "operation_id, name"},
 		{"notifiers", "address", "id"},
 		{"etcd_snapshot_pieces", "data", "snapshot_id, piece"},
+		{"extension_pieces", "data", "extension_id, architecture, piece"},
 	}
 }
 
