@@ -17,7 +17,7 @@ type etcdCache struct {
 
 // ForNode returns a roll-out's request for one of its nodes. Both requests share the etcd cache.
 func (req Request) ForNode(kind string, s fleet.Server, options any) Request {
-	return Request{Kind: kind, Server: s, Cluster: req.Cluster, Options: options, etcd: req.etcd}
+	return Request{Kind: kind, Server: s, Cluster: req.Cluster, Options: options, Actor: req.Actor, etcd: req.etcd}
 }
 
 // cachedEtcdView returns the state of the cluster's etcd, querying it at most once per check.

@@ -62,6 +62,7 @@ type Runner struct {
 	Env
 	Engine       *workflow.Engine
 	Etcd         *etcd.Client
+	Background   BackgroundCalls
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts

@@ -15,6 +15,9 @@ type Request struct {
 	Server  fleet.Server  // the target; zero if the target is a cluster
 	Cluster fleet.Cluster // the target or the server's cluster; zero if there is none
 	Options any           // of the type in verb.Verb.Options
+	Actor   string        // who ordered it; "" in a dry run
+	// Extensions, if set, replaces the own extensions of the server's settings. It is for previews of a change to them.
+	Extensions *[]fleet.Extension
 
 	etcd   *etcdCache    // if nil, etcd is queried every time
 	dryRun *DryRunResult // nil unless this is a dry run
@@ -45,7 +48,7 @@ func (req Request) UpdatePlan(update func(*NodePlan)) {
 
 // ForChild returns a request for another operation on the same cluster. Its warnings go to the same dry run.
 func (req Request) ForChild(kind string, options any) Request {
-	return Request{Kind: kind, Cluster: req.Cluster, Options: options, dryRun: req.dryRun}
+	return Request{Kind: kind, Cluster: req.Cluster, Options: options, Actor: req.Actor, dryRun: req.dryRun}
 }
 
 // Warn adds sentences to the warnings that a dry run returns. It returns them as JoinSentences does, for the question's text.
@@ -98,6 +101,7 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 	if err != nil {
 		return fleet.Operation{}, err
 	}
+	req.Actor = actor
 	if def.Precheck != nil {
 		if err := def.Precheck(ctx, req); err != nil {
 			return fleet.Operation{}, err
@@ -170,6 +174,7 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 		ref = op.ClusterID
 	}
 	_, req, err := r.loadRequest(ctx, op.Kind, ref, options)
+	req.Actor = op.Actor
 	return req, err
 }
 

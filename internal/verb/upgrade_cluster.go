@@ -10,7 +10,7 @@ var UpgradeCluster = Verb{
 		"If the version is more than one minor away, all nodes first go through the minors in between. Kubernetes keeps its version, unless you name one: then it follows, minor by minor.",
 	},
 	Loses:         Upgrade.Loses,
-	Guards:        append([]string{Upgrade.Guards[0], Upgrade.Guards[2]}, rolloutGuards...),
+	Guards:        append([]string{Upgrade.Guards[0], Upgrade.Guards[1], Upgrade.Guards[3]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nodes that were upgraded run the new Talos, and the others the previous one. Both work together."}},
 	RetryHelp:     "Nodes that run the version by now are left alone.",
 	Duration:      Upgrade.Duration,
@@ -25,9 +25,12 @@ var UpgradeCluster = Verb{
 // Newest is the version value that selects the newest compatible version.
 const Newest = "newest"
 
+// Current is the Talos version value with which each node keeps its version. Only its schematic and own extensions change.
+const Current = "current"
+
 type UpgradeClusterOptions struct {
 	Confirmation
-	Talos      string `json:"talos,omitempty" doc:"Talos version to upgrade to, like v1.14.1. By default the cluster's target version, or else the newest. The value newest also selects that" label:"To" page:"main" of:"Talos version"`
+	Talos      string `json:"talos,omitempty" doc:"Talos version to upgrade to, like v1.14.1. By default the cluster's target version, or else the newest. The value newest also selects that. With current, each node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
 	Kubernetes string `json:"kubernetes,omitempty" doc:"Kubernetes version to upgrade to, like v1.37.0, or newest: the default of the Talos version. It comes after Talos, minor by minor. Without a Talos version, Talos stays as it is" label:"Then upgrade Kubernetes, too" hint:"There is no way back to an older minor version." of:"later Kubernetes version"`
 	Prune      bool   `json:"prune,omitempty" doc:"when Kubernetes is upgraded, delete the objects that Talos has made for an earlier machine config, and that it does not have any more" label:"Delete Kubernetes objects that Talos no longer needs" loses:"The objects that Talos made for an earlier config are deleted."`
 	Modernise  bool   `json:"modernise,omitempty" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
@@ -37,5 +40,9 @@ type UpgradeClusterOptions struct {
 
 // NodeOptions returns the options for one node. The cluster's confirmation covers all nodes.
 func (o UpgradeClusterOptions) NodeOptions() UpgradeOptions {
-	return UpgradeOptions{Confirmation: Confirmation{Yes: true}, Modernise: o.Modernise, DowntimeOptions: o.DowntimeOptions}
+	node := UpgradeOptions{Confirmation: Confirmation{Yes: true}, Modernise: o.Modernise, DowntimeOptions: o.DowntimeOptions}
+	if o.Talos == Current {
+		node.To = Current
+	}
+	return node
 }

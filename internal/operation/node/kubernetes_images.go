@@ -44,7 +44,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		if len(missing) == operation.MaxParallelQueries {
 			break
 		}
-		_, done, err := o.calls.startOrPoll(ctx, "images "+s.ID+attemptKey(run), o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
+		_, done, err := o.Background.StartOrPoll(ctx, "images "+s.ID+operation.AttemptKey(run), o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
 			return "", o.pullImagesOn(ctx, node, s, u.To)
 		}))
 		switch {

@@ -25,7 +25,6 @@ type Operations struct {
 	*operation.Runner
 	layers   *patches.Layers
 	rollouts *rollout.Controller
-	calls    backgroundCalls // node calls that outlast a step
 }
 
 // New registers this package's operations with the runner.

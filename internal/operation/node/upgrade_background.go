@@ -4,70 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/workflow"
 )
-
-// backgroundCalls tracks node calls that take longer than a step may. They continue while their operation waits but end with the
-// program, so callers must be able to repeat them or keep a record.
-type backgroundCalls struct {
-	mu    sync.Mutex
-	byKey map[string]*backgroundCall
-}
-
-type backgroundCall struct {
-	done   bool
-	result string
-	err    error
-}
-
-// backgroundCallTimeout is how long a node may take to pull or install an image.
-const backgroundCallTimeout = 20 * time.Minute
-
-// startOrPoll starts the call for key unless it is running. When the call is done, it returns the result once.
-func (c *backgroundCalls) startOrPoll(ctx context.Context, key string, do func(context.Context) (string, error)) (result string, done bool, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch call := c.byKey[key]; {
-	case call != nil && call.done:
-		delete(c.byKey, key)
-		return call.result, true, call.err
-	case call != nil:
-		return "", false, nil
-	case c.byKey == nil:
-		c.byKey = map[string]*backgroundCall{}
-	}
-
-	call := &backgroundCall{}
-	c.byKey[key] = call
-	goDetached(ctx, func(ctx context.Context) {
-		result, err := do(ctx)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		call.result, call.err, call.done = result, err, true
-	})
-	return "", false, nil
-}
-
-// attemptKey identifies the current attempt of a step. A call from before a retry may still be running, and its result belongs
-// to the earlier request.
-func attemptKey(run *workflow.Run) string {
-	return fmt.Sprintf("%s %d", run.ID(), run.StepStarted().UnixMilli())
-}
-
-// goDetached runs do in a goroutine that outlives the calling step.
-func goDetached(ctx context.Context, do func(context.Context)) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundCallTimeout)
-	go func() {
-		defer cancel()
-		do(ctx)
-	}()
-}
 
 // bindNodeCall returns a function that connects to the server's node and calls do.
 func (o *Operations) bindNodeCall(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {

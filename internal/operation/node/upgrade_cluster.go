@@ -78,7 +78,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 					return o.kubernetesBeforeTalosQuestion(ctx, req, needed, req.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
+			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, upgradeClusterTitle(req), o.addPodPreviews)
 			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
 				req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, strings.TrimSpace(later)) })
@@ -88,12 +88,27 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	}
 }
 
+// upgradeClusterTitle returns the title of the question, with a %s for the number of nodes.
+func upgradeClusterTitle(req operation.Request) string {
+	if keepsTalosVersions(req) {
+		return fmt.Sprintf("Give %%s of %s the schematic and extensions of the settings?", req.Cluster.Name)
+	}
+	return fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos)
+}
+
+func keepsTalosVersions(req operation.Request) bool {
+	return req.Options.(verb.UpgradeClusterOptions).Talos == verb.Current
+}
+
 // targetTalos returns the Talos version for the cluster: the requested one, else the one already wanted, else the newest that
 // supports its Kubernetes.
 func (o *Operations) targetTalos(ctx context.Context, req operation.Request) (string, error) {
 	c := req.Cluster
 	wanted := req.Options.(verb.UpgradeClusterOptions).Talos
-	if wanted == "" || wanted == verb.Newest {
+	switch wanted {
+	case verb.Current:
+		return c.TalosVersion, nil
+	case "", verb.Newest:
 		wanted = c.WantedTalos
 	}
 	if wanted != "" {
@@ -115,7 +130,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 	if err != nil {
 		return err
 	}
-	if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
+	if err := o.LockVersions(ctx, run, req.Cluster); err != nil || keepsTalosVersions(req) {
 		return err
 	}
 	to, err := o.targetTalos(ctx, req)
@@ -136,8 +151,9 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 
 // clearReachedTalosTarget clears the wanted Talos version if the record already has it.
 func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.Run) error {
-	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil || c.WantedTalos != c.TalosVersion {
+	req, err := o.RequestOf(ctx, run)
+	c := req.Cluster
+	if err != nil || keepsTalosVersions(req) || c.WantedTalos != c.TalosVersion {
 		return err
 	}
 	updated := c
@@ -147,8 +163,8 @@ func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
 func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
-	if change.UpToDate = machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion); change.UpToDate {
-		return change, nil
+	if req.Options.(verb.UpgradeOptions).To != verb.Current && machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
+		return rollout.Change{UpToDate: true}, nil
 	}
 	u, err := o.planUpgrade(ctx, req)
 	if err != nil {

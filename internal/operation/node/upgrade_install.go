@@ -16,7 +16,7 @@ import (
 
 const (
 	installPollInterval = 2 * time.Second
-	installTimeout      = 25 * time.Minute // longer than backgroundCallTimeout
+	installTimeout      = 25 * time.Minute // longer than a background call may take
 	// installerStartGrace is how long a new installer counts as running although the node does not report it yet.
 	installerStartGrace = 10 * time.Second
 )
@@ -49,7 +49,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 }
 
 func (o *Operations) pollInstallerPull(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan) (pulledImage string, done bool, err error) {
-	return o.calls.startOrPoll(ctx, "fetch "+attemptKey(run), o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+	return o.Background.StartOrPoll(ctx, "fetch "+operation.AttemptKey(run), o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return node.PullInstaller(ctx, u.Image)
 	}))
 }
@@ -120,7 +120,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	if err := o.saveInstallerRun(ctx, req.Server, installer); err != nil {
 		return err
 	}
-	goDetached(ctx, func(ctx context.Context) {
+	operation.GoDetached(ctx, func(ctx context.Context) {
 		if err := o.runInstaller(ctx, req.Server, installer); err != nil {
 			o.Log.Warn("the result of an installer is unknown", "server", req.Server.ID, "error", err)
 		}
@@ -267,7 +267,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		}
 	}
 	force := req.Options.(disruptionOptions).AllowsQuorumLoss() // or Talos would refuse what was confirmed
-	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+	_, done, err := o.Background.StartOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", node.Upgrade(ctx, u.Image, force, u.ColdBoot)
 	}))
 	switch {

@@ -115,6 +115,10 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 // chooseVersion picks the Talos to install: the requested one, else the next on the way to the cluster's target, else the newest.
 func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u *upgradePlan) error {
 	options := req.Options.(verb.UpgradeOptions)
+	if options.To == verb.Current {
+		u.To = u.From
+		return nil
+	}
 	_, tag := splitImageVersion(options.Image)
 	requested := cmp.Or(options.To, tag)
 	if options.Image != "" && requested == "" {

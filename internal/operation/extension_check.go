@@ -1,0 +1,183 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// CheckExtensions refuses own extensions that a server could not get or run with a Talos version. It builds and changes nothing.
+// boot is nil before an install; the records then stand in for the node.
+func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talos.BootInfo, talosVersion string, all []fleet.Extension) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if err := r.CheckExtensionVersions(ctx, s, talosVersion, all); err != nil {
+		return err
+	}
+	arch := ArchitectureOf(s, boot)
+	var packed int64
+	for _, e := range all {
+		size, ok := e.Sizes[arch]
+		if !ok {
+			return r.extensionError(ctx, s, e, "install it again with a program for "+string(arch), "extension %s has no files for %s, which server %s is", e.Name, arch, s.Name)
+		}
+		packed += size
+	}
+
+	config, err := r.configForInstaller(ctx, s, boot, talosVersion)
+	if err != nil {
+		return err
+	}
+	if err := r.checkUnsigned(ctx, s, boot, config, all[0]); err != nil {
+		return err
+	}
+	if boot != nil {
+		talosVersion = boot.Tag // the running Talos receives the installer
+	}
+	if !canImport(talosVersion) {
+		if err := r.checkRegistryReachable(s, talosVersion, config); err != nil {
+			return err
+		}
+	}
+
+	room, err := r.roomOf(ctx, s, boot)
+	if err != nil {
+		return err
+	}
+	return r.checkRoom(ctx, s, all, room, imageSize{"its own extensions are", packed, packed})
+}
+
+// ArchitectureOf returns the architecture that a node reports, or else the server's. boot may be nil.
+func ArchitectureOf(s fleet.Server, boot *talos.BootInfo) fleet.Architecture {
+	if boot != nil && boot.Arch != "" {
+		return fleet.Architecture(boot.Arch)
+	}
+	return cmp.Or(s.Architecture, fleet.AMD64)
+}
+
+// CheckExtensionVersions refuses extensions that do not fit a Talos version. Talos itself never compares the versions.
+func (r *Runner) CheckExtensionVersions(ctx context.Context, s fleet.Server, talosVersion string, all []fleet.Extension) error {
+	for _, e := range all {
+		if why := e.TalosConflict(talosVersion); why != "" {
+			return r.extensionError(ctx, s, e, "choose a Talos that it fits. Or make it fit "+talosVersion+", with that version in the range of its manifest.yaml, and install it again",
+				"%s cannot run Talos %s with extension %s %s, which %s", s.Name, talosVersion, e.Name, e.Version, why)
+		}
+	}
+	return nil
+}
+
+// extensionError returns a refusal because of e. Its hint is remedy and, if the settings have the extension, the command that removes it.
+func (r *Runner) extensionError(ctx context.Context, s fleet.Server, e fleet.Extension, remedy, format string, args ...any) error {
+	refused := fleet.Errorf(fleet.Refused, format, args...).WithCause(fleet.Cause{Code: fleet.CodeImage})
+	uses, err := r.Store.ExtensionUses(ctx)
+	if err != nil {
+		return err
+	}
+	isUsedBy := func(ownerID string) bool {
+		return slices.ContainsFunc(uses, func(u fleet.ExtensionUse) bool { return u.OwnerID == ownerID && u.Extension.Digest == e.Digest })
+	}
+
+	owner := []string{"--server", s.Ref()}
+	if !isUsedBy(s.ID) {
+		c, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
+		if err != nil || !isUsedBy(c.ID) {
+			return refused.WithHint("%s", remedy)
+		}
+		owner = []string{"--cluster", c.Name}
+	}
+	return refused.WithHint("%s. Or remove it: %s", remedy, fleet.Command("extension remove", e.Name, owner...))
+}
+
+// configForInstaller returns the machine config with which the server fetches and runs an installer.
+func (r *Runner) configForInstaller(ctx context.Context, s fleet.Server, boot *talos.BootInfo, talosVersion string) ([]byte, error) {
+	if boot != nil {
+		running, _, err := r.MachineConfigs(ctx, s)
+		return running, err
+	}
+	s.TalosVersion = talosVersion
+	rendered, err := r.Renderer.MachineConfig(ctx, s)
+	return rendered.YAML, err
+}
+
+// checkUnsigned refuses a server that needs a signed image. An added extension breaks the signatures: the firmware would start
+// nothing, and the TPM would keep the disks locked.
+func (r *Runner) checkUnsigned(ctx context.Context, s fleet.Server, boot *talos.BootInfo, config []byte, e fleet.Extension) error {
+	tpm, err := machineconfig.HasTPMKey(config)
+	why := ""
+	switch {
+	case err != nil:
+		return err
+	case boot != nil && boot.SecureBoot, boot == nil && s.Facts.SecureBoot:
+		why = "it uses secure boot"
+	case tpm:
+		why = "it has disk keys in its TPM"
+	case boot != nil && boot.HasPCRKey:
+		why = "its image is signed for the TPM"
+	default:
+		return nil
+	}
+	return r.extensionError(ctx, s, e, "build an installer with Talos' imager and your own keys, and give it to `server upgrade` with --image",
+		"%s cannot get extension %s: %s, and an added extension would break the signature of the image factory", s.Name, e.Name, why)
+}
+
+// room is the space that a server has for an image.
+type room struct {
+	memory int64 // in bytes; 0 if unknown
+	boot   fleet.Partition
+}
+
+// smallestBootPartition is the BOOT partition of Talos before 1.11. It stands in if a server does not report its own.
+const smallestBootPartition = 1000 << 20
+
+func (r *Runner) roomOf(ctx context.Context, s fleet.Server, boot *talos.BootInfo) (room, error) {
+	found := room{memory: s.Facts.MemoryBytes}
+	if boot != nil {
+		node, err := r.Connect(ctx, s)
+		if err != nil {
+			return found, err
+		}
+		defer node.Close()
+		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+			if found.memory, err = node.MemoryBytes(ctx); err == nil {
+				found.boot, err = node.BootPartition(ctx, boot.BootedWithUKI)
+			}
+			return err
+		})
+		if err != nil {
+			return found, err
+		}
+	}
+	if found.boot.SizeBytes == 0 {
+		found.boot = fleet.Partition{Label: "BOOT", SizeBytes: smallestBootPartition}
+	}
+	return found, nil
+}
+
+// imageSize is the size of an installer, or a lower bound of it, in bytes.
+type imageSize struct {
+	subject     string // for messages: "its installer is"
+	total, boot int64  // as a whole, and on the boot partition
+}
+
+// checkRoom refuses an image that does not fit. Talos keeps an installer twice, packed and unpacked, in a tmpfs that may take
+// half of the memory. The boot partition holds the previous system beside the new one.
+func (r *Runner) checkRoom(ctx context.Context, s fleet.Server, all []fleet.Extension, room room, size imageSize) error {
+	problem := ""
+	switch {
+	case room.memory > 0 && size.total > room.memory/4:
+		problem = fmt.Sprintf("%s %d MB, and its %d MB of memory allow %d MB", size.subject, size.total/1e6, room.memory/1e6, room.memory/4/1e6)
+	case size.boot > room.boot.SizeBytes/2:
+		problem = fmt.Sprintf("%s %d MB, and its %s partition of %d MB must hold two systems of that size", size.subject, size.boot/1e6, room.boot.Label, room.boot.SizeBytes/1e6)
+	default:
+		return nil
+	}
+	arch := ArchitectureOf(s, nil)
+	largest := slices.MaxFunc(all, func(a, b fleet.Extension) int { return cmp.Compare(a.Sizes[arch], b.Sizes[arch]) })
+	return r.extensionError(ctx, s, largest, "make it smaller, or run the program as a pod", "extension %s is too large for %s: %s", largest.Name, s.Name, problem)
+}
