@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -70,6 +71,23 @@ func (r *Runner) CheckExtensionVersions(ctx context.Context, s fleet.Server, tal
 		}
 	}
 	return nil
+}
+
+// ClusterExtensions returns the own extensions that any node of a cluster should run.
+func (r *Runner) ClusterExtensions(ctx context.Context, clusterID string) (all []fleet.Extension, err error) {
+	uses, err := r.Store.ExtensionUses(ctx)
+	if err != nil || len(uses) == 0 {
+		return nil, err
+	}
+	nodes, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, States: fleet.NodeStates, IncludeMissing: true})
+	for _, s := range nodes {
+		for _, e := range fleet.ExtensionsOf(s, uses) {
+			if !slices.ContainsFunc(all, func(known fleet.Extension) bool { return known.Digest == e.Digest }) {
+				all = append(all, e)
+			}
+		}
+	}
+	return all, err
 }
 
 // extensionError returns a refusal because of e. Its hint is remedy and, if the settings have the extension, the command that removes it.

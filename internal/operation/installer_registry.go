@@ -1,10 +1,17 @@
 package operation
 
 import (
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
@@ -45,4 +52,73 @@ func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, con
 		return err
 	}
 	return refused("which has no TLS").WithHint("serve HOST with https://, or give the node the recipe registry-mirrors with the mirror %s=http://%s. %s", host, host, orUpgrade)
+}
+
+// InstallerRoute is the pattern of ServeInstaller. It is the part of a registry's API that containerd needs to pull by digest.
+const InstallerRoute = "GET /v2/own-extensions/{operation}/{token}/{kind}/{digest}"
+
+// registryName returns the name under which a node pulls an installer from the manager. The digest protects a pull without TLS.
+func (r *Runner) registryName(operationID, token, digest string) (string, error) {
+	manager, err := url.Parse(r.URL)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%s/own-extensions/%s/%s@%s", registryHost(manager), operationID, token, digest), nil
+}
+
+var installerToken = regexp.MustCompile(`(own-extensions/[0-9a-z]+/)[0-9a-z]+`)
+
+// HideInstallerToken removes the secret part of an installer's name from the text of a node's error. It keeps the error's kind.
+func HideInstallerToken(err error) error {
+	if err == nil || !installerToken.MatchString(err.Error()) {
+		return err
+	}
+	return fleet.Errorf(fleet.KindOf(err), "%s", installerToken.ReplaceAllString(err.Error(), "$1…"))
+}
+
+// ServeInstaller serves the installer of a running operation to a client that knows its token. An own extension may be private,
+// and nodes have no login. Any replica can answer, because it builds the image if it lacks it.
+func (r *Runner) ServeInstaller(w http.ResponseWriter, req *http.Request) {
+	id, token := req.PathValue("operation"), req.PathValue("token")
+	req.URL.Path, req.URL.RawPath = "/v2/installer/"+req.PathValue("kind")+"/"+req.PathValue("digest"), "" // a panic logs the path
+	w.Header().Set("Cache-Control", "no-store")
+
+	spec, err := r.installerOf(req.Context(), id, token)
+	if fleet.KindOf(err) == fleet.NotFound {
+		http.Error(w, "no such image: names of installers are valid only while their operation runs", http.StatusNotFound)
+		return
+	}
+	var image *installer.Image
+	if err == nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(req.Context()), backgroundCallTimeout) // a node that gives up asks again
+		defer cancel()
+		image, err = r.Installers.Build(ctx, spec)
+	}
+	if err != nil {
+		r.Log.Warn("installer not served", "operation", id, "error", err)
+		http.Error(w, "the installer is not available: see the manager's log", http.StatusServiceUnavailable)
+		return
+	}
+	image.ServeHTTP(w, req)
+}
+
+// installerOf returns the installer that a running operation offers under a token, or a NotFound error.
+func (r *Runner) installerOf(ctx context.Context, operationID, token string) (installer.Spec, error) {
+	notFound := fleet.Errorf(fleet.NotFound, "no such installer")
+	if !fleet.IsID(operationID) {
+		return installer.Spec{}, notFound
+	}
+	op, err := r.Store.Operation(ctx, operationID)
+	if err != nil {
+		return installer.Spec{}, err
+	}
+	var t installerTransfer
+	data, err := r.Store.OperationValue(ctx, op.ID, InstallerKey)
+	if err == nil && len(data) > 0 {
+		err = json.Unmarshal(data, &t)
+	}
+	if err == nil && (op.State.IsFinal() || t.Token == "" || subtle.ConstantTimeCompare([]byte(t.Token), []byte(token)) != 1) {
+		return installer.Spec{}, notFound
+	}
+	return t.Spec, err
 }

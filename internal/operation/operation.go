@@ -21,6 +21,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/patches"
@@ -51,6 +52,8 @@ type Env struct {
 	// ImageCache serves images to machines; if nil, they download from the source. ViaManager makes all installs use it.
 	ImageCache ImageCache
 	ViaManager bool
+	// Installers builds installers with own extensions.
+	Installers *installer.Builder
 	// Pace divides every wait. It is 1 in production and higher for a simulator with a fast clock.
 	Pace float64
 	Log  *slog.Logger

@@ -35,6 +35,7 @@ const policyRetryDelay = 10 * time.Minute
 // policyInputs holds the facts that a policy decides on.
 type policyInputs struct {
 	newest           string            // newest Talos of the channel; "" if the cluster has it
+	heldBack string // a sentence on a newer one that an own extension does not fit, or ""
 	active           []fleet.Operation // the cluster's running or waiting upgrades
 	last             fleet.Operation   // the last roll-out that the policy started
 	canaryCluster    fleet.Cluster     // must run a version first
@@ -57,7 +58,11 @@ func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p fleet.Po
 	if err != nil {
 		return PolicyStatus{}, err
 	}
-	return decidePolicy(c, p, inputs, r.Now()), nil
+	status := decidePolicy(c, p, inputs, r.Now())
+	if status.OperationID == "" {
+		status.Summary += JoinSentences([]string{inputs.heldBack})
+	}
+	return status, nil
 }
 
 // recoverUnrecordedRollout adds the policy's last roll-out to p if it was never recorded, because the program died right after
@@ -82,11 +87,7 @@ func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy) 
 }
 
 func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
-	upTo := machineconfig.NewestTalos()
-	if p.Channel == fleet.PatchChannel {
-		upTo = c.TalosVersion
-	}
-	if inputs.newest, err = r.NewestTalos(ctx, c, upTo, kubernetesCompatibilityFilter(c)); err != nil {
+	if inputs.newest, inputs.heldBack, err = r.newestOfChannel(ctx, c, p.Channel); err != nil {
 		return inputs, err
 	}
 	kind := verb.UpgradeCluster.Kind
@@ -111,8 +112,28 @@ func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.
 	return inputs, err
 }
 
-func kubernetesCompatibilityFilter(c fleet.Cluster) func(talos string) bool {
-	return func(talos string) bool { return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil }
+// newestOfChannel returns the channel's newest Talos that fits the cluster's Kubernetes and own extensions, or "" if the cluster
+// has it. heldBack says why it is not a newer one, if an extension is the reason.
+func (r *Runner) newestOfChannel(ctx context.Context, c fleet.Cluster, channel fleet.Channel) (newest, heldBack string, err error) {
+	upTo := machineconfig.NewestTalos()
+	if channel == fleet.PatchChannel {
+		upTo = c.TalosVersion
+	}
+	extensions, err := r.ClusterExtensions(ctx, c.ID)
+	if err != nil {
+		return "", "", err
+	}
+	newest, err = r.NewestTalos(ctx, c, upTo, func(talos string) bool {
+		if machineconfig.CheckVersions(talos, c.KubernetesVersion) != nil {
+			return false
+		}
+		conflict := fleet.TalosConflict(extensions, talos)
+		if conflict != "" && heldBack == "" {
+			heldBack = fmt.Sprintf("Talos %s is held back: %s.", talos, conflict)
+		}
+		return conflict == ""
+	})
+	return newest, heldBack, err
 }
 
 // NewestTalos returns the newest Talos release up to the minor version upTo for which accept returns true, or "" if none is
@@ -142,6 +163,10 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 			status.Summary += ", and waits for " + waitingFor
 		}
 		status.Summary += "."
+		return status
+	}
+	if inputs.newest == "" && inputs.heldBack != "" {
+		status.Summary = fmt.Sprintf("%s stays at Talos %s.", c.Name, c.TalosVersion)
 		return status
 	}
 	if inputs.newest == "" {

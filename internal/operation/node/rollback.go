@@ -35,26 +35,30 @@ const rollbackKey = "rollback"
 type rollbackVersions struct {
 	From string `json:"from"`
 	To   string `json:"to,omitempty"`
+	// FromOwn and ToOwn are the IDs of their own extensions.
+	FromOwn []string `json:"fromOwn,omitempty"`
+	ToOwn   []string `json:"toOwn,omitempty"`
 	// DiscardsStaged is set if the other Talos on the disk was never booted. The node keeps the version that it runs.
 	DiscardsStaged bool `json:"givesUp,omitempty"`
 }
 
-// previousTalos returns the other Talos version on the node's disk, or "" if unknown. Either of the two recorded versions may be
-// the running one, because a node can also roll back by itself.
-func (o *Operations) previousTalos(ctx context.Context, s fleet.Server, runningVersion string) (string, error) {
+// talosOnDisk returns the running and the other Talos on the node's disk. Either of the two recorded systems may be the running
+// one, because a node can also roll back by itself. If they have the same version, their own extensions tell them apart.
+func (o *Operations) talosOnDisk(ctx context.Context, s fleet.Server, runningVersion string, runningOwn []string) (rollbackVersions, error) {
+	found := rollbackVersions{From: runningVersion, FromOwn: runningOwn}
 	text, err := o.Store.Setting(ctx, rollbackVersionsKey(s))
 	if err != nil || text == "" {
-		return "", err
+		return found, err
 	}
-	var versions rollbackVersions
-	err = json.Unmarshal([]byte(text), &versions)
-	switch runningVersion {
-	case versions.From:
-		return versions.To, err
-	case versions.To:
-		return versions.From, err
+	var recorded rollbackVersions
+	err = json.Unmarshal([]byte(text), &recorded)
+	switch {
+	case runningVersion == recorded.To && (runningVersion != recorded.From || slices.Equal(runningOwn, recorded.ToOwn)):
+		found.To, found.ToOwn = recorded.From, recorded.FromOwn
+	case runningVersion == recorded.From:
+		found.To, found.ToOwn = recorded.To, recorded.ToOwn
 	}
-	return "", err
+	return found, err
 }
 
 // recordRollbackVersions records the two Talos versions on a node's disk. They are equal after an upgrade that only changes extensions.
@@ -86,11 +90,10 @@ func (o *Operations) planRollback(ctx context.Context, req operation.Request) (v
 		return versions, err
 	}
 	if installer.BootID == b.BootID && !installer.WroteNothing { // installed but not booted
-		return rollbackVersions{From: b.Tag, To: b.Tag, DiscardsStaged: true}, nil
+		return rollbackVersions{From: b.Tag, To: b.Tag, FromOwn: b.OwnExtensions, ToOwn: b.OwnExtensions, DiscardsStaged: true}, nil
 	}
 
-	versions.From = b.Tag
-	if versions.To, err = o.previousTalos(ctx, s, b.Tag); err != nil {
+	if versions, err = o.talosOnDisk(ctx, s, b.Tag, b.OwnExtensions); err != nil {
 		return versions, err
 	}
 	if err := o.checkRollbackConfig(ctx, s, versions); err != nil {
@@ -166,7 +169,8 @@ func upgradeInsteadHint(s fleet.Server) fleet.Advice {
 // back by itself. It does so on any failure until it has been Ready once.
 func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operation.Request, runningVersion string, config []byte) error {
 	s := req.Server
-	to, err := o.previousTalos(ctx, s, runningVersion)
+	versions, err := o.talosOnDisk(ctx, s, runningVersion, nil) // own extensions do not change which version it is
+	to := versions.To
 	if err != nil || to == "" {
 		return err
 	}
@@ -238,6 +242,9 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 		q.Title = fmt.Sprintf("Take server %s back to the Talos %s that it ran before this one?", req.Server.Name, versions.To)
 	}
 	text, err := o.describeDowntime(ctx, req)
+	if err != nil {
+		return q, err
+	}
 	q.Text = q.Title + " " + text
 	if versions.DiscardsStaged {
 		q.Text += req.Warn("It does not return to an earlier Talos: it keeps " + versions.From + ".")
@@ -245,8 +252,21 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 	if versions.To == "" {
 		q.Text += req.Warn("This manager has not upgraded it. If no other Talos is on its disk, its pods move for nothing, and it keeps its version." +
 			" It is unknown whether that other Talos accepts the current machine config: if it does not, the node becomes unreachable.")
+		return q, nil
 	}
+	warning, err := o.ownExtensionsWarning(ctx, req.Server, "will have", versions.ToOwn)
+	q.Text += req.Warn(warning)
 	return q, err
+}
+
+// ownExtensionsWarning returns a warning if the own extensions with these IDs differ from the server's settings, or else "".
+func (o *Operations) ownExtensionsWarning(ctx context.Context, s fleet.Server, has string, ids []string) (string, error) {
+	wanted, err := o.Store.ExtensionsOf(ctx, s)
+	if err != nil || slices.Equal(ids, fleet.ExtensionIDs(wanted)) {
+		return "", err
+	}
+	return fmt.Sprintf("It %s %s, but its settings have %s, and its next upgrade follows the settings. To get those at once: `%s`.",
+		has, describeOwnExtensions(ids), describeOwnExtensions(fleet.ExtensionIDs(wanted)), fleet.Command("server upgrade", s.Ref(), "--to", verb.Current)), nil
 }
 
 // rollBack has Talos reboot into its previous version. It sends the request only once, because a second one would switch back again.
@@ -304,13 +324,28 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if versions.To != "" && b.Tag != versions.To {
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, versions.To).
+	changed, problem := b.Tag != versions.From || !slices.Equal(b.OwnExtensions, versions.FromOwn), ""
+	switch {
+	case versions.To != "" && b.Tag != versions.To:
+		problem = fmt.Sprintf("runs Talos %s, and not %s", b.Tag, versions.To)
+	case versions.To != "" && !changed && !slices.Equal(b.OwnExtensions, versions.ToOwn):
+		problem = "runs the same Talos as before, with " + describeOwnExtensions(b.OwnExtensions)
+	}
+	if problem != "" {
+		return fleet.Errorf(fleet.Refused, "%s %s", req.Server.Name, problem).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("see why: %s", operation.ServiceLogsCommand(req.Server, "machined"))
 	}
+
 	run.Log(ctx, "it runs Talos %s", b.Tag)
-	if versions.From != b.Tag {
-		if err := o.recordRollbackVersions(ctx, req.Server, rollbackVersions{From: b.Tag, To: versions.From}); err != nil {
+	warning, err := o.ownExtensionsWarning(ctx, req.Server, "has", b.OwnExtensions)
+	if err != nil {
+		return err
+	}
+	if warning != "" {
+		run.Warn(ctx, "%s", warning)
+	}
+	if changed {
+		if err := o.recordRollbackVersions(ctx, req.Server, rollbackVersions{From: b.Tag, FromOwn: b.OwnExtensions, To: versions.From, ToOwn: versions.FromOwn}); err != nil {
 			return err
 		}
 	}

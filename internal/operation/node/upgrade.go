@@ -78,11 +78,14 @@ func (o *Operations) upgradeQuestion(ctx context.Context, req operation.Request)
 		return fleet.Question{Title: u.upToDateMessage(req)}, nil
 	}
 	q := fleet.Question{Title: fmt.Sprintf("Upgrade Talos on server %s from %s to %s?", req.Server.Name, u.From, u.To), Answers: []string{req.Server.Name}}
-	if u.From == u.To {
+	switch image := req.Options.(verb.UpgradeOptions).Image; {
+	case u.From == u.To && u.changesOwnExtensions() && image == "":
+		q.Title = fmt.Sprintf("Change the extensions of server %s, which keeps Talos %s?", req.Server.Name, u.To)
+	case u.From == u.To:
 		q.Title = fmt.Sprintf("Install Talos %s once more on server %s, from %s?", u.To, req.Server.Name, u.Image)
 	}
 	text, err := o.describeDowntime(ctx, req)
-	q.Text = q.Title + " " + text + req.Warn(u.risks()...) + operation.JoinSentences(u.notes())
+	q.Text = q.Title + " " + text + req.Warn(u.risks()...) + operation.JoinSentences(u.ownChanges.sentences()) + operation.JoinSentences(u.notes())
 	return q, err
 }
 
@@ -94,7 +97,7 @@ func (u *upgradePlan) risks() (all []string) {
 	if len(u.RemovedExtensions) > 0 {
 		all = append(all, "Its schematic has changed: these extensions are removed: "+strings.Join(u.RemovedExtensions, ", ")+".")
 	}
-	return append(all, formatWarnings(u.warnings)...)
+	return slices.Concat(all, u.ownChanges.warnings(), formatWarnings(u.warnings))
 }
 
 // notes returns the other remarks of the confirmation question.
@@ -103,7 +106,7 @@ func (u *upgradePlan) notes() (all []string) {
 		all = append(all, "Its schematic has changed: these extensions are added: "+strings.Join(u.AddedExtensions, ", ")+".")
 	}
 	if u.ColdBoot {
-		all = append(all, "It is the first of its hardware with this version, and so it boots through its firmware, which takes some minutes.")
+		all = append(all, "It is the first of its hardware with "+u.coldBootSubject()+", and so it boots through its firmware, which takes some minutes.")
 	}
 	if u.FinalVersion != "" {
 		all = append(all, fmt.Sprintf("From %s on, upgrade it once more, to %s.", u.To, u.FinalVersion))
@@ -153,11 +156,11 @@ func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, 
 		return "", nil, err
 	}
 	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", "wait until it is kept", "uncordon the node"}, op.Step) {
-		if b, err := o.BootInfo(ctx, s); err == nil && b.BootID != u.BootID && b.Tag == u.To {
+		if b, err := o.BootInfo(ctx, s); err == nil && b.BootID != u.BootID && b.Tag == u.To && slices.Equal(b.OwnExtensions, u.ownIDs()) {
 			return "", nil, nil
 		}
 	}
-	return chooseTalosStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, upgradeKey), nil
+	return chooseTalosStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, upgradeKey, operation.InstallerKey), nil
 }
 
 // cleanUpUpgrade uncordons the node, and warns if a new Talos is staged on it.

@@ -28,6 +28,8 @@ type installerRun struct {
 	BootID       string    `json:"boot"`      // the boot in which it runs; the next boot runs what it installed
 	Version      string    `json:"version"`
 	Image        string    `json:"image"`
+	Base         string    `json:"base,omitempty"` // see upgradePlan
+	Own          []string  `json:"own,omitempty"`  // IDs of the image's own extensions
 	StartedAt    time.Time `json:"begun"`
 	EndedAt      time.Time `json:"ended,omitzero"` // zero while it runs, or if its end was missed
 	Problem      string    `json:"problem,omitempty"`

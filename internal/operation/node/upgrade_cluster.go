@@ -171,11 +171,12 @@ func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Re
 		return change, err
 	}
 	change.UpToDate, change.GoesDown, change.NeedsAnotherRound = u.UpToDate, true, u.FinalVersion != ""
-	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic changes
+	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic or own extensions change
 		change.Summary = fmt.Sprintf("Talos %s is reinstalled.", to)
 	} else {
 		change.Summary = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
 	}
+	change.Summary += operation.JoinSentences(u.ownChanges.sentences())
 	if change.NeedsAnotherRound {
 		change.Notes = append(change.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
 	}

@@ -1,11 +1,8 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -22,7 +19,7 @@ const (
 )
 
 // fetchInstaller has the node pull the installer while everything keeps running. That also proves that the image exists and the
-// node can reach it.
+// node can reach it. An installer with own extensions is built and sent instead.
 func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
@@ -30,6 +27,12 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	}
 	u, err := loadUpgradePlan(run)
 	if err != nil || u.InstallerPulled {
+		return err
+	}
+	if len(u.Own) > 0 {
+		if err = o.sendOwnInstaller(ctx, run, req.Server, &u); err == nil {
+			run.Log(ctx, "the node has the installer")
+		}
 		return err
 	}
 
@@ -90,7 +93,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 		run.Log(ctx, "installer: %s", line)
 	}
 	if installer.Problem == "" {
-		if err := o.recordRollbackVersions(ctx, req.Server, rollbackVersions{From: u.To, To: u.From}); err != nil { // the previous fallback is overwritten
+		if err := o.recordRollbackVersions(ctx, req.Server, u.rollbackVersions()); err != nil { // the previous fallback is overwritten
 			return err
 		}
 		return o.recordStagedTalos(ctx, req.Server, u.To, boot)
@@ -103,20 +106,15 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 }
 
 // startInstaller starts the installer in the background. It records the run first, because the installer keeps running if this
-// program ends. It also pulls the image again: Talos deletes images that are unused for an hour, and the drain may have taken
-// longer.
+// program ends.
 func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan, bootID string) error {
 	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil { // another control plane may have failed during the drain
 		return err
 	}
-	_, done, err := o.pollInstallerPull(ctx, run, req, u)
-	switch {
-	case err != nil:
-		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
-	case !done:
-		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+	if err := o.refetchInstaller(ctx, run, req, &u); err != nil {
+		return err
 	}
-	installer := installerRun{OperationID: run.ID(), BootID: bootID, Version: u.To, Image: u.Image, StartedAt: o.Now()}
+	installer := installerRun{OperationID: run.ID(), BootID: bootID, Version: u.To, Image: u.Image, Base: u.Base, Own: u.ownIDs(), StartedAt: o.Now()}
 	if err := o.saveInstallerRun(ctx, req.Server, installer); err != nil {
 		return err
 	}
@@ -127,6 +125,25 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	})
 	run.Log(ctx, "installing Talos %s", u.To)
 	return workflow.Wait("the installer of Talos "+u.To, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+}
+
+// refetchInstaller returns a pause until the node has the installer again. Talos deletes images that are unused for an hour, and
+// the drain may have taken longer.
+func (o *Operations) refetchInstaller(ctx context.Context, run *workflow.Run, req operation.Request, u *upgradePlan) error {
+	if len(u.Own) > 0 {
+		return o.sendOwnInstaller(ctx, run, req.Server, u)
+	}
+	if u.InOneCall { // Talos pulls it
+		return nil
+	}
+	_, done, err := o.pollInstallerPull(ctx, run, req, *u)
+	switch {
+	case err != nil:
+		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
+	case !done:
+		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+	}
+	return nil
 }
 
 // waitForInstaller waits for an installer whose end is not recorded. If none is running any more, the next boot shows its
@@ -209,7 +226,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 		if !u.ColdBoot {
 			return o.sendReboot(ctx, run, req.Server, false)
 		}
-		run.Log(ctx, "Talos was told to restart through the firmware: this is the first %s with Talos %s", hardwareModel(req.Server), u.To)
+		run.Log(ctx, "Talos was told to restart through the firmware: this is the first %s with %s", hardwareModel(req.Server), u.coldBootSubject())
 		if err := o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
@@ -261,6 +278,9 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		if err := o.waitUntilMayGoDown(ctx, run, req); err != nil {
 			return err
 		}
+		if err := o.refetchInstaller(ctx, run, req, &u); err != nil {
+			return err
+		}
 		state.BootID, state.RequestedAt = b.BootID, o.Now()
 		if err := run.Set(ctx, downtimeKey, state); err != nil {
 			return err
@@ -268,7 +288,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 	}
 	force := req.Options.(disruptionOptions).AllowsQuorumLoss() // or Talos would refuse what was confirmed
 	_, done, err := o.Background.StartOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", node.Upgrade(ctx, u.Image, force, u.ColdBoot)
+		return "", operation.HideInstallerToken(node.Upgrade(ctx, u.Image, force, u.ColdBoot))
 	}))
 	switch {
 	case err != nil:
@@ -305,28 +325,4 @@ func (o *Operations) waitForFallbackRemovalAndUncordon(ctx context.Context, run 
 		return err
 	}
 	return o.releaseCordon(ctx, run)
-}
-
-// hardwareModel names the server's hardware. Talos reboots without the firmware and boot loader, so a node may run well after an
-// upgrade and not survive the next power cut. The first server of each model therefore does a cold boot, once per version.
-
-func hardwareModel(s fleet.Server) string {
-	b := s.Facts.Board
-	if model := strings.TrimSpace(b.Vendor + " " + b.Product); model != "" {
-		return model
-	}
-	if model := strings.TrimSpace(s.Facts.Manufacturer + " " + s.Facts.Product); model != "" {
-		return model
-	}
-	return cmp.Or(s.Product, "server")
-}
-
-func coldBootKey(s fleet.Server, version string) string {
-	return fmt.Sprintf("booted-cold.%s.%s", version, hardwareModel(s))
-}
-
-// needsColdBoot reports whether no server of the same model is known to have booted the version through its firmware.
-func (o *Operations) needsColdBoot(ctx context.Context, s fleet.Server, version string) (bool, error) {
-	known, err := o.Store.Setting(ctx, coldBootKey(s, version))
-	return known == "", err
 }

@@ -26,7 +26,7 @@ type upgradePlan struct {
 	From               string   `json:"from"`
 	To                 string   `json:"to"`
 	FinalVersion       string   `json:"wanted,omitempty"` // set if To is only the next minor on the way
-	Image              string   `json:"image"`            // the installer image
+	Image              string   `json:"image"`            // the installer image; its name on the node once that has it
 	InstallerPulled    bool     `json:"fetched,omitempty"`
 	Schematic          string   `json:"schematic,omitempty"` // of the image; "" if unknown
 	Extensions         []string `json:"extensions,omitempty"`
@@ -37,6 +37,13 @@ type upgradePlan struct {
 	InOneCall          bool     `json:"whole,omitempty"`  // Talos installs and reboots by itself
 	ColdBoot           bool     `json:"cold,omitempty"`   // boot through the firmware
 
+	// Base is Image as it was chosen. If there are own extensions, the manager adds them to it. Plans of older releases lack these.
+	Base         string             `json:"base,omitempty"`
+	Architecture fleet.Architecture `json:"architecture,omitempty"`
+	Own          []fleet.Extension  `json:"own,omitempty"`
+	PreviousOwn  []string           `json:"ownBefore,omitempty"` // IDs
+
+	ownChanges    ownExtensionChanges
 	warnings      []error // about its machine config under the new Talos
 	schematicYAML string  // in the form that the factory accepts
 }
@@ -78,10 +85,14 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 	if err := o.chooseImage(ctx, req, &b, &u); err != nil {
 		return u, err
 	}
-	if u.UpToDate = u.UpToDate && u.From == u.To; u.UpToDate {
-		return u, nil
+	if err := o.chooseOwnExtensions(ctx, req, &b, &u); err != nil {
+		return u, err
 	}
-	if err := o.checkNoOtherTalosStaged(ctx, s, &u); err != nil {
+	u.UpToDate = u.UpToDate && u.From == u.To
+	if err := o.checkNoOtherTalosStaged(ctx, s, &u); err != nil || u.UpToDate {
+		return u, err
+	}
+	if err := o.checkOwnExtensions(ctx, req, &b, &u); err != nil {
 		return u, err
 	}
 	if err := o.checkUpgradeCompatible(ctx, req, &u); err != nil {
@@ -91,16 +102,27 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 	// Only Talos' own upgrade call keeps the kernel arguments that the machine config adds to the image's, as long as
 	// https://github.com/siderolabs/talos/issues/13967 is open.
 	u.InOneCall = machineconfig.IsNewerMinor("v1.13.0", u.From) || len(b.ConfigKernelArgs) > 0
-	u.ColdBoot, err = o.needsColdBoot(ctx, s, u.To)
+	u.ColdBoot, err = o.needsColdBoot(ctx, s, &u)
 	return u, err
 }
 
-// checkNoOtherTalosStaged refuses if another Talos is, or may be, waiting for the reboot.
+// checkNoOtherTalosStaged refuses if another Talos is, or may be, waiting for the reboot. A node that is up to date is refused only
+// if that reboot would change its own extensions.
 func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server, u *upgradePlan) error {
 	installer, err := o.lastInstallerRun(ctx, s)
-	if err != nil || installer.BootID != u.BootID || installer.WroteNothing || installer.hasEnded() && installer.Problem == "" && installer.Version == u.To {
+	if err != nil || installer.BootID != u.BootID || installer.WroteNothing {
 		return err
 	}
+	sameOwn, succeeded := slices.Equal(installer.Own, u.ownIDs()), installer.hasEnded() && installer.Problem == ""
+	sameBase := installer.Version == u.To && (installer.Base == "" || installer.Base == u.Base) // older releases recorded no base
+	switch {
+	case sameOwn && (u.UpToDate || succeeded && sameBase):
+		return nil
+	case !sameOwn && succeeded:
+		return fleet.Errorf(fleet.Refused, "Talos %s with %s is installed on %s already, and runs from its next reboot on", installer.Version, describeOwnExtensions(installer.Own), s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("give that up first: %s", fleet.Command("server rollback", s.Ref()))
+	}
+
 	state := "is installed on %s already, and runs from its next reboot on"
 	switch {
 	case !installer.hasEnded():

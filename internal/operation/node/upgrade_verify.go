@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -25,7 +26,17 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 	if err != nil {
 		return err
 	}
+	u, err := loadUpgradePlan(run)
+	if err != nil {
+		return err
+	}
+
 	s := req.Server
+	if len(u.Own) > 0 { // Talos fails before it could roll back
+		return pause.WithHint("look at the server's screen. If it restarts again and again, it cannot start the image with your extensions, and the previous Talos is still on its disk. "+
+			"Choose the other Talos entry in the boot menu, never the one that resets it. When it is up, make that entry the default: %s. Without a screen, see \"A node does not come back\" in docs/extensions.md",
+			fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
+	}
 	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and no rollback is possible. Reinstall it: %s, then %s, then %s",
 		hardRebootHint(s), operation.RetryCommand(run), fleet.Command("server leave", s.Ref(), "--lost"), fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Ref()))
 }
@@ -45,20 +56,14 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-
-	switch {
-	case b.Tag == u.From && u.From != u.To:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", req.Server.Name, b.Tag).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-			WithHint("see why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
-	case b.Tag != u.To:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
-	case u.Schematic != "" && b.Schematic != u.Schematic:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
+	if err := u.checkBooted(run, req, b); err != nil {
+		return err
 	}
+
 	run.Log(ctx, "it runs Talos %s", b.Tag)
+	if len(b.OwnExtensions) > 0 {
+		run.Log(ctx, "it has %s", describeOwnExtensions(b.OwnExtensions))
+	}
 	if lost := subtract(u.Extensions, append(slices.Clone(b.Extensions), u.RemovedExtensions...)); len(lost) > 0 {
 		run.Warn(ctx, "extensions that it had before, and has no more: %s", strings.Join(lost, ", "))
 	}
@@ -67,21 +72,47 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 	}
 
 	if u.ColdBoot {
-		if err := o.Store.SetSetting(ctx, coldBootKey(req.Server, u.To), req.Server.Name); err != nil {
+		if err := o.Store.SetSetting(ctx, coldBootKey(req.Server, &u), req.Server.Name); err != nil {
 			return err
 		}
 	}
-	if u.From != u.To {
+	provablyNew := u.From != u.To || u.changesOwnExtensions()
+	if provablyNew {
 		if err := o.markInstallSucceeded(ctx, req.Server, u.To); err != nil {
 			return err
 		}
 	}
-	if u.From != u.To || u.InOneCall { // otherwise recorded when the installer ended; if that was missed, it may have written nothing
-		if err := o.recordRollbackVersions(ctx, req.Server, rollbackVersions{From: u.To, To: u.From}); err != nil {
+	if provablyNew || u.InOneCall { // otherwise recorded when the installer ended; if that was missed, it may have written nothing
+		if err := o.recordRollbackVersions(ctx, req.Server, u.rollbackVersions()); err != nil {
 			return err
 		}
 	}
 	return o.Store.SetNodeVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
+}
+
+// checkBooted returns an error unless the node runs the planned version, own extensions and schematic.
+func (u *upgradePlan) checkBooted(run *workflow.Run, req operation.Request, b talos.BootInfo) error {
+	seeLogsAndRetry := fleet.Advicef("see why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
+	switch {
+	case b.Tag == u.From && u.From != u.To:
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", req.Server.Name, b.Tag).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
+	case b.Tag != u.To:
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
+	case !slices.Equal(b.OwnExtensions, u.ownIDs()):
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with %s, and should have %s: the new image was not installed, or did not start", req.Server.Name, b.Tag, describeOwnExtensions(b.OwnExtensions), describeOwnExtensions(u.ownIDs())).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
+	case u.Schematic != "" && b.Schematic != u.Schematic:
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
+	}
+	return nil
+}
+
+// rollbackVersions returns the two systems that the upgrade leaves on the disk.
+func (u *upgradePlan) rollbackVersions() rollbackVersions {
+	return rollbackVersions{From: u.To, FromOwn: u.ownIDs(), To: u.From, ToOwn: u.PreviousOwn}
 }
 
 // fallbackRemovalTimeout is how long a Ready node may take to consider itself ready and remove its fallback.

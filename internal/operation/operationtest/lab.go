@@ -27,6 +27,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/bootconfig"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -120,14 +121,7 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	renderer := patches.NewRenderer(l.Store, factory, 1<<24)
-	l.ConfigServer = httptest.NewUnstartedServer(&bootconfig.Handler{Store: l.Store, Renderer: renderer, Log: log, Now: l.Now})
-	l.ConfigServer.Listener.Close()
-	if l.ConfigServer.Listener, err = sim.World.Net.Listen("bootconfig.sim:80"); err != nil {
-		t.Fatal(err)
-	}
-
-	l.ConfigServer.Start()
-	t.Cleanup(l.ConfigServer.Close)
+	l.serveNodes(t, &bootconfig.Handler{Store: l.Store, Renderer: renderer, Log: log, Now: l.Now})
 	l.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: l, Factory: factory, Log: log, Now: time.Now}
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -138,9 +132,30 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now})
+	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now, Installers: l.NewInstallers(t)})
 	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Log: log, Now: time.Now}
 	return l
+}
+
+// serveNodes starts the manager's listener, with the routes that nodes use.
+func (l *Lab) serveNodes(t testing.TB, config http.Handler) {
+	t.Helper()
+	mux := http.NewServeMux()
+	mux.Handle("/", config)
+	mux.HandleFunc(operation.InstallerRoute, func(w http.ResponseWriter, r *http.Request) { l.Ops.ServeInstaller(w, r) })
+	l.ConfigServer = httptest.NewUnstartedServer(mux)
+	l.ConfigServer.Listener.Close()
+	var err error
+	if l.ConfigServer.Listener, err = l.Sim.World.Net.Listen("bootconfig.sim:80"); err != nil {
+		t.Fatal(err)
+	}
+	l.ConfigServer.Start()
+	t.Cleanup(l.ConfigServer.Close)
+}
+
+// NewInstallers returns a builder with an empty cache, as each replica has one.
+func (l *Lab) NewInstallers(t testing.TB) *installer.Builder {
+	return installer.New(installer.Options{Dir: t.TempDir(), Transport: l.HTTP.Transport, FactoryURL: l.Sim.FactoryURL(), OpenExtension: l.Store.OpenExtension})
 }
 
 // NewOperations registers all operations on a new runner, as the manager does at startup.
