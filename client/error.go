@@ -27,14 +27,15 @@ const (
 
 // Error is an error from the API, or from trying to reach it.
 type Error struct {
-	Status    int           `json:"-"` // HTTP status; 0 if there was no response
-	Kind      Kind          `json:"kind" enum:"invalid,not-found,conflict,forbidden,unauthorized,exhausted,unavailable,refused,internal"`
-	Message   string        `json:"message" doc:"what went wrong, and with what"`
-	Hint      string        `json:"hint,omitempty" doc:"what to do next"`
-	Way       string        `json:"way,omitempty" doc:"a request field that would make the request succeed if set to true: modernise, nextInstall"`
-	Places    []Place       `json:"places,omitempty" doc:"locations in patches that the message mentions, in order"`
-	Ambiguous *ResolvedName `json:"ambiguous,omitempty" doc:"a name in the request that means several servers, with these servers"`
-	Err       error         `json:"-"` // client-side cause; may be nil
+	Status    int                `json:"-"` // HTTP status; 0 if there was no response
+	Kind      Kind               `json:"kind" enum:"invalid,not-found,conflict,forbidden,unauthorized,exhausted,unavailable,refused,internal"`
+	Message   string             `json:"message" doc:"what went wrong, and with what"`
+	Hint      string             `json:"hint,omitempty" doc:"what to do next"`
+	Way       string             `json:"way,omitempty" doc:"a request field that would make the request succeed if set to true: modernise, nextInstall"`
+	Places    []Place            `json:"places,omitempty" doc:"locations in patches that the message mentions, in order"`
+	Ambiguous *ResolvedName      `json:"ambiguous,omitempty" doc:"a name in the request that means several servers, with these servers"`
+	Problems  []ExtensionProblem `json:"problems,omitempty" doc:"all errors and warnings of an uploaded extension"`
+	Err       error              `json:"-"` // client-side cause; may be nil
 }
 
 // Error returns the message without the hint.

@@ -9,7 +9,7 @@ import (
 // A client has bodyReadTimeout to send a request body, or each bodyChunkSize bytes of a long one.
 const (
 	bodyReadTimeout = 30 * time.Second
-	bodyChunkSize   = 4 << 20
+	bodyChunkSize   = 1 << 20
 )
 
 // limitBodyReadTime limits the time for reading request bodies without limiting handlers. huma's own deadline stays on the

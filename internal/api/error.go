@@ -15,6 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -41,6 +42,9 @@ func newErrorResponse(err error) *errorResponse {
 	resp := &errorResponse{Body: client.Error{Status: httpd.StatusForKind(kind), Kind: client.Kind(kind), Message: redacted.Error(), Hint: fleet.HintOf(redacted), Way: fleet.SuggestedFieldOf(redacted), Places: toPlaces(fleet.LocationsOf(redacted))}, headers: http.Header{}}
 	if a := fleet.AmbiguityOf(err); a != nil {
 		resp.Body.Ambiguous = new(toResolvedName(a.Name, a.Servers))
+	}
+	if lint, ok := errors.AsType[*extension.LintError](err); ok {
+		resp.Body.Problems = toExtensionProblems(lint.Problems)
 	}
 	if kind == fleet.Unauthorized {
 		resp.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)

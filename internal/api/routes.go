@@ -72,6 +72,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "plan", "POST /plan", "Show what a change would do to machine configs", a.planChange)
 
 	a.schematicRoutes(h)
+	a.extensionRoutes(h)
 
 	addRoute(a, h, "list-rules", "GET /rules", "List the label and taint rules", a.listRules)
 	addRoute(a, h, "create-rule", "POST /rules", "Create a label and taint rule", a.createRule, statusCreated)

@@ -14,7 +14,7 @@ import (
 )
 
 func (a *api) snapshotRoutes(h huma.API) {
-	data := map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}
+	data := binaryContent()
 	addRoute(a, h, "list-etcd-snapshots", "GET /clusters/{ref}/etcd/snapshots", "List the stored etcd snapshots of a cluster, newest first", a.listSnapshots)
 	addRoute(a, h, "take-etcd-snapshot", "POST /clusters/{ref}/etcd/snapshots", "Upload an etcd snapshot to recover the cluster from", a.uploadSnapshot, statusCreated, func(o *huma.Operation) {
 		o.RequestBody = &huma.RequestBody{Required: true, Content: data}
@@ -22,6 +22,10 @@ func (a *api) snapshotRoutes(h huma.API) {
 	addRoute(a, h, "get-etcd-snapshot", "GET /clusters/{ref}/etcd/snapshots/{id}", "Download an etcd snapshot, including its secrets", a.downloadSnapshot, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: data}
 	})
+}
+
+func binaryContent() map[string]*huma.MediaType {
+	return map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}
 }
 
 func (a *api) listSnapshots(ctx context.Context, in *ByRef) (*body[client.List[client.EtcdSnapshot]], error) {

@@ -143,6 +143,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	}
 	renderer := patches.NewRenderer(a.Store, factory, patches.DefaultCacheBytes)
 	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: drivers, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
+	a.Manager.ScratchDir = a.Settings.scratchDir()
 	if a.Images, err = a.newImageCache(ctx, o); err != nil {
 		return err
 	}

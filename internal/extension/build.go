@@ -111,6 +111,18 @@ func (e *Extension) buildImage(arch string) (Image, error) {
 // writeLayer writes the manifest and rootfs as a tar, in the layout that Talos' loader expects.
 func (e *Extension) writeLayer(to io.Writer, tree map[string]rootedFile) error {
 	w := tar.NewWriter(to)
+	if err := e.writeManifest(w); err != nil {
+		return err
+	}
+	for _, filePath := range slices.Sorted(maps.Keys(tree)) {
+		if err := e.writeFile(w, "rootfs", tree[filePath]); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+func (e *Extension) writeManifest(w *tar.Writer) error {
 	manifest, err := os.ReadFile(filepath.Join(e.dir, ManifestFile))
 	if err != nil {
 		return err
@@ -118,19 +130,13 @@ func (e *Extension) writeLayer(to io.Writer, tree map[string]rootedFile) error {
 	if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: ManifestFile, Mode: 0o644, Size: int64(len(manifest)), ModTime: time.Unix(0, 0)}); err != nil {
 		return err
 	}
-	if _, err := w.Write(manifest); err != nil {
-		return err
-	}
-	for _, filePath := range slices.Sorted(maps.Keys(tree)) {
-		if err := e.writeLayerFile(w, tree[filePath]); err != nil {
-			return err
-		}
-	}
-	return w.Close()
+	_, err = w.Write(manifest)
+	return err
 }
 
-func (e *Extension) writeLayerFile(w *tar.Writer, f rootedFile) error {
-	h := &tar.Header{Name: strings.TrimSuffix("rootfs"+f.path, "/"), Mode: tarMode(f.mode), ModTime: time.Unix(0, 0)}
+// writeFile writes a file below the given folder of the tar.
+func (e *Extension) writeFile(w *tar.Writer, folder string, f rootedFile) error {
+	h := &tar.Header{Name: strings.TrimSuffix(folder+f.path, "/"), Mode: tarMode(f.mode), ModTime: time.Unix(0, 0)}
 	switch {
 	case f.mode.IsDir():
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
@@ -142,6 +148,10 @@ func (e *Extension) writeLayerFile(w *tar.Writer, f rootedFile) error {
 	if err := w.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
 		return err
 	}
+	return e.copyContents(w, f)
+}
+
+func (e *Extension) copyContents(w io.Writer, f rootedFile) error {
 	in, err := os.Open(filepath.Join(e.dir, f.relativePath()))
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package extension
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -14,12 +13,15 @@ import (
 )
 
 // checkPaths reports files outside the paths that Talos allows. Like Talos, it only compares prefixes.
-func (e *Extension) checkPaths(talos targetVersions) Problems {
+func (e *Extension) checkPaths(talos targetVersions, o LintOptions) Problems {
 	allowed := talos.allowedPaths()
 	var problems Problems
 	for _, r := range e.roots {
 		for _, f := range r.files {
 			if f.mode.IsDir() || slices.ContainsFunc(allowed, func(p string) bool { return strings.HasPrefix(f.path, p) }) {
+				continue
+			}
+			if _, reported := findKernelFolder(f.path); reported && !o.ForImager {
 				continue
 			}
 			p := Problem{File: r.name + f.path, Text: "an extension may not have a file here", Hint: "put it below /usr/local"}
@@ -32,6 +34,20 @@ func (e *Extension) checkPaths(talos targetVersions) Problems {
 				}
 			}
 			problems = append(problems, p)
+		}
+	}
+	return problems
+}
+
+// checkOverlays reports files and links of an architecture that take the place of a folder in rootfs.
+func (e *Extension) checkOverlays() Problems {
+	var problems Problems
+	shared := e.filesForArch("")
+	for _, r := range e.roots {
+		for _, f := range r.files {
+			if below, ok := shared[f.path]; ok && below.mode.IsDir() && !f.mode.IsDir() {
+				problems = append(problems, Problem{File: r.name + f.path, Text: "it cannot replace the folder " + below.relativePath(), Hint: "remove one of them"})
+			}
 		}
 	}
 	return problems
@@ -71,7 +87,7 @@ func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Prob
 			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link leads to " + resolvedPath + ", where the extension has no file", Hint: "put the file itself here"})
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(e.dir, resolved.relativePath()))
+		text, err := e.readYAML(resolved.relativePath())
 		if err != nil {
 			problems = append(problems, Problem{File: f.relativePath(), Text: err.Error()})
 			continue

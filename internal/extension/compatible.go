@@ -1,6 +1,9 @@
 package extension
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/blang/semver/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -32,4 +35,22 @@ func CheckTalos(e fleet.Extension, talosVersion string) error {
 // releaseOf drops the pre-release and build parts of a version.
 func releaseOf(v semver.Version) semver.Version {
 	return semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}
+}
+
+// minTalos returns the oldest Talos version that accepts the extension's paths and services, and the file or field that the
+// version before it rejects. Both are "" if all known versions accept them.
+func (e *Extension) minTalos() (version, reason string) {
+	for _, v := range slices.Backward(knownMinors()) {
+		talos := targetVersions{v, true}
+		for _, p := range append(e.checkPaths(talos, LintOptions{}), e.checkServices(talos)...) {
+			if p.Warning {
+				continue
+			}
+			if reason = p.File; p.Field != "" {
+				reason = p.Field + " in " + p.File
+			}
+			return fmt.Sprintf("v%d.%d.0", v.Major, v.Minor+1), reason
+		}
+	}
+	return "", ""
 }

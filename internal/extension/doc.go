@@ -10,6 +10,7 @@
 //
 // Init creates such a directory. Lint reports, by file, line and field, everything that would make Talos reject the extension or
 // keep its service from starting. Build makes reproducible images, which Images.Write stores and Images.Push uploads.
+// For the manager's own installers, LintArchive reads an uploaded directory, Record identifies it, and WriteSquashfs packs it.
 //
 // Talos' own types, loader and validation (machinery's packages extensions and extensions/services) decide what is valid. Our
 // checks run first, because Talos stops at the first error, reports no line numbers, ignores unknown fields, and logs a

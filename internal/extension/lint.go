@@ -28,6 +28,8 @@ type Extension struct {
 
 	dir   string
 	roots []rootFS
+	// modeOf returns the mode of a file by its path in dir. It is nil if the modes on disk are the real ones.
+	modeOf func(name string) fs.FileMode
 }
 
 // rootFS is one root file system of an extension, either shared or for one architecture.
@@ -49,6 +51,8 @@ type file struct {
 // LintOptions are the options of Lint.
 type LintOptions struct {
 	Talos string // version it must work on; "" uses the manifest's range
+	// ForImager allows what only Talos' imager can put into an installer: firmware, and modules for a kernel of one's own.
+	ForImager bool
 }
 
 // Lint reads an extension and returns all its problems. The error is non-nil only if the extension cannot be read; use
@@ -68,15 +72,16 @@ func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
 			WithHint("make one with: talos-manager extension init NAME")
 	}
 	e := &Extension{dir: dir}
-	problems, err := e.readManifest(&talos)
-	if err != nil {
-		return nil, nil, err
-	}
+	problems, err := e.lint(talos, o)
+	return e, problems, err
+}
 
+func (e *Extension) lint(talos targetVersions, o LintOptions) (Problems, error) {
+	problems := e.readManifest(&talos)
 	for _, arch := range append([]string{""}, Architectures()...) {
 		found, err := e.readRoot(arch)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		problems = append(problems, found...)
 	}
@@ -85,34 +90,38 @@ func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
 		problems = append(problems, Problem{File: "rootfs", Text: "there is no such folder", Hint: "make it; the files of the extension go below it"})
 	}
 	e.Architectures = e.supportedArchitectures()
-	problems = append(problems, e.checkPaths(talos)...)
+	if !o.ForImager {
+		problems = append(problems, e.checkInstallable()...)
+	}
+	problems = append(problems, e.checkOverlays()...)
+	problems = append(problems, e.checkPaths(talos, o)...)
 	problems = append(problems, e.checkServices(talos)...)
 	if problems.Err() == nil {
 		problems = append(problems, e.runTalosValidation(talos)...)
 	}
 
-	return e, problems, nil
+	return problems, nil
 }
 
-func (e *Extension) readManifest(talos *targetVersions) (Problems, error) {
-	text, err := os.ReadFile(filepath.Join(e.dir, ManifestFile))
+func (e *Extension) readManifest(talos *targetVersions) Problems {
+	text, err := e.readYAML(ManifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Problems{{File: ManifestFile, Text: "there is no such file", Hint: "talos-manager extension init NAME writes one"}}, nil
+		return Problems{{File: ManifestFile, Text: "there is no such file", Hint: "talos-manager extension init NAME writes one"}}
 	}
 	if err != nil {
-		return nil, err
+		return Problems{{File: ManifestFile, Text: err.Error()}}
 	}
 
 	m, d := parseManifest(text)
 	e.Manifest = m
 	inRange, err := parseVersionRange(m.Metadata.Compatibility.Talos.Version)
 	if m.Metadata.Compatibility.Talos.Version == "" || err != nil {
-		return d.problems, nil
+		return d.problems
 	}
 
 	problem := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
 	switch v := talos.oldest; {
-	case talos.explicit && !inRange(semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}):
+	case talos.explicit && !inRange(releaseOf(v)):
 		problem.Text = fmt.Sprintf("%q leaves out Talos v%s", m.Metadata.Compatibility.Talos.Version, v)
 		problem.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
 		d.problems = append(d.problems, problem)
@@ -125,7 +134,17 @@ func (e *Extension) readManifest(talos *targetVersions) (Problems, error) {
 		}
 	}
 
-	return d.problems, nil
+	return d.problems
+}
+
+// readYAML reads a manifest or a service file. The limit keeps an upload from filling the manager's memory.
+func (e *Extension) readYAML(name string) ([]byte, error) {
+	const limit = 1 << 20
+	file := filepath.Join(e.dir, name)
+	if info, err := os.Stat(file); err == nil && (!info.Mode().IsRegular() || info.Size() > limit) {
+		return nil, errors.New("it must be a file of at most 1 MiB")
+	}
+	return os.ReadFile(file)
 }
 
 func (e *Extension) supportedArchitectures() []string {

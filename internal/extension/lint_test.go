@@ -50,8 +50,15 @@ func TestEachFaultOfAnExtensionIsReported(t *testing.T) {
 		{"a range of the future", change("manifest.yaml", ">= v1.6.0", ">= v2.0.0"), "", `warning: manifest.yaml: metadata.compatibility.talos.version: ">= v2.0.0" leaves out every Talos`, ">= v1.9.0"},
 
 		{"a file where none may be", withFile(fine, "rootfs/etc/passwd", "root"), "", "rootfs/etc/passwd: an extension may not have a file here", "below /usr/local"},
-		{"a path of old", withFile(fine, "rootfs/lib/firmware/a", "x"), "", "rootfs/lib/firmware/a: an extension may not have a file here", "since Talos v1.10.0 it is /usr/lib/firmware/a"},
-		{"a path of new", withFile(fine, "rootfs/usr/lib/firmware/a", "x"), "v1.9.6", "rootfs/usr/lib/firmware/a: an extension may not have a file here", "before Talos v1.10.0 it is /lib/firmware/a"},
+		{"a path of old", withFile(fine, "rootfs/usr/etc/udev/rules.d/a", "x"), "", "rootfs/usr/etc/udev/rules.d/a: an extension may not have a file here", "since Talos v1.9.0 it is /usr/lib/udev/rules.d/a"},
+		{"a path of new", withFile(fine, "rootfs/usr/bin/ldconfig", "x"), "v1.9.6", "rootfs/usr/bin/ldconfig: an extension may not have a file here", "before Talos v1.10.0 it is /sbin/ldconfig"},
+		{"a kernel module", withFile(fine, "rootfs/usr/lib/modules/6.18.1-talos/extras/a.ko", "x"), "", "rootfs/usr/lib/modules: Talos loads only kernel modules that were signed", "official extension"},
+		{"a kernel module of old", withFile(fine, "rootfs/lib/modules/6.1.1-talos/a.ko", "x"), "v1.9.6", "rootfs/lib/modules: Talos loads only kernel modules that were signed", "official extension"},
+		{"firmware", withFile(fine, "rootfs-amd64/usr/lib/firmware/a.bin", "x"), "", "rootfs-amd64/usr/lib/firmware: the kernel reads firmware before", "official extension"},
+		{"microcode", withFile(fine, "rootfs/usr/lib/firmware/amd-ucode/microcode_amd.bin", "x"), "", "rootfs/usr/lib/firmware/amd-ucode: CPU microcode", "siderolabs/amd-ucode"},
+		{"the name of the factory's extension", change("manifest.yaml", "name: hello-world", "name: schematic"), "", "manifest.yaml: metadata.name: the image factory adds", "another name"},
+		{"a huge manifest", withFile(fine, "manifest.yaml", manifest+strings.Repeat("#", 1<<20)), "", "manifest.yaml: it must be a file of at most 1 MiB", ""},
+		{"a file in place of a folder", withFile(fine, "rootfs-amd64/usr/local/lib", "x"), "", "rootfs-amd64/usr/local/lib: it cannot replace the folder rootfs/usr/local/lib", "remove one"},
 		{"a whiteout", withFile(fine, containerRootDir+".wh.hello", "x"), "", containerRootDir + ".wh.hello: in an image this name removes files", "another name"},
 		{"a link that leads out", withFile(fine, containerRootDir+"out -> ../../../../../../../etc/passwd", "-"), "", containerRootDir + "out: the symbolic link to ../../../../../../../etc/passwd leads out", "from the root"},
 		{"a link that leads out on the way", withFile(fine, "rootfs/usr/local/a -> ../../../x/../usr", "-"), "", "rootfs/usr/local/a: the symbolic link to", "from the root"},
@@ -138,11 +145,11 @@ func TestSpecialFilesAreRefused(t *testing.T) {
 }
 
 func TestAnExtensionNeedsNoService(t *testing.T) {
-	e, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/usr/lib/firmware/a.bin": "x"}), LintOptions{Talos: "1.14.1"})
+	e, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/usr/lib/firmware/a.bin": "x"}), LintOptions{Talos: "1.14.1", ForImager: true})
 	if len(problems) > 0 || len(e.Services) > 0 || !slices.Equal(e.Architectures, []string{"amd64", "arm64"}) {
 		t.Error(e, problems)
 	}
-	if _, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/lib/firmware/a.bin": "x"}), LintOptions{Talos: "v1.9.6"}); len(problems) > 0 {
+	if _, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/lib/firmware/a.bin": "x"}), LintOptions{Talos: "v1.9.6", ForImager: true}); len(problems) > 0 {
 		t.Errorf("as old Talos has it: %v", problems)
 	}
 }

@@ -3,6 +3,8 @@ package extension
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -55,3 +57,38 @@ func (ps Problems) Warnings() Problems {
 	}
 	return warnings
 }
+
+// LintError refuses an extension. Unlike Problems.Err it is one error, for answers that have a single message and hint.
+type LintError struct {
+	Problems Problems // errors and warnings
+	err      *fleet.Error
+}
+
+// maxProblemsInMessage keeps a folder in the wrong place, with thousands of files, from filling a terminal.
+const maxProblemsInMessage = 20
+
+// NewLintError returns a *LintError, or nil if all problems are warnings.
+func NewLintError(ps Problems) error {
+	errs := slices.DeleteFunc(slices.Clone(ps), func(p Problem) bool { return p.Warning })
+	switch len(errs) {
+	case 0:
+		return nil
+	case 1:
+		return &LintError{ps, &fleet.Error{Kind: fleet.Invalid, Text: errs[0].Error(), Hint: errs[0].Hint}}
+	}
+
+	lines := []string{fmt.Sprintf("the extension has %d errors:", len(errs))}
+	for _, p := range errs[:min(len(errs), maxProblemsInMessage)] {
+		lines = append(lines, "  "+p.Error())
+		if p.Hint != "" {
+			lines = append(lines, "    "+p.Hint)
+		}
+	}
+	if more := len(errs) - maxProblemsInMessage; more > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more", more))
+	}
+	return &LintError{ps, &fleet.Error{Kind: fleet.Invalid, Text: strings.Join(lines, "\n"), Hint: "correct them, and upload it again"}}
+}
+
+func (e *LintError) Error() string { return e.err.Error() }
+func (e *LintError) Unwrap() error { return e.err }

@@ -43,6 +43,9 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 			return err
 		}
 		f := file{path: path.Join("/", filepath.ToSlash(rel)), mode: info.Mode(), size: info.Size()}
+		if e.modeOf != nil {
+			f.mode = f.mode.Type() | e.modeOf(name+f.path)&^fs.ModeType
+		}
 		if p := f.inspect(diskPath); p != nil {
 			p.File = name + strings.TrimSuffix(f.path, "/")
 			problems = append(problems, *p)

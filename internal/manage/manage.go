@@ -1,4 +1,4 @@
-// Package manage implements user changes to records: accounts, servers and their assignments, clusters, schematics and rules.
+// Package manage implements user changes to records: accounts, servers and their assignments, clusters, schematics, extensions and rules.
 // Every change is validated before it is written, and recorded in the audit log. Package patches owns the inputs of machine
 // configs and checks how a change to these records affects them.
 //
@@ -26,6 +26,8 @@ type Manager struct {
 	Now             func() time.Time
 	// Images holds the configured disk images that replace the image factory's, by architecture.
 	Images map[fleet.Architecture]string
+	// ScratchDir is the folder in which uploads are unpacked. If empty, it is the system's folder for temporary files.
+	ScratchDir string
 	// SyncAccount lists the servers of a new account immediately. If nil, they appear after the next periodic sync.
 	SyncAccount func(ctx context.Context, accountID string) error
 	// OnAssigned inspects a newly assigned server, which may already run as a node of its cluster. If nil, that is detected later.

@@ -1,12 +1,20 @@
 package reconcile
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
-// Prune deletes old events and operations.
+// Prune deletes old events and operations, and the extensions that nothing uses.
 func (r *Reconciler) Prune(ctx context.Context) error {
 	events, operations, err := r.Store.Prune(ctx, r.Now().Add(-r.HistoryMaxAge), r.HistoryMaxCount)
 	if events+operations > 0 {
 		r.Log.Info("deleted old records", "events", events, "operations", operations)
 	}
-	return err
+
+	extensions, extensionsErr := r.Store.PruneExtensions(ctx)
+	if len(extensions) > 0 {
+		r.Log.Info("deleted unused extensions", "extensions", extensions)
+	}
+	return errors.Join(err, extensionsErr)
 }

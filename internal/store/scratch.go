@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// An unfinished backup lives in its own scratch directory. A killed process leaves that behind, with records that may not be encrypted.
+// An unfinished backup or upload lives in its own scratch directory. A killed process leaves that behind, with data that may not be encrypted.
 
 const (
 	scratchPrefix     = ".backup-" // of the directory names
@@ -19,7 +19,7 @@ const (
 // ScratchFile is the name of a not yet encrypted backup in a scratch directory.
 const ScratchFile = "plain.db"
 
-// NewScratchDir creates a directory for an unfinished backup, which the caller must remove. It first removes abandoned ones.
+// NewScratchDir creates a directory for an unfinished backup or upload, which the caller must remove. It first removes abandoned ones.
 func NewScratchDir(parent string) (string, error) {
 	_ = RemoveAbandonedScratchDirs(parent) // the manager reports it if this fails
 	folder, err := os.MkdirTemp(parent, scratchPrefix)

@@ -1,0 +1,57 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+)
+
+// OwnExtension is a system extension that was uploaded to the manager. Extension describes the official ones.
+type OwnExtension struct {
+	ID            string           `json:"id" doc:"the name, a dot and 16 digits of the digest; nodes report it"`
+	Name          string           `json:"name"`
+	Version       string           `json:"version"`
+	Author        string           `json:"author,omitempty"`
+	Description   string           `json:"description,omitempty"`
+	Digest        string           `json:"digest" doc:"SHA-256 of the manifest and all files, in hex"`
+	TalosVersions string           `json:"talosVersions,omitempty" doc:"the range of Talos versions in its manifest"`
+	MinTalos      string           `json:"minTalos,omitempty" doc:"the oldest Talos version that accepts its files"`
+	Services      []string         `json:"services,omitempty" doc:"as Talos names them: ext-hello"`
+	Sizes         map[string]int64 `json:"sizes" doc:"bytes that it takes on a node, for each supported architecture"`
+	Clusters      []Ref            `json:"clusters,omitempty" doc:"clusters whose nodes should run it"`
+	Servers       []Ref            `json:"servers,omitempty" doc:"servers that should run it by a setting of their own"`
+	CreatedAt     time.Time        `json:"createdAt"`
+}
+
+// AddedExtension is the answer to an upload.
+type AddedExtension struct {
+	OwnExtension
+	Warnings []ExtensionProblem `json:"warnings,omitempty"`
+}
+
+// ExtensionProblem is a finding of `extension lint`.
+type ExtensionProblem struct {
+	Warning bool   `json:"warning,omitempty"`
+	File    string `json:"file,omitempty" doc:"relative to the extension's folder"`
+	Line    int    `json:"line,omitempty"`
+	Field   string `json:"field,omitempty" doc:"container.mounts[0].source"`
+	Text    string `json:"text"`
+	Hint    string `json:"hint,omitempty" doc:"what to write instead"`
+}
+
+// AddExtension uploads a tar, tar.gz or zip of an extension's folder. It changes no node. If the extension has errors, Error.Problems
+// lists them.
+func (c *Client) AddExtension(ctx context.Context, archive io.Reader) (e AddedExtension, err error) {
+	return e, c.call(ctx, http.MethodPost, apiPath("/extensions"), nil, archive, &e)
+}
+
+// OwnExtensions lists the uploaded extensions by name. Among those of one name, the newest upload comes first.
+func (c *Client) OwnExtensions(ctx context.Context) (l List[OwnExtension], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/extensions"), nil, nil, &l)
+}
+
+// OwnExtension returns the extension with this ID or digest, or the newest upload with this name.
+func (c *Client) OwnExtension(ctx context.Context, ref string) (e OwnExtension, err error) {
+	return e, c.call(ctx, http.MethodGet, apiPath("/extensions/%s", ref), nil, nil, &e)
+}
