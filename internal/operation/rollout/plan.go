@@ -30,6 +30,7 @@ type Change struct {
 	Summary           string // without what happens to its pods
 	GoesDown          bool   // the node is down for a while
 	ChangesNetwork    bool   // so it can cut the node off
+	NewImage          string // identifies the image that the manager builds for it; "" if there is none
 	NeedsAnotherRound bool
 	Notes             []string // shown once for the whole roll-out
 	Warnings          []string // the sentences that a person must see before confirming
@@ -136,6 +137,9 @@ func (c *Controller) PlanNodes(ctx context.Context, req operation.Request, spec 
 		}
 		if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(previewCtx, servers[i]) {
 			p.ChangesNetwork, p.Notes = true, append(p.Notes, stagedNetworkNote)
+		}
+		if p.NewImage != "" {
+			p.Notes = append(p.Notes, newImageNote)
 		}
 		all[i] = p
 	})
@@ -321,7 +325,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {
-		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, Hostname: p.Request.Server.Assignment.Hostname, ChangesNetwork: p.ChangesNetwork})
+		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, Hostname: p.Request.Server.Assignment.Hostname, ChangesNetwork: p.ChangesNetwork, NewImage: p.NewImage})
 		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
 	}
 	if len(planned) == 0 {

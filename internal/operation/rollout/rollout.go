@@ -28,6 +28,7 @@ type Spec struct {
 	Preview          func(ctx context.Context, whole any, in operation.Request) (Change, error)
 	CompareStep      string // name of the step that chooses the nodes
 	UpToDateText     string // ends the sentence "The nodes of prod …" if no node needs anything
+	InstallStep      string // the step from which a node may have its Change.NewImage on the disk
 	RecompareOnRetry bool   // all nodes are compared again, because finished nodes then need nothing
 }
 
@@ -45,12 +46,18 @@ func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Opera
 		if !operation.HasReachedStep(op, spec.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
 		}
+		state, err := c.State(ctx, op.ID)
+		if err != nil {
+			return "", nil, err
+		}
+		if err := c.checkFirstNodesAnswer(ctx, op, spec, state); err != nil {
+			return "", nil, err
+		}
 		if err := c.ClearPauseAndStop(ctx, op.ID); err != nil {
 			return "", nil, err
 		}
-		state, err := c.State(ctx, op.ID)
-		if err != nil || spec.RecompareOnRetry || len(state.Nodes) == 0 {
-			return spec.CompareStep, operation.ValuesToClear(StateKey), err
+		if spec.RecompareOnRetry || len(state.Nodes) == 0 {
+			return spec.CompareStep, operation.ValuesToClear(StateKey), nil
 		}
 		state.Round, state.AskingAbout, state.Gates = fleet.NewID(), "", GateState{UnreadyBefore: state.Gates.UnreadyBefore, PodsCounted: state.Gates.PodsCounted}
 		for _, i := range state.IndexesWithStatus(NodeActive, NodeFailed) {

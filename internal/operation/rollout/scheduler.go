@@ -119,6 +119,7 @@ func (sc *scheduler) refreshNodes(ctx context.Context) error {
 			sc.run.Log(ctx, "%s is done", n.Name)
 		case fleet.Failed, fleet.Cancelled:
 			n.Status, n.Reason = NodeFailed, fmt.Sprintf("its %s %s", sc.Verb.Noun, operation.DescribeOutcome(op))
+			n.ImageFailed = sc.mayHaveNewImage(*n, op)
 		case fleet.Asking:
 			if !before.QuestionLogged {
 				sc.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
@@ -194,13 +195,16 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 }
 
 // canStartAlongside reports whether a node may go down while others are. Only workers in one location may, up to the limit. A
-// network change goes to a single node first.
+// network change and a new image go to a single node first.
 func (sc *scheduler) canStartAlongside(ctx context.Context, n *Node, s fleet.Server, active []int) (bool, error) {
 	if len(active) == 0 {
 		return true, nil
 	}
 	proven := slices.ContainsFunc(sc.state.Nodes, func(o Node) bool { return o.ChangesNetwork && o.Status == NodeDone })
 	if len(active) >= sc.maxUnavailable || s.Assignment.Role == fleet.ControlPlane || n.ChangesNetwork && !proven {
+		return false, nil
+	}
+	if sc.state.isFirstWithImage(*n) || sc.state.isFirstWithImage(sc.state.Nodes[active[0]]) {
 		return false, nil
 	}
 	other, err := sc.c.ops.Store.Server(ctx, sc.state.Nodes[active[0]].ServerID)
@@ -264,7 +268,9 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 		n.Status = NodeActive
 		return sc.save(ctx)
 	case answerSkip:
-		return sc.skipNode(ctx, n, n.Reason)
+		if !sc.state.blocksOthers(*n) {
+			return sc.skipNode(ctx, n, n.Reason)
+		}
 	}
 	return fleet.Errorf(fleet.Refused, "ended at %s: %s", n.Name, n.Reason).
 		WithHint("see what stopped it: %s. To continue with the nodes that are left: %s", fleet.Command("operation show", n.OperationID), operation.RetryCommand(sc.run))
@@ -284,8 +290,13 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 	if op, err := sc.c.ops.Store.Operation(ctx, n.OperationID); err == nil && op.Hint != "" {
 		hint = " " + fleet.AsSentence(op.Hint)
 	}
-	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again; %s to continue with the others; %s to end this here.",
-		q.Title, fleet.AsSentence(n.Reason), hint, sc.describePending(), answerRetry, n.Name, answerSkip, answerStop)
+	pending, skip := sc.describePending(), "; "+answerSkip+" to continue with the others"
+	if sc.state.blocksOthers(*n) {
+		q.Answers, q.Choices = []string{answerRetry, answerStop}, q.Choices[:2]
+		q.Detail, pending, skip = q.Detail+" "+firstNodeFailedNote, pending+" "+firstNodeFailedNote, ""
+	}
+	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again%s; %s to end this here.",
+		q.Title, fleet.AsSentence(n.Reason), hint, pending, answerRetry, n.Name, skip, answerStop)
 	return q
 }
 
@@ -330,6 +341,7 @@ func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err er
 		i := slices.IndexFunc(sc.state.Nodes, func(n Node) bool { return n.ServerID == p.Request.Server.ID && n.Status == NodeDone })
 		if i >= 0 {
 			sc.state.Nodes[i].Status, sc.state.NeedsAnotherRound = NodePending, sc.state.NeedsAnotherRound || p.NeedsAnotherRound
+			sc.state.Nodes[i].NewImage, sc.state.Nodes[i].ImageFailed = p.NewImage, false
 		}
 	}
 	if anotherRound = len(sc.state.IndexesWithStatus(NodePending)) > 0; anotherRound {

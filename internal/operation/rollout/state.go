@@ -17,6 +17,8 @@ type Node struct {
 	Reason         string     `json:"why,omitempty"`       // why it was left out or has failed
 	QuestionLogged bool       `json:"asked,omitempty"`     // the log already shows its operation's question
 	ChangesNetwork bool       `json:"network,omitempty"`
+	NewImage       string     `json:"image,omitempty"`       // see Change
+	ImageFailed    bool       `json:"imageFailed,omitempty"` // its operation failed after it had begun to install NewImage
 }
 
 // NodeName returns the node's name if it differs from its server's, or else "".
