@@ -19,7 +19,10 @@ import (
 func (a *api) verbRoutes(h huma.API) {
 	for _, v := range append(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster)...) {
 		name, path := v.Name()+"-"+string(v.Target()), "POST /"+string(v.Target())+"s/{ref}/"+v.Path()
-		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.Target()) {
+		switch noun, verb, _ := strings.Cut(v.Command(), " "); {
+		case v.TargetFlag:
+			name += "-" + noun
+		case noun != string(v.Target()):
 			name = verb + "-" + noun
 		}
 		describe := func(o *huma.Operation) {

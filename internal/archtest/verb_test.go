@@ -19,7 +19,12 @@ func TestOperationKindsAreNotHardCoded(t *testing.T) {
 	named := func(path, name string) {
 		for _, v := range described {
 			own := strings.ReplaceAll(v.Name(), "-", "_") // its files are reboot.go and reboot_more.go
-			if name != v.Kind && !strings.EqualFold(name, "verb."+strings.ReplaceAll(v.Name(), "-", "")) {
+			variable := strings.ReplaceAll(v.Name(), "-", "")
+			if v.TargetFlag { // verb.InstallClusterExtension, in extension.go
+				own, _, _ = strings.Cut(v.Path(), "/")
+				variable += string(v.Target()) + own
+			}
+			if name != v.Kind && !strings.EqualFold(name, "verb."+variable) {
 				continue
 			}
 			lists := []string{filepath.Join("internal", "verb", "verb.go"), filepath.Join("internal", "operation", "definition.go")}

@@ -35,7 +35,7 @@ const policyRetryDelay = 10 * time.Minute
 // policyInputs holds the facts that a policy decides on.
 type policyInputs struct {
 	newest           string            // newest Talos of the channel; "" if the cluster has it
-	heldBack string // a sentence on a newer one that an own extension does not fit, or ""
+	heldBack         string            // a sentence on a newer one that an own extension does not fit, or ""
 	active           []fleet.Operation // the cluster's running or waiting upgrades
 	last             fleet.Operation   // the last roll-out that the policy started
 	canaryCluster    fleet.Cluster     // must run a version first

@@ -56,8 +56,15 @@ func rewriteOptions(req Request, source verb.Source, rewrite func(string) (strin
 	return options.Interface(), nil
 }
 
-// optionsToStore returns the options of req with the ID of the new server, if they name one.
-func (r *Runner) optionsToStore(ctx context.Context, req Request) (any, error) {
+// optionsToStore returns the options of req with the ID of the new server or the uploaded extension, if they name one.
+func (r *Runner) optionsToStore(ctx context.Context, req Request) (_ any, err error) {
+	req.Options, err = rewriteOptions(req, verb.UploadedExtensions, func(ref string) (string, error) {
+		e, err := r.Store.Extension(ctx, ref)
+		return e.ID(), err
+	})
+	if err != nil {
+		return nil, err
+	}
 	return rewriteOptions(req, verb.FreeServers, func(ref string) (string, error) {
 		s, err := r.Store.Server(ctx, ref)
 		return s.ID, err

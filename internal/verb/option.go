@@ -54,6 +54,8 @@ const (
 	ControlPlanes           Source = "control planes"
 	Volumes                 Source = "volumes"
 	Disks                   Source = "disks"
+	UploadedExtensions      Source = "uploaded extension"
+	InstalledExtensions     Source = "installed extension" // in the settings of the target
 )
 
 // Confirmation is embedded in the options of operations that ask before they start.

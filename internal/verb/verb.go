@@ -73,6 +73,9 @@ type Verb struct {
 
 	// NowSubcommand appends "now" to a command that has siblings: "cluster backup now".
 	NowSubcommand bool
+	// TargetFlag marks operations on servers and on clusters that share a command, which names the target with --server or
+	// --cluster. That command is not generated.
+	TargetFlag bool
 	// HandWritten marks operations whose route, command and form predate these descriptions and are not generated.
 	HandWritten bool
 }
@@ -121,7 +124,7 @@ type CancelEffect struct {
 }
 
 // registry holds all operations in display order.
-var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
+var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
 
 // All returns all operations in display order.
 func All() []Verb { return slices.Clone(registry) }
@@ -176,12 +179,16 @@ func (v Verb) Path() string {
 	return strings.ReplaceAll(path, ".", "/")
 }
 
-// Command returns the CLI command, e.g. "server reboot" or "etcd defragment".
+// Command returns the words of the CLI command before the target's name: "server reboot", "etcd defragment" or
+// "extension install --cluster".
 func (v Verb) Command() string {
 	words := strings.Split(v.Kind, ".")
 	command := strings.Join(words[max(0, len(words)-2):], " ")
 	if v.NowSubcommand {
 		command += " now"
+	}
+	if v.TargetFlag {
+		command += " --" + string(v.Target())
 	}
 	return command
 }

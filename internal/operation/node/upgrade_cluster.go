@@ -16,10 +16,7 @@ import (
 )
 
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
-	series := rollout.Spec{
-		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDateText: "run that Talos already", RecompareOnRetry: true, Preview: o.previewUpgrade,
-		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
-	}
+	series := o.upgradeRollout()
 	return operation.Definition{
 		Verb: verb.UpgradeCluster, OnCancel: cancelChildren, TextChanges: o.previewClusterManifestChanges,
 		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
@@ -85,6 +82,13 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 			}
 			return q, err
 		},
+	}
+}
+
+func (o *Operations) upgradeRollout() rollout.Spec {
+	return rollout.Spec{
+		Verb: verb.Upgrade, CompareStep: "choose the nodes", InstallStep: "install Talos", UpToDateText: "run that Talos already", RecompareOnRetry: true, Preview: o.previewUpgrade,
+		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
 	}
 }
 
@@ -162,15 +166,22 @@ func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.
 }
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
-func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (rollout.Change, error) {
 	if req.Options.(verb.UpgradeOptions).To != verb.Current && machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
 		return rollout.Change{UpToDate: true}, nil
 	}
 	u, err := o.planUpgrade(ctx, req)
 	if err != nil {
-		return change, err
+		return rollout.Change{}, err
 	}
-	change.UpToDate, change.GoesDown, change.NeedsAnotherRound = u.UpToDate, true, u.FinalVersion != ""
+	return u.rolloutChange(), nil
+}
+
+func (u upgradePlan) rolloutChange() rollout.Change {
+	change := rollout.Change{UpToDate: u.UpToDate, GoesDown: true, NeedsAnotherRound: u.FinalVersion != ""}
+	if len(u.Own) > 0 {
+		change.NewImage = fmt.Sprint(u.Base, " ", u.Architecture, " ", u.ownIDs())
+	}
 	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic or own extensions change
 		change.Summary = fmt.Sprintf("Talos %s is reinstalled.", to)
 	} else {
@@ -186,5 +197,5 @@ func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Re
 	u.To, u.FinalVersion, u.ColdBoot = cmp.Or(u.FinalVersion, u.To), "", false
 	change.Warnings = u.risks()
 	change.Notes = slices.Concat(change.Notes, change.Warnings, u.notes())
-	return change, nil
+	return change
 }

@@ -43,9 +43,10 @@ type upgradePlan struct {
 	Own          []fleet.Extension  `json:"own,omitempty"`
 	PreviousOwn  []string           `json:"ownBefore,omitempty"` // IDs
 
-	ownChanges    ownExtensionChanges
-	warnings      []error // about its machine config under the new Talos
-	schematicYAML string  // in the form that the factory accepts
+	otherSchematic bool // the node does not run the schematic of Base, or that is unknown
+	ownChanges     ownExtensionChanges
+	warnings       []error // about its machine config under the new Talos
+	schematicYAML  string  // in the form that the factory accepts
 }
 
 const upgradeKey = "upgrade"
@@ -69,6 +70,9 @@ func (u *upgradePlan) upToDateMessage(req operation.Request) string {
 
 // planUpgrade decides what a node is upgraded to, and refuses what it would reject or not survive. It changes nothing.
 func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u upgradePlan, err error) {
+	if options, ok := req.Options.(verb.ExtensionOptions); ok {
+		req.Kind, req.Options = verb.Upgrade.Kind, options.NodeOptions()
+	}
 	s := req.Server
 	if err := checkIsKubernetesNode(ctx, req); err != nil {
 		return u, err
@@ -85,6 +89,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 	if err := o.chooseImage(ctx, req, &b, &u); err != nil {
 		return u, err
 	}
+	u.otherSchematic = !u.UpToDate
 	if err := o.chooseOwnExtensions(ctx, req, &b, &u); err != nil {
 		return u, err
 	}

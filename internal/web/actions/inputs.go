@@ -145,6 +145,10 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 		return s.snapshotChoices(ctx, req.cluster)
 	case verb.ControlPlanes, verb.EtcdMembers:
 		return s.controlPlaneChoices(ctx, req.cluster, o.Source)
+	case verb.UploadedExtensions:
+		return s.uploadedExtensionChoices(ctx)
+	case verb.InstalledExtensions:
+		return s.installedExtensionChoices(ctx, req)
 	case verb.Disks:
 		return otherDiskChoices(req.server), nil
 	case verb.Volumes:

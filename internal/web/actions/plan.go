@@ -137,7 +137,11 @@ func describeRole(v fleet.Server, cluster string) string {
 }
 
 func (s *Site) forecastRollout(ctx context.Context, req request, known operation.NodePlan) rolloutForecast {
-	f := rolloutForecast{perNode: s.usualDuration(ctx, req, verb.ByKind(string(verb.Server)+"."+req.Name())), parallel: 1, plan: known}
+	onNode := req.Name()
+	if req.TargetFlag {
+		onNode = strings.ReplaceAll(req.Path(), "/", ".")
+	}
+	f := rolloutForecast{perNode: s.usualDuration(ctx, req, verb.ByKind(string(verb.Server)+"."+onNode)), parallel: 1, plan: known}
 	for _, m := range req.cluster.Health.Members {
 		if m.Leader {
 			f.leader = m.Name

@@ -1,0 +1,199 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Installing or removing an extension saves a setting, and then upgrades nodes to the Talos that they already run. The upgrade
+// builds each node's installer from the settings.
+func (o *Operations) extensionDefinitions() []operation.Definition {
+	return []operation.Definition{
+		o.serverExtensionDefinition(verb.InstallServerExtension), o.serverExtensionDefinition(verb.RemoveServerExtension),
+		o.clusterExtensionDefinition(verb.InstallClusterExtension), o.clusterExtensionDefinition(verb.RemoveClusterExtension),
+	}
+}
+
+func (o *Operations) clusterExtensionDefinition(v verb.Verb) operation.Definition {
+	spec := o.extensionRollout()
+	return operation.Definition{
+		Verb: v, Precheck: o.checkClusterExtension, Confirmation: o.clusterExtensionQuestion, RetryPoint: o.rollouts.RetryPointFunc(spec),
+		Steps:  operation.FixedSteps(o.withSavedExtension(o.checkClusterExtension, o.rollouts.Steps(spec, "change one after the other"))...),
+		OnFail: o.restoreExtension,
+		OnCancel: func(ctx context.Context, run *workflow.Run) error {
+			if err := run.CancelChildren(ctx); err != nil {
+				return err
+			}
+			return o.restoreExtension(ctx, run)
+		},
+	}
+}
+
+func (o *Operations) extensionRollout() rollout.Spec {
+	spec := o.upgradeRollout()
+	spec.UpToDateText, spec.Preview = "need no change", o.previewExtension
+	spec.Options = func(options any) any { return options.(verb.ExtensionOptions).NodeOptions() }
+	return spec
+}
+
+// serverExtensionDefinition runs the upgrade's steps itself, because a server has only one operation at a time.
+func (o *Operations) serverExtensionDefinition(v verb.Verb) operation.Definition {
+	upgrade := o.upgradeDefinition()
+	cleanUp := func(ctx context.Context, run *workflow.Run) error {
+		if err := o.restoreExtension(ctx, run); err != nil {
+			return err
+		}
+		return o.cleanUpUpgrade(ctx, run)
+	}
+	return operation.Definition{
+		Verb: v, Precheck: o.checkServerExtension, Confirmation: o.serverExtensionQuestion, RetryPoint: upgrade.RetryPoint, OnFail: cleanUp, OnCancel: cleanUp,
+		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
+			steps, err := upgrade.Steps(run)
+			steps[stepIndex(steps, chooseTalosStep)].Do = o.recordExtensionUpgrade
+			return o.withSavedExtension(o.checkServerExtension, steps), err
+		},
+	}
+}
+
+// recordExtensionUpgrade is like recordUpgradePlan, but leaves a server alone that the change does not affect.
+func (o *Operations) recordExtensionUpgrade(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	change, err := o.previewServerExtension(ctx, req)
+	if err != nil {
+		return err
+	}
+	if !change.UpToDate {
+		return o.recordUpgradePlan(ctx, run)
+	}
+	run.Log(ctx, "%s", describeUnchanged(req))
+	return run.Set(ctx, upgradeKey, upgradePlan{UpToDate: true})
+}
+
+// withSavedExtension puts the step that saves the setting before steps. Each of them saves it too, unless that is done: a retry may
+// start at any step, after the clean-up has restored the previous setting.
+func (o *Operations) withSavedExtension(check func(context.Context, operation.Request) error, steps []workflow.Step) []workflow.Step {
+	save := func(ctx context.Context, run *workflow.Run) error { return o.saveExtension(ctx, run, check) }
+	steps = slices.Clone(steps)
+	for i, s := range steps {
+		steps[i].Do = func(ctx context.Context, run *workflow.Run) error {
+			if err := save(ctx, run); err != nil {
+				return err
+			}
+			return s.Do(ctx, run)
+		}
+	}
+	return slices.Insert(steps, 0, workflow.Step{Name: "save the setting", Do: save})
+}
+
+// savedExtension is the stored state of an operation's change to the settings.
+type savedExtension struct {
+	Name     string `json:"name"`
+	From     string `json:"from,omitempty"` // IDs; "" for none
+	To       string `json:"to,omitempty"`
+	Complete bool   `json:"saved,omitempty"`
+}
+
+const savedExtensionKey = "extension"
+
+// saveExtension checks the change once more and saves it. It records the previous setting first, for restoreExtension.
+func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check func(context.Context, operation.Request) error) error {
+	var saved savedExtension
+	begun, err := run.Get(savedExtensionKey, &saved)
+	if err != nil || saved.Complete {
+		return err
+	}
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	if req.Server.ID == "" {
+		err = o.LockVersions(ctx, run, req.Cluster)
+	} else {
+		err = operation.CheckSameCluster(run.Operation(), req.Server)
+	}
+	if err != nil {
+		return err
+	}
+	c, err := o.loadExtensionChange(ctx, req)
+	if err != nil {
+		return err
+	}
+
+	if !begun {
+		if err := check(ctx, req); err != nil {
+			return err
+		}
+		saved = savedExtension{Name: c.name, From: extensionID(c.from), To: extensionID(c.to)}
+		if err := run.Set(ctx, savedExtensionKey, saved); err != nil {
+			return err
+		}
+	}
+	if err := o.writeExtensionChange(ctx, run, c); err != nil {
+		return err
+	}
+	saved.Complete = true
+	return run.Set(ctx, savedExtensionKey, saved)
+}
+
+// restoreExtension undoes saveExtension unless a node has become Ready with the change. Otherwise new nodes and automatic upgrades
+// would get an extension that may be faulty.
+func (o *Operations) restoreExtension(ctx context.Context, run *workflow.Run) error {
+	var saved savedExtension
+	if begun, err := run.Get(savedExtensionKey, &saved); err != nil || !begun {
+		return err
+	}
+	proven, err := o.hasReadyNode(ctx, run)
+	if err != nil {
+		return err
+	}
+	if !proven && saved.From != saved.To {
+		// Without its server, cluster or previous extension, there is nothing to restore.
+		if err := o.revertExtension(ctx, run, saved); err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return err
+		}
+	}
+	return run.Set(ctx, savedExtensionKey, nil)
+}
+
+func (o *Operations) revertExtension(ctx context.Context, run *workflow.Run, saved savedExtension) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || req.Cluster.ID != run.Operation().ClusterID {
+		return err
+	}
+	c, err := o.newExtensionChange(ctx, req, saved.Name, saved.From)
+	if err != nil || extensionID(c.from) != saved.To {
+		return err
+	}
+	run.Warn(ctx, "no node became Ready with the change: the previous setting is restored")
+	return o.writeExtensionChange(ctx, run, c)
+}
+
+// hasReadyNode reports whether the operation, or an upgrade of its roll-out, has seen a node Ready after its reboot.
+func (o *Operations) hasReadyNode(ctx context.Context, run *workflow.Run) (bool, error) {
+	state, err := o.rollouts.State(ctx, run.ID())
+	if err != nil {
+		return false, err
+	}
+	ids := []string{run.ID()}
+	for _, n := range state.Nodes {
+		if n.OperationID != "" {
+			ids = append(ids, n.OperationID)
+		}
+	}
+	for _, id := range ids {
+		op, err := o.Store.Operation(ctx, id)
+		if err != nil || operation.HasReachedStep(op, "wait for etcd") {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
