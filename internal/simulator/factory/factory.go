@@ -1,6 +1,6 @@
 // Package factory simulates the Image Factory's HTTP API (siderolabs/image-factory v1.5.0, internal/frontend/http and api.md in
-// its docs) and serves small simulated Talos images. Schematic IDs use the real computation, so they equal those of
-// factory.talos.dev. It does not serve the OCI registry, secure boot assets or installer tarballs, and it signs nothing.
+// its docs) and serves small simulated Talos images, installers among them. Schematic IDs use the real computation, so they equal those of
+// factory.talos.dev. It does not serve secure boot disk images or installer tarballs, and cosign finds no signatures.
 package factory
 
 import (
@@ -14,8 +14,10 @@ import (
 	"sync"
 
 	"github.com/blang/semver/v4"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/siderolabs/talos/pkg/machinery/imager/quirks"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/installerimage"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -30,6 +32,7 @@ type Faults struct {
 	ImageError     int   // image requests answered 500
 	Corrupt        int   // images with a flipped byte in the middle
 	Truncated      int   // downloads that break off halfway
+	RegistryDown   int   // registry requests whose connection closes without an answer
 	BytesPerSecond int64 // download speed in simulated time; 0: unlimited
 }
 
@@ -51,6 +54,8 @@ type Factory struct {
 	faults     Faults
 	schematics map[string]Schematic
 	assets     map[string]*asset
+	installers map[string]v1.Hash // by REPOSITORY:TAG
+	blobs      installerimage.Blobs
 }
 
 // New returns a factory that knows the vanilla schematic.
@@ -61,6 +66,7 @@ func New(w *world.World, o Options) *Factory {
 	f := &Factory{
 		world: w, opts: o, faults: o.Faults, mux: http.NewServeMux(),
 		schematics: map[string]Schematic{VanillaID: {}}, assets: map[string]*asset{},
+		installers: map[string]v1.Hash{}, blobs: installerimage.Blobs{},
 	}
 	f.addRoute("GET /healthz", func(http.ResponseWriter, *http.Request) error { return nil })
 	f.addRoute("POST /schematics", f.createSchematic)
@@ -72,6 +78,8 @@ func New(w *world.World, o Options) *Factory {
 	f.addRoute("GET /cdn/{schematic}/{version}/{path}", f.serveImage)
 	f.addRoute("GET /pxe/{schematic}/{version}/{path}", f.servePXE)
 	f.addRoute("GET /talosctl/{version}", f.listTalosctl)
+	f.mux.HandleFunc("GET /v2/{$}", f.serveRegistry)
+	f.mux.HandleFunc("GET /v2/{name}/{schematic}/{kind}/{reference}", f.serveRegistry)
 	return f
 }
 

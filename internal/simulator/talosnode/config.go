@@ -114,6 +114,7 @@ func minorVersion(version string) int {
 func (n *node) setConfig(cfg config.Provider) {
 	n.kube.updateSpecs(cfg)
 	n.mu.Lock()
+	old := n.runningConfig
 	n.runningConfig = cfg
 	n.mu.Unlock()
 	n.reconfigureNetwork(cfg)
@@ -124,6 +125,7 @@ func (n *node) setConfig(cfg config.Provider) {
 	n.kube.notifyConfigChange()
 	n.env.Clusters.refreshNode(n)
 	n.logSender.configure(cfg)
+	n.reconfigureExtensions(old, cfg)
 	n.publishNow()
 }
 

@@ -21,8 +21,8 @@ import (
 // installer is the process of an installer image. Only its exit code reports the result.
 type installer struct {
 	node       *node
-	ref        string // image reference
 	image      world.ImageSpec
+	signed     bool         // for Secure Boot
 	kernelArgs []string     // kernel arguments for GRUB, when the image's own are not used
 	output     func(string) // receives each printed line
 }
@@ -94,6 +94,7 @@ func (i *installer) install() error {
 		return world.ErrNoTalos
 	}
 	i.printf("installing Talos to /dev/%s", d.Name)
+	i.image.Rejected = i.node.machine.CurrentFaults().SecureBoot && !i.signed
 	previous, err := world.UpgradeImage(d, i.image, i.grubCmdline())
 	if err != nil {
 		return err
@@ -101,9 +102,6 @@ func (i *installer) install() error {
 	values, err := world.ReadMeta(d)
 	if err != nil {
 		return err
-	}
-	if i.node.machine.CurrentFaults().SecureBoot && !strings.Contains(i.ref, "installer-secureboot/") {
-		i.node.machine.SetFaults(func(f *world.Faults) { f.KernelHangsVersion = i.image.Version }) // the image is not signed
 	}
 	values[world.MetaUpgrade] = previous
 	return world.WriteMeta(d, values)
@@ -137,6 +135,7 @@ func (i *installer) grubCmdline() string {
 		source = constants.ConfigNone
 	}
 	plain := i.image
+	plain.SealedCmdline = ""
 	plain.KernelArgs = append([]string{constants.KernelParamConfig + "=" + source}, i.kernelArgs...)
 	return plain.Cmdline()
 }
@@ -157,15 +156,14 @@ func (n *node) preservedKernelArgs() (args []string) {
 
 // runLegacyInstaller runs the installer during a legacy upgrade.
 func (n *node) runLegacyInstaller(ctx context.Context, ref string) error {
-	image, err := n.resolveInstallerImage(ref)
+	i, err := n.pullInstaller(ctx, ref)
 	if err != nil {
 		return err
 	}
-	var args []string
 	if cfg := n.config(); cfg != nil && cfg.Machine() != nil {
-		args = cfg.Machine().Install().ExtraKernelArgs()
+		i.kernelArgs = cfg.Machine().Install().ExtraKernelArgs()
 	}
-	i := installer{node: n, ref: ref, image: image, kernelArgs: args, output: func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }}
+	i.output = func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }
 	if code := i.run(ctx); code != 0 {
 		return fmt.Errorf("task %q failed: exit code %d", "upgrade", code)
 	}
@@ -197,14 +195,14 @@ func (l *lifecycleServer) Upgrade(in *machine.LifecycleServiceUpgradeRequest, ou
 		return status.Error(codes.FailedPrecondition, "another installation/upgrade is already in progress")
 	}
 
-	image, err := l.findPulledInstaller(in)
+	i, err := l.findPulledInstaller(in)
 	if err != nil {
 		l.server.installMu.Unlock()
 		return err
 	}
 
 	lines, code := make(chan string, 32), 0 // room for all output, in case nobody reads it
-	i := installer{node: n, ref: in.GetSource().GetImageName(), image: image, kernelArgs: n.preservedKernelArgs(), output: func(line string) { lines <- line }}
+	i.kernelArgs, i.output = n.preservedKernelArgs(), func(line string) { lines <- line }
 	n.spawn(func() {
 		defer close(lines)
 		defer l.server.installMu.Unlock()
@@ -230,20 +228,20 @@ func (l *lifecycleServer) Upgrade(in *machine.LifecycleServiceUpgradeRequest, ou
 	}
 }
 
-func (l *lifecycleServer) findPulledInstaller(in *machine.LifecycleServiceUpgradeRequest) (world.ImageSpec, error) {
+func (l *lifecycleServer) findPulledInstaller(in *machine.LifecycleServiceUpgradeRequest) (installer, error) {
 	ref := in.GetSource().GetImageName()
 	if ref == "" {
-		return world.ImageSpec{}, status.Error(codes.InvalidArgument, "installer image name is required")
+		return installer{}, status.Error(codes.InvalidArgument, "installer image name is required")
 	}
-	name := l.server.FindPulledImage(in.GetContainerd(), ref)
+	name, content := l.server.FindPulledImage(in.GetContainerd(), ref)
 	if name == "" {
-		return world.ImageSpec{}, status.Errorf(codes.Internal, "upgrade failed: installer image %q not found in containerd store: image %q: not found", ref, ref)
+		return installer{}, status.Errorf(codes.Internal, "upgrade failed: installer image %q not found in containerd store: image %q: not found", ref, ref)
 	}
-	image, err := l.server.node.resolveInstallerImage(name)
+	i, err := l.server.node.newInstaller(name, content)
 	if err != nil {
-		return image, status.Errorf(codes.Internal, "upgrade failed: %v", err)
+		return i, status.Errorf(codes.Internal, "upgrade failed: %v", err)
 	}
-	return image, nil
+	return i, nil
 }
 
 // checkSupported returns Unimplemented on versions without the service.

@@ -84,7 +84,7 @@ func (s *configServer) receivedQueries() []string {
 	return append([]string(nil), s.queries...)
 }
 
-var contracts = map[string]*config.VersionContract{"v1.13.9": config.TalosVersion1_13, "v1.14.1": config.TalosVersion1_14}
+var contracts = map[string]*config.VersionContract{"v1.12.11": config.TalosVersion1_12, "v1.13.9": config.TalosVersion1_13, "v1.14.1": config.TalosVersion1_14}
 
 func newLab(t *testing.T, version string) *lab { return newLabAtSpeed(t, version, speed) }
 

@@ -25,6 +25,7 @@ type serviceDef struct {
 	work            func(context.Context) // runs while the service does; may be nil
 	controllable    bool                  // may be started and stopped over the API
 	isProcess       bool                  // has its own process
+	noHealthCheck   bool                  // its health stays unknown, and it is up while it runs
 }
 
 // service is one service of a node in this boot.
@@ -33,6 +34,7 @@ type service struct {
 	state           string
 	events          []*machine.ServiceEvent
 	pid             int32
+	hasRun          bool // in this boot
 	healthUnknown   bool
 	healthy         bool
 	message         string
@@ -42,7 +44,7 @@ type service struct {
 }
 
 func (s *service) isRunning() bool { return s.state == "Running" }
-func (s *service) isUp() bool      { return s.isRunning() && s.healthy }
+func (s *service) isUp() bool      { return s.isRunning() && (s.healthy || s.noHealthCheck) }
 
 func (s *service) toProto() *machine.ServiceInfo {
 	return &machine.ServiceInfo{
@@ -104,12 +106,12 @@ func (sm *serviceManager) isUp(id string) bool {
 	return s != nil && s.isUp()
 }
 
-// isSettled reports whether the boot can stop waiting for a service: it is up, finished, skipped or not loaded.
+// isSettled reports whether the boot can stop waiting for a service: it is or was up, or is finished, skipped or not loaded.
 func (sm *serviceManager) isSettled(id string) bool {
 	sm.mu.Lock()
 	defer sm.mu.Unlock()
 	s := sm.findLocked(id)
-	return s == nil || s.isUp() || s.state == "Finished" || s.state == "Skipped"
+	return s == nil || s.isUp() || s.noHealthCheck && s.hasRun || s.state == "Finished" || s.state == "Skipped"
 }
 
 // waitUntil rechecks cond after every service change. It returns false if ctx ends first.
@@ -132,6 +134,13 @@ func (sm *serviceManager) waitUntil(ctx context.Context, cond func() bool) bool 
 func (sm *serviceManager) broadcast() {
 	close(sm.changed)
 	sm.changed = make(chan struct{})
+}
+
+// wakeWaiters makes waitUntil recheck conditions that do not depend on services.
+func (sm *serviceManager) wakeWaiters() {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	sm.broadcast()
 }
 
 // start loads a service and runs it, unless it is already running.
@@ -202,6 +211,10 @@ func (sm *serviceManager) runAndMonitor(ctx context.Context, s *service) {
 	sm.setState(s, "Running", message)
 	if s.work != nil {
 		sm.node.spawn(func() { s.work(ctx) })
+	}
+	if s.noHealthCheck {
+		<-ctx.Done()
+		return
 	}
 	if !sm.node.sleep(ctx, s.firstCheckDelay) {
 		return
@@ -301,6 +314,7 @@ func (sm *serviceManager) stopAll(ctx context.Context) {
 func (sm *serviceManager) setState(s *service, state, message string) {
 	sm.mu.Lock()
 	s.state = state
+	s.hasRun = s.hasRun || s.isRunning()
 	s.events = append(s.events, &machine.ServiceEvent{Msg: message, State: state, Ts: timestamppb.Now()})
 	if excess := len(s.events) - maxServiceEvents; excess > 0 {
 		s.events = s.events[excess:]

@@ -94,12 +94,6 @@ func (n *node) kubeletService() serviceDef {
 	}
 }
 
-// extensionService returns the service of a system extension: siderolabs/qemu-guest-agent becomes ext-qemu-guest-agent.
-func extensionService(name string) serviceDef {
-	id := "ext-" + name[strings.LastIndex(name, "/")+1:]
-	return serviceDef{id: id, isProcess: true, controllable: true, startMessage: containerStartMessage(id), firstCheckDelay: stepTime}
-}
-
 // waitForCRI waits for the cri service, as etcd and the kubelet do.
 func (n *node) waitForCRI(ctx context.Context, report func(string)) bool {
 	if !n.services.isUp("cri") {
@@ -125,18 +119,7 @@ func (n *node) lateServices() []serviceDef {
 		list = append(list, n.trustdService(), n.etcd.definition(nil))
 	}
 	list = append(list, n.kubeletService())
-	for _, name := range n.extensionsWithService() {
-		list = append(list, extensionService(name))
-	}
-	return list
-}
-
-// extensionsWithService returns the installed extensions that have a service. Firmware and kernel modules have none.
-func (n *node) extensionsWithService() []string {
-	services := []string{"qemu-guest-agent", "tailscale", "iscsi-tools", "spin", "nut-client", "newt", "cloudflared", "zerotier", "netbird", "vmtoolsd-guest-agent"}
-	return slices.DeleteFunc(slices.Clone(n.bootInfo.Extensions), func(name string) bool {
-		return !slices.Contains(services, name[strings.LastIndex(name, "/")+1:])
-	})
+	return append(list, n.extensionServices()...)
 }
 
 func sortServices(list []*machine.ServiceInfo) {

@@ -56,9 +56,12 @@ func (s *system) Run(ctx context.Context) world.Halt {
 		if faults.WrongTalosVersion != "" {
 			s.bootInfo.Version = faults.WrongTalosVersion
 		}
-		if v := s.bootInfo.Version; v == faults.KernelHangsVersion || cold && v == faults.ColdBootHangsVersion {
+		if v := s.bootInfo.Version; v == faults.KernelHangsVersion || cold && v == faults.ColdBootHangsVersion || s.bootInfo.Rejected && faults.SecureBoot {
 			<-ctx.Done() // hang until the power is cut
 			return world.PowerOff
+		}
+		if s.bootInfo.InitError != "" || faults.OwnExtensionsBreakBoot && len(s.bootInfo.OwnExtensions) > 0 {
+			return s.failInit(ctx)
 		}
 		switch newNode(s).run(ctx) {
 		case haltKexec:
@@ -73,6 +76,14 @@ func (s *system) Run(ctx context.Context) world.Halt {
 			return world.Reboot
 		}
 	}
+}
+
+// failInit reboots as Talos' init does when it cannot mount the root file system. machined has not started, so nothing reverts
+// the upgrade.
+func (s *system) failInit(ctx context.Context) world.Halt {
+	s.machine.World.Log.Debug("talos init failed", "machine", s.machine.Name, "error", s.bootInfo.InitError)
+	s.machine.World.Sleep(ctx, kernelTime+fatalRebootDelay)
+	return world.Reboot
 }
 
 // CtrlAltDel implements world.CtrlAltDelHandler with a forced reboot.

@@ -1,13 +1,18 @@
 package talosnode
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"google.golang.org/grpc/status"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/installerimage"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -18,7 +23,30 @@ var installerRefPattern = regexp.MustCompile(`^(\S+)/(?:([a-z]+)-)?installer(?:-
 // vanillaSchematicID is the schematic without customizations.
 const vanillaSchematicID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
-// resolveInstallerImage returns the system that an installer image would install on this node.
+// systemContainerd is where legacy upgrades keep installers.
+var systemContainerd = &common.ContainerdInstance{Driver: common.ContainerDriver_CONTAINERD, Namespace: common.ContainerdNamespace_NS_SYSTEM}
+
+// pullInstaller returns the installer for a legacy upgrade. It pulls the image unless the node has it.
+func (n *node) pullInstaller(ctx context.Context, ref string) (installer, error) {
+	content, err := n.api.server.PullContent(ctx, systemContainerd, ref)
+	if err != nil {
+		return installer{}, errors.New(status.Convert(err).Message())
+	}
+	return n.newInstaller(ref, content)
+}
+
+// newInstaller returns the installer in an image. Without content, the image is known by its name alone.
+func (n *node) newInstaller(ref string, content *installerimage.Image) (installer, error) {
+	if content == nil {
+		image, err := n.resolveInstallerImage(ref)
+		return installer{node: n, image: image, signed: strings.Contains(ref, "installer-secureboot/")}, err
+	}
+	image := content.System
+	image.Platform = cmp.Or(image.Platform, n.bootInfo.Platform)
+	return installer{node: n, image: image, signed: content.Signed}, content.Err
+}
+
+// resolveInstallerImage returns the system that the name of an installer image stands for.
 func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 	if strings.ContainsAny(ref, " \t") || ref == "" {
 		return world.ImageSpec{}, fmt.Errorf("failed to parse image reference %q: invalid reference format", ref)
@@ -59,7 +87,7 @@ func imageExists(ref string) bool {
 // Upgrade implements machine.MachineServiceServer. It runs the checks, then starts the sequence that installs and reboots.
 func (ms *machineServer) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
 	n := ms.node
-	if _, err := n.resolveInstallerImage(in.GetImage()); err != nil {
+	if _, err := n.pullInstaller(ctx, in.GetImage()); err != nil {
 		return nil, fmt.Errorf("error validating installer image %q: %w", in.GetImage(), err)
 	}
 	skipEtcdCheck := in.GetForce() || in.GetPreserve() && minorVersion(n.bootInfo.Version) >= 12

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
-	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/host"
@@ -93,16 +92,7 @@ func (n *node) view() resources.View {
 		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, HealthUnknown: s.healthUnknown, PID: s.pid})
 	}
 
-	for _, e := range n.bootInfo.Extensions {
-		v.Extensions = append(v.Extensions, resources.Extension{Name: e[strings.LastIndex(e, "/")+1:], Version: n.bootInfo.Version, Author: "Sidero Labs"})
-	}
-	if n.bootInfo.Schematic != "" { // the factory adds this to every image, even for the vanilla schematic (image-factory internal/profile)
-		v.Extensions = append(v.Extensions, resources.Extension{
-			Name: constants.ImageFactorySchematicExtensionName, Version: n.bootInfo.Schematic,
-			Author: "Image Factory (https://factory.talos.dev)", Description: "Virtual extension which specifies the schematic of the image built with Image Factory.",
-		})
-	}
-
+	v.Extensions = n.bootInfo.Layers()
 	v.Placements = n.volumes.placements()
 	if n.bootDisk != nil {
 		v.SystemDisk = n.bootDisk.Name
@@ -213,8 +203,9 @@ func (n *node) newHost() *host.Host {
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
 		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
-		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
-		Logs:        n.logs, Dmesg: n.dmesg,
+		DownloadImage: n.downloadImage,
+		TimeServers:   func() []string { return []string{"time.cloudflare.com"} },
+		Logs:          n.logs, Dmesg: n.dmesg,
 	})
 }
 

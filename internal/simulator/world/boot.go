@@ -20,6 +20,7 @@ type BootInfo struct {
 	Entry                              string // loader entry: A, B, or Talos-v1.14.1.efi
 	Cmdline                            string
 	Meta                               map[uint8]string // nil if META is invalid
+	Installed
 }
 
 // KernelArg returns the value of the last name=value argument on the kernel command line.

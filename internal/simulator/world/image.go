@@ -57,6 +57,9 @@ type ImageSpec struct {
 	KernelArgs []string         `json:"KernelArgs"` // the schematic's extraKernelArgs
 	Loader     string           `json:"Loader"`     // "": dual-boot on amd64, sd-boot on arm64
 	Meta       map[uint8]string `json:"Meta"`
+	// SealedCmdline is the command line in a unified kernel image that an installer read. It replaces Platform's and KernelArgs.
+	SealedCmdline string `json:"SealedCmdline,omitempty"`
+	Installed
 }
 
 func (s ImageSpec) loader() string {
@@ -74,6 +77,9 @@ func (s ImageSpec) loader() string {
 // Cmdline returns the image's kernel command line: the platform, its console arguments, Talos' defaults for the version, and the
 // schematic's arguments. As in Talos' imager, "-name" removes an argument, and an extra console replaces the platform's.
 func (s ImageSpec) Cmdline() string {
+	if s.SealedCmdline != "" {
+		return s.SealedCmdline
+	}
 	args := []string{"talos.platform=" + s.Platform}
 	switch s.Platform {
 	case "hcloud": // internal/app/machined/pkg/runtime/v1alpha1/platform/hcloud
@@ -107,6 +113,7 @@ type imageRecord struct {
 	Loader     string   `json:"Loader"`
 	Build      string   `json:"Build"`
 	Extensions []string `json:"Extensions"`
+	Installed
 }
 
 func (s ImageSpec) record() imageRecord {
@@ -114,7 +121,7 @@ func (s ImageSpec) record() imageRecord {
 	sum := sha256.Sum256(b)
 	return imageRecord{
 		Version: s.Version, Arch: s.Arch, Platform: s.Platform, Schematic: s.Schematic,
-		Loader: s.loader(), Extensions: s.Extensions, Build: guidFromHash(sum[:]),
+		Loader: s.loader(), Extensions: s.Extensions, Build: guidFromHash(sum[:]), Installed: s.Installed,
 	}
 }
 

@@ -22,7 +22,7 @@ func encodeBootFile(magic string, rec any, seed string, size int) []byte {
 }
 
 func decodeBootFile(b []byte, magic string, rec any) error {
-	line, _, _ := bytes.Cut(b[:min(len(b), 4096)], []byte("\n"))
+	line, _, _ := bytes.Cut(b, []byte("\n"))
 	text, ok := bytes.CutPrefix(line, []byte(magic))
 	if !ok {
 		return errors.New("not a kernel of Talos")
@@ -48,7 +48,7 @@ func ReadKernel(kernel, initramfs []byte, cmdline string) (BootInfo, error) {
 	if k.Version != rec.Version || k.Arch != rec.Arch {
 		return BootInfo{}, fmt.Errorf("kernel %s %s with the modules of %s %s", k.Version, k.Arch, rec.Version, rec.Arch)
 	}
-	info := BootInfo{Version: rec.Version, Arch: rec.Arch, Schematic: rec.Schematic, Extensions: rec.Extensions, Cmdline: strings.TrimSpace(cmdline)}
+	info := BootInfo{Version: rec.Version, Arch: rec.Arch, Schematic: rec.Schematic, Extensions: rec.Extensions, Cmdline: strings.TrimSpace(cmdline), Installed: rec.Installed}
 	info.Platform, _ = info.KernelArg("talos.platform")
 	return info, nil
 }

@@ -49,38 +49,40 @@ type Spec struct {
 // Faults lists the failures to inject into one machine. The zero value is a healthy machine. Counters give how many more times a
 // failure occurs.
 type Faults struct {
-	RescueBootHangs       bool          // the rescue system never comes up
-	RescueBootSkipped     int           // number of rescue boots that start the installed system instead
-	RescueBootTime        time.Duration // instead of BootTime, e.g. 330 s
-	WrongHostKey          bool          // the rescue sshd presents keys other than the published ones
-	DiskFails             bool          // disk writes fail with an I/O error halfway through the image
-	HangingDisk           string        // name of a disk that blocks every request
-	TalosBootHangs        bool          // the installed image does not boot
-	WrongTalosVersion     string        // the image comes up as this version, whatever was written
-	ResetIgnored          int           // number of hardware resets that do nothing
-	RebootHangs           int           // number of self-initiated reboots that hang during shutdown
-	ButtonsIgnored        bool          // systems ignore Ctrl-Alt-Del and the power button
-	SSHDrops              int           // number of SSH sessions that break midway
-	KubeletPullFails      bool          // the kubelet's image cannot be pulled
-	KubeletDies           bool          // the kubelet does not start after a config change
-	KubeletIgnoresUpgrade bool          // the kubelet keeps running its old version after a version change
-	PodPullFails          string        // name of a static pod (kube-scheduler) whose new image cannot be pulled
-	StaleKubeBinaries     bool          // images of a new Kubernetes version contain the old binaries
-	APIServerStartTime    time.Duration // e.g. 80 s on a busy machine, long after its node is Ready
-	EtcdStartTime         time.Duration // e.g. for pulling the image
-	EtcdPullFails         int           // number of failed pulls of the etcd image
-	BusyRejections        int           // number of machine configs or bootstraps rejected as if the node were busy
-	EtcdJoinCrashes       int           // number of stops during an etcd join, after which etcd starts its own cluster
-	EtcdStaysLearner      int           // number of etcd joins that are never promoted to voter
-	DiskUsedPercent       int           // usage of Talos' data partition; 0: a few percent
-	EtcdFull              int           // number of times the etcd database reaches its quota
-	KernelHangsVersion    string        // Talos version that hangs at its first log line
-	ColdBootHangsVersion  string        // Talos version that starts by kexec but hangs when the firmware starts it
-	TalosFailsVersion     string        // Talos version that fails before it has a config; an upgrade to it is rolled back
-	ResetFails            int           // number of Talos resets that fail before wiping anything
-	SnapshotTruncated     int           // number of etcd snapshots that end midway without an error
-	InstallerExitCode     int           // installers do nothing and exit with this code; 0: they work
-	SecureBoot            bool          // the firmware no longer starts an unsigned Talos installation
+	RescueBootHangs        bool          // the rescue system never comes up
+	RescueBootSkipped      int           // number of rescue boots that start the installed system instead
+	RescueBootTime         time.Duration // instead of BootTime, e.g. 330 s
+	WrongHostKey           bool          // the rescue sshd presents keys other than the published ones
+	DiskFails              bool          // disk writes fail with an I/O error halfway through the image
+	HangingDisk            string        // name of a disk that blocks every request
+	TalosBootHangs         bool          // the installed image does not boot
+	WrongTalosVersion      string        // the image comes up as this version, whatever was written
+	ResetIgnored           int           // number of hardware resets that do nothing
+	RebootHangs            int           // number of self-initiated reboots that hang during shutdown
+	ButtonsIgnored         bool          // systems ignore Ctrl-Alt-Del and the power button
+	SSHDrops               int           // number of SSH sessions that break midway
+	KubeletPullFails       bool          // the kubelet's image cannot be pulled
+	KubeletDies            bool          // the kubelet does not start after a config change
+	KubeletIgnoresUpgrade  bool          // the kubelet keeps running its old version after a version change
+	PodPullFails           string        // name of a static pod (kube-scheduler) whose new image cannot be pulled
+	StaleKubeBinaries      bool          // images of a new Kubernetes version contain the old binaries
+	APIServerStartTime     time.Duration // e.g. 80 s on a busy machine, long after its node is Ready
+	EtcdStartTime          time.Duration // e.g. for pulling the image
+	EtcdPullFails          int           // number of failed pulls of the etcd image
+	BusyRejections         int           // number of machine configs or bootstraps rejected as if the node were busy
+	EtcdJoinCrashes        int           // number of stops during an etcd join, after which etcd starts its own cluster
+	EtcdStaysLearner       int           // number of etcd joins that are never promoted to voter
+	DiskUsedPercent        int           // usage of Talos' data partition; 0: a few percent
+	EtcdFull               int           // number of times the etcd database reaches its quota
+	KernelHangsVersion     string        // Talos version that hangs at its first log line
+	ColdBootHangsVersion   string        // Talos version that starts by kexec but hangs when the firmware starts it
+	TalosFailsVersion      string        // Talos version that fails before it has a config; an upgrade to it is rolled back
+	ResetFails             int           // number of Talos resets that fail before wiping anything
+	SnapshotTruncated      int           // number of etcd snapshots that end midway without an error
+	InstallerExitCode      int           // installers do nothing and exit with this code; 0: they work
+	SecureBoot             bool          // the firmware no longer starts an unsigned Talos installation
+	OwnExtensionsBreakBoot bool          // a system with an own extension reboots without end, before Talos could revert it
+	CrashingService        string        // service of an extension (ext-hello) that exits right after each start
 }
 
 // Rescue is an armed rescue boot.

@@ -18,29 +18,32 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/installerimage"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
 // Options describes the node to a Host. Its functions are called for every request; a nil function gives the zero value.
 type Options struct {
-	Machine        *world.Machine
-	Version        string // v1.14.1
-	Platform       string // metal, hcloud
-	Kernel         string // default: 6.18.44-talos
-	Cmdline        string
-	BootedAt       time.Time
-	BootID         string // changes with each boot; talosctl detects reboots by it
-	Hostname       func() string
-	Addresses      func() []netip.Prefix
-	Links          func() []string       // names, without lo
-	SystemDisk     func() string         // install disk; "" if not installed
-	ControlPlane   func() bool           // true for a configured control plane
-	Maintenance    func() bool           // responses differ slightly: no features, no images
-	Files          func() []File         // additional files; they override the standard ones
-	Services       func() []Process      // running services with a process
-	Pods           func() []Pod          // running pods, static ones included
-	ImageExists    func(ref string) bool // nil: all exist except the tags nosuch and v9.9.9
-	UnusedImageTTL time.Duration         // until Talos deletes an unused image; 0: never
+	Machine      *world.Machine
+	Version      string // v1.14.1
+	Platform     string // metal, hcloud
+	Kernel       string // default: 6.18.44-talos
+	Cmdline      string
+	BootedAt     time.Time
+	BootID       string // changes with each boot; talosctl detects reboots by it
+	Hostname     func() string
+	Addresses    func() []netip.Prefix
+	Links        func() []string       // names, without lo
+	SystemDisk   func() string         // install disk; "" if not installed
+	ControlPlane func() bool           // true for a configured control plane
+	Maintenance  func() bool           // responses differ slightly: no features, no images
+	Files        func() []File         // additional files; they override the standard ones
+	Services     func() []Process      // running services with a process
+	Pods         func() []Pod          // running pods, static ones included
+	ImageExists  func(ref string) bool // nil: all exist except the tags nosuch and v9.9.9
+	// DownloadImage pulls an image from its registry. It returns nil for an image that is known by its name alone.
+	DownloadImage  func(ctx context.Context, ref string) (*installerimage.Image, error)
+	UnusedImageTTL time.Duration // until Talos deletes an unused image; 0: never
 	TimeServers    func() []string
 	Logs           *Logs
 	Dmesg          *Dmesg

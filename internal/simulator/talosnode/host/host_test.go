@@ -258,7 +258,7 @@ func TestAPulledImageIsThereUntilItIsRemoved(t *testing.T) {
 	o := controlPlaneOptions(w)
 	h := host.New(o)
 	conn := startHost(t, w, o)
-	if h.FindPulledImage(&common.ContainerdInstance{Namespace: common.ContainerdNamespace_NS_SYSTEM}, "ghcr.io/siderolabs/installer:v1.14.1") != "" {
+	if name, _ := h.FindPulledImage(&common.ContainerdInstance{Namespace: common.ContainerdNamespace_NS_SYSTEM}, "ghcr.io/siderolabs/installer:v1.14.1"); name != "" {
 		t.Error("an image nobody pulled")
 	}
 	request := `{"containerd":{"driver":"CRI","namespace":"NS_SYSTEM"},"image_ref":"ghcr.io/siderolabs/installer:v1.14.1"}`

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/grpc"
@@ -16,6 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/installerimage"
 )
 
 // imageStore holds containerd's images by namespace. They last one boot here; a real node keeps them on EPHEMERAL.
@@ -42,6 +45,8 @@ func namespaceKeyOf(c *common.ContainerdInstance) namespaceKey {
 type storedImage struct {
 	name      string
 	createdAt time.Time
+	content   *installerimage.Image // nil: the image is known by its name alone
+	imported  bool                  // it has no digest reference until it is pulled
 }
 
 func newImageStore(h *Host) *imageStore {
@@ -52,12 +57,60 @@ func newImageStore(h *Host) *imageStore {
 	}
 }
 
-// pullImage implements the pulls of both ImageService and MachineService.
-func (h *Host) pullImage(ns namespaceKey, ref string) error {
-	store := h.images
-	if !store.refPattern.MatchString(ref) {
-		return status.Errorf(codes.Unknown, "failed to parse image reference %q: invalid reference format", ref)
+// PullContent returns the content of an image that the node has or can download, or nil if it is known by its name alone.
+func (h *Host) PullContent(ctx context.Context, c *common.ContainerdInstance, ref string) (*installerimage.Image, error) {
+	ns, ref := namespaceKeyOf(c), normalizeRef(ref)
+	image := h.images.find(ns, ref)
+	if image.content == nil && h.options.DownloadImage != nil {
+		content, err := h.options.DownloadImage(ctx, ref)
+		if err != nil {
+			return nil, err
+		}
+		image = storedImage{name: ref, createdAt: time.Now(), content: content}
 	}
+	if image.content != nil {
+		image.imported = false
+		h.images.put(ns, image)
+	}
+	return image.content, nil
+}
+
+// normalizeRef completes a reference like ParseDockerRef of github.com/distribution/reference.
+func normalizeRef(ref string) string {
+	switch host, _, ok := strings.Cut(ref, "/"); {
+	case !ok:
+		ref = "docker.io/library/" + ref
+	case !strings.ContainsAny(host, ".:") && host != "localhost":
+		ref = "docker.io/" + ref
+	}
+	name, digest, pinned := strings.Cut(ref, "@")
+	repository, _, tagged := splitTag(name)
+	switch {
+	case pinned:
+		return repository + "@" + digest
+	case !tagged:
+		return ref + ":latest"
+	}
+	return ref
+}
+
+// pullImage implements the pulls of both ImageService and MachineService. It returns the image's digest reference.
+func (h *Host) pullImage(ctx context.Context, c *common.ContainerdInstance, ref string) (string, error) {
+	if !h.images.refPattern.MatchString(ref) {
+		return "", status.Errorf(codes.Unknown, "failed to parse image reference %q: invalid reference format", ref)
+	}
+	content, err := h.PullContent(ctx, c, ref)
+	if err != nil {
+		return "", err
+	}
+	if content != nil {
+		return storedImage{name: normalizeRef(ref), content: content}.digestRef(), nil
+	}
+	return storedImage{name: ref}.digestRef(), h.pullByName(namespaceKeyOf(c), ref)
+}
+
+func (h *Host) pullByName(ns namespaceKey, ref string) error {
+	store := h.images
 	exists := h.options.ImageExists
 	if exists == nil {
 		exists = func(ref string) bool { return !strings.Contains(ref, "nosuch") && !strings.HasSuffix(ref, ":v9.9.9") }
@@ -74,7 +127,7 @@ func (h *Host) pullImage(ns namespaceKey, ref string) error {
 	}
 	store.tags[storedImage{name: ref}.digestRef()] = ref
 	if !slices.ContainsFunc(store.byNamespace[ns], func(m storedImage) bool { return m.name == ref }) {
-		store.byNamespace[ns] = append(store.byNamespace[ns], storedImage{ref, time.Now()})
+		store.byNamespace[ns] = append(store.byNamespace[ns], storedImage{name: ref, createdAt: time.Now()})
 	}
 	return nil
 }
@@ -92,18 +145,23 @@ func (s *imageStore) pruneUnused(ns namespaceKey) {
 	})
 }
 
-// FindPulledImage returns the reference by which an image was pulled into a namespace, or "". It accepts that reference or the
-// image's digest reference.
-func (h *Host) FindPulledImage(c *common.ContainerdInstance, ref string) string {
-	h.images.pruneUnused(namespaceKeyOf(c))
-	h.images.mu.Lock()
-	defer h.images.mu.Unlock()
-	for _, m := range h.images.byNamespace[namespaceKeyOf(c)] {
-		if m.name == ref || m.digestRef() == ref {
-			return m.name
+// FindPulledImage returns the name and content of an image in a namespace, or "". It accepts that name or the image's digest
+// reference.
+func (h *Host) FindPulledImage(c *common.ContainerdInstance, ref string) (string, *installerimage.Image) {
+	image := h.images.find(namespaceKeyOf(c), ref)
+	return image.name, image.content
+}
+
+func (s *imageStore) find(ns namespaceKey, ref string) storedImage {
+	s.pruneUnused(ns)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.byNamespace[ns] {
+		if m.name == ref || !m.imported && m.digestRef() == ref {
+			return m
 		}
 	}
-	return ""
+	return storedImage{}
 }
 
 // listImages returns the pulled and the running images, each by tag and by digest.
@@ -114,12 +172,12 @@ func (h *Host) listImages(ns namespaceKey) []storedImage {
 	h.images.mu.Unlock()
 	for _, ref := range h.imagesInUse(ns) {
 		if !slices.ContainsFunc(all, func(m storedImage) bool { return m.name == ref }) {
-			all = append(all, storedImage{ref, h.options.BootedAt})
+			all = append(all, storedImage{name: ref, createdAt: h.options.BootedAt})
 		}
 	}
 	for _, m := range slices.Clone(all) {
-		if _, _, tagged := splitTag(m.name); tagged {
-			all = append(all, storedImage{m.digestRef(), m.createdAt})
+		if _, _, tagged := splitTag(m.name); tagged && !m.imported {
+			all = append(all, storedImage{name: m.digestRef(), createdAt: m.createdAt})
 		}
 	}
 	slices.SortFunc(all, func(a, b storedImage) int { return strings.Compare(a.name, b.name) })
@@ -155,6 +213,9 @@ func splitTag(ref string) (repository, tag string, tagged bool) {
 
 // contentDigest returns the same digest for both references of an image.
 func (i storedImage) contentDigest() string {
+	if i.content != nil {
+		return i.content.Digest
+	}
 	if _, sum, ok := strings.Cut(i.name, "@"); ok {
 		return sum
 	}
@@ -188,8 +249,8 @@ func (h *Host) ImageList(r *machine.ImageListRequest, s grpc.ServerStreamingServ
 }
 
 // ImagePull is the legacy way to pull an image.
-func (h *Host) ImagePull(_ context.Context, r *machine.ImagePullRequest) (*machine.ImagePullResponse, error) {
-	if err := h.pullImage(namespaceKey{common.ContainerDriver_CRI, r.Namespace}, r.Reference); err != nil {
+func (h *Host) ImagePull(ctx context.Context, r *machine.ImagePullRequest) (*machine.ImagePullResponse, error) {
+	if _, err := h.pullImage(ctx, &common.ContainerdInstance{Driver: common.ContainerDriver_CRI, Namespace: r.Namespace}, r.Reference); err != nil {
 		return nil, err
 	}
 	return &machine.ImagePullResponse{Messages: []*machine.ImagePull{{}}}, nil
@@ -198,6 +259,14 @@ func (h *Host) ImagePull(_ context.Context, r *machine.ImagePullRequest) (*machi
 type imageService struct {
 	machine.UnimplementedImageServiceServer
 	host *Host
+}
+
+// checkSupported returns Unimplemented before Talos 1.13, which added the service.
+func (i imageService) checkSupported() error {
+	if v, err := semver.ParseTolerant(i.host.options.Version); err == nil && v.Minor < 13 {
+		return status.Error(codes.Unimplemented, "unknown service machine.ImageService")
+	}
+	return nil
 }
 
 func checkNamespace(c *common.ContainerdInstance) error {
@@ -226,10 +295,14 @@ func (i imageService) List(r *machine.ImageServiceListRequest, s grpc.ServerStre
 
 // Pull sends the progress of one layer and then the image's name by digest.
 func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
+	if err := i.checkSupported(); err != nil {
+		return err
+	}
 	if err := checkNamespace(r.Containerd); err != nil {
 		return err
 	}
-	if err := i.host.pullImage(namespaceKeyOf(r.Containerd), r.ImageRef); err != nil {
+	name, err := i.host.pullImage(s.Context(), r.Containerd, r.ImageRef)
+	if err != nil {
 		return err
 	}
 
@@ -247,14 +320,14 @@ func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStre
 		}
 	}
 
-	return s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: storedImage{name: r.ImageRef}.digestRef()}})
+	return s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: name}})
 }
 
 func (i imageService) Remove(_ context.Context, r *machine.ImageServiceRemoveRequest) (*emptypb.Empty, error) {
 	if err := checkNamespace(r.Containerd); err != nil {
 		return nil, err
 	}
-	name := i.host.FindPulledImage(r.Containerd, r.ImageRef)
+	name, _ := i.host.FindPulledImage(r.Containerd, r.ImageRef)
 	if name == "" {
 		return nil, status.Errorf(codes.NotFound, "image %s not found", r.ImageRef)
 	}

@@ -149,7 +149,7 @@ func runningView(t *testing.T, w *world.World, worker bool) resources.View {
 		{ID: "STATE", Type: block.VolumeTypePartition, Phase: block.VolumePhaseReady, Location: "/dev/nvme0n1p5", Disk: "/dev/nvme0n1", Bytes: 100 << 20, Filesystem: block.FilesystemTypeXFS, Mount: "/system/state"},
 		{ID: "EPHEMERAL", Type: block.VolumeTypePartition, Phase: block.VolumePhaseReady, Location: "/dev/nvme0n1p6", Disk: "/dev/nvme0n1", Bytes: 500 << 30, Filesystem: block.FilesystemTypeXFS, Mount: "/var"},
 	}
-	v.Extensions = []resources.Extension{{Name: "qemu-guest-agent", Version: "10.0.2", Author: "Sidero Labs"}}
+	v.Extensions = world.BootInfo{Extensions: []string{"siderolabs/qemu-guest-agent:10.0.2"}}.Layers()
 
 	return v
 }

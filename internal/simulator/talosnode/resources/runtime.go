@@ -2,14 +2,11 @@ package resources
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	"github.com/siderolabs/talos/pkg/machinery/extensions"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/cri"
 	"github.com/siderolabs/talos/pkg/machinery/resources/files"
@@ -55,7 +52,7 @@ func (v View) addRuntime(desired *desiredResources) {
 	desired.add("runtime.DevicesStatusController",
 		withSpec(runtime.NewDevicesStatus(runtime.NamespaceName, runtime.DevicesID), runtime.DevicesStatusSpec{Ready: true}))
 	desired.add("runtime.SecurityStateController",
-		withSpec(runtime.NewSecurityStateSpec(runtime.NamespaceName), runtime.SecurityStateSpec{SecureBoot: v.SecureBoot, BootedWithUKI: v.BootedEntry != ""}))
+		withSpec(runtime.NewSecurityStateSpec(runtime.NamespaceName), v.securityState()))
 	if v.BootedEntry != "" {
 		desired.add("runtime.BootedEntryController", withSpec(runtime.NewBootedEntrySpec(), runtime.BootedEntrySpec{BootedEntry: v.BootedEntry}))
 	}
@@ -85,9 +82,10 @@ func (v View) addRuntime(desired *desiredResources) {
 	v.addMeta(desired)
 	addKernelParams(desired)
 	desired.add("runtime.BootIDController", withSpec(runtime.NewBootID(), runtime.BootIDSpec{BootID: v.BootID}))
-	for i, e := range v.Extensions {
+	for _, layer := range v.Extensions {
+		e := layer.Metadata
 		desired.add("runtime.ExtensionStatusController",
-			withSpec(runtime.NewExtensionStatus(runtime.NamespaceName, strconv.Itoa(i)), e.layer(i)))
+			withSpec(runtime.NewExtensionStatus(runtime.NamespaceName, strings.TrimSuffix(layer.Image, ".sqsh")), layer))
 		if flavor, url, _ := strings.Cut(e.Author, " ("); e.Name == constants.ImageFactorySchematicExtensionName {
 			desired.add("runtime.ImageFactorySchematicController", withSpec(runtime.NewImageFactorySchematic(runtime.NamespaceName, runtime.ImageFactorySchematicID),
 				runtime.ImageFactorySchematicSpec{SchematicID: e.Version, Flavor: flavor, APIURL: strings.TrimSuffix(url, ")")}))
@@ -95,10 +93,12 @@ func (v View) addRuntime(desired *desiredResources) {
 	}
 }
 
-func (e Extension) layer(i int) extensions.Layer {
-	l := extensions.Layer{Image: fmt.Sprintf("%d.sqsh", i)}
-	l.Metadata.Name, l.Metadata.Version, l.Metadata.Author, l.Metadata.Description = e.Name, e.Version, e.Author, e.Description
-	return l
+func (v View) securityState() runtime.SecurityStateSpec {
+	s := runtime.SecurityStateSpec{SecureBoot: v.SecureBoot, BootedWithUKI: v.BootedEntry != ""}
+	if v.SecureBoot { // only signed images have a key for PCR policies
+		s.PCRSigningKeyFingerprint = strings.Repeat("5E:", 31) + "5E"
+	}
+	return s
 }
 
 // addMeta adds the META keys. Their IDs are as talosctl meta writes them, such as 0x0a for key 10.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
+	"github.com/siderolabs/talos/pkg/machinery/extensions"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
@@ -41,7 +42,7 @@ type View struct {
 	Running, Persistent config.Provider
 
 	Services   []Service // only running services have a resource
-	Extensions []Extension
+	Extensions []extensions.Layer
 	Volumes    []Volume                     // nil: META, STATE and EPHEMERAL as found on the disks
 	Placements map[string]Placement         // of the config's volumes, by ID
 	Encryption map[string]*EncryptionStatus // of the encrypted volumes, by ID
@@ -107,9 +108,6 @@ type Service struct {
 	Healthy, HealthUnknown bool
 	PID                    int32 // 0: unknown
 }
-
-// Extension is an installed system extension.
-type Extension struct{ Name, Version, Author, Description string }
 
 // Volume is a row of talosctl get volumestatus.
 type Volume struct {
