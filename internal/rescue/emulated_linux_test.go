@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/sys/unix"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rescue"
@@ -138,19 +140,31 @@ func writeAndWait(t *testing.T, ctx context.Context, s *rescue.Session, w rescue
 	}
 }
 
-// fileSum returns the SHA-256 of the first GiB of a disk file.
-func fileSum(t *testing.T, path string) (sum [32]byte) {
+// fileSum returns the SHA-256 of a sparse disk file's data and of their offsets. It skips the holes, which would take seconds to read.
+func fileSum(t *testing.T, path string) [32]byte {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	h := sha256.New()
-	if _, err := io.Copy(h, io.LimitReader(f, 1<<30)); err != nil {
-		t.Fatal(err)
+	for end := int64(0); ; {
+		start, err := f.Seek(end, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) { // no more data
+			return [32]byte(h.Sum(nil))
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if end, err = f.Seek(start, unix.SEEK_HOLE); err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintln(h, start, end)
+		if _, err := io.Copy(h, io.NewSectionReader(f, start, end-start)); err != nil {
+			t.Fatal(err)
+		}
 	}
-	return [32]byte(h.Sum(nil))
 }
 
 func readFirstBytes(t *testing.T, path string, n int) []byte {

@@ -38,16 +38,16 @@ type menuSkipper struct {
 
 func (s *menuSkipper) Write(p []byte) (int, error) {
 	if !s.pressed {
-		s.recent = s.recent[max(0, len(s.recent)-len(countdownText)):] + string(p)
-		if s.pressed = strings.Contains(s.recent, countdownText); s.pressed {
+		s.recent = s.recent[max(0, len(s.recent)-len(countdown.String())):] + string(p)
+		if s.pressed = countdown.MatchString(s.recent); s.pressed {
 			_, _ = s.stdin.Write([]byte("\r")) // fails only if the machine is already off
 		}
 	}
 	return s.console.Write(p)
 }
 
-// countdownText appears below systemd-boot's menu.
-const countdownText = "Boot in "
+// countdown matches the text below the menus of systemd-boot and GRUB. GRUB keeps the processor busy while it waits.
+var countdown = regexp.MustCompile(`Boot in |executed automatically in `)
 
 // controlSequences matches the terminal escape sequences and control characters in firmware output.
 var controlSequences = regexp.MustCompile(`\x1b(\[[0-9;?=]*[A-Za-z]|[()][A-Za-z0-9]|[A-Za-z])|[\x00-\x08\x0b-\x1f]`)
