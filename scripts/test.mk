@@ -10,7 +10,7 @@ export TIMEFORMAT = $@: %0R s, %0U + %0S s of processor time
 # With more than one processor a test spends a third more on waking its threads.
 go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 25m
 
-emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
+emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestAnEmulatedMachineBootsWithAnOwnExtension|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
 
 # The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from raced_demos.
 raced_demos = TestTheDemoSurvivesInjectedFaults|TestAServiceAnswersWhileEachNodeIsUpgraded
@@ -22,7 +22,7 @@ concurrent = $(live_updates)|AtOnce|Replica|UnderLoad|Concurrent|Wins|Batch|NotB
 race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-race=false)
 
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
-plain = $(filter-out $(raced) ./internal/simulator/emulated/%,$(tested))
+plain = $(filter-out $(raced),$(tested))
 operations = $(filter ./internal/operation%,$(plain))
 web = $(filter ./internal/web%,$(plain))
 commands = ./internal/cli ./cmd/talos-manager
@@ -66,5 +66,4 @@ emulated: machine-parts compile
 
 # It needs no tools, but waiting for them makes it start last.
 emulated-disks: tools
-	$(go_test) -parallel 1 -run '$(emulated_tests)' ./internal/rescue
-	$(go_test) -parallel 1 ./internal/simulator/emulated/...
+	$(go_test) -parallel 1 -run '$(emulated_tests)' ./internal/rescue ./internal/installer

@@ -55,9 +55,7 @@ func newEmulatedLab(t *testing.T, p image.Parts, c emulatedCase) *emulatedLab {
 	l := &emulatedLab{T: t, machine: emulated.New(t, emulated.Options{Firmware: c.firmware, UUID: c.uuid, MemoryMB: c.memoryMB, Disks: c.disks})}
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	var err error
-	l.factory, err = image.NewFactory(t.Context(), t.TempDir(), p, w)
-	l.must(err)
+	l.factory = image.NewFactory(t.TempDir(), p, w)
 	server := httptest.NewServer(l.factory)
 	t.Cleanup(server.Close)
 	_, port, err := net.SplitHostPort(server.Listener.Addr().String())

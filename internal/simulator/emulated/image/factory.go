@@ -26,14 +26,8 @@ type Factory struct {
 }
 
 // NewFactory returns a factory that stores its files in dir. The simulated factory runs in w.
-func NewFactory(ctx context.Context, dir string, p Parts, w *world.World) (*Factory, error) {
-	if p.Initramfs == "" {
-		p.Initramfs = filepath.Join(dir, "initramfs-amd64.xz")
-		if err := WriteInitramfs(ctx, p.Initramfs, p.Modules, true); err != nil {
-			return nil, err
-		}
-	}
-	return &Factory{simulated: factory.New(w, factory.Options{}), parts: p, dir: dir, built: map[string]Image{}}, nil
+func NewFactory(dir string, p Parts, w *world.World) *Factory {
+	return &Factory{simulated: factory.New(w, factory.Options{}), parts: p, dir: dir, built: map[string]Image{}}
 }
 
 func (f *Factory) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -1,7 +1,7 @@
 // Package image builds a test disk image with the layout of Talos' dual-boot image for amd64: the same partitions, labels and
 // types, GRUB for BIOS, systemd-boot with a unified kernel image for UEFI, and META. The kernel is Debian's. The init is a small
-// program (package init) that reads META, fetches its config by Talos' rules, and reports what it finds on the serial line
-// (package console).
+// program (package init) that mounts system extensions, reads META, fetches its config by Talos' rules, and reports what it finds
+// on the serial line (package console).
 //
 // Sources: siderolabs/talos cmd/installer/pkg/install, internal/app/machined/pkg/runtime/v1alpha1/bootloader/{dual,grub,sdboot},
 // internal/pkg/{partition,uki}, pkg/makefs, pkg/imager, as of v1.14. It uses the same tools: mkfs.vfat, mtools, mkfs.xfs,
@@ -9,6 +9,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,8 +21,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
@@ -32,7 +31,7 @@ type Parts struct {
 	Stub        string // systemd-boot-efi, at least 254: usr/lib/systemd/boot/efi/linuxx64.efi.stub
 	SystemdBoot string // same package: systemd-bootx64.efi
 	GRUB        string // grub-pc-bin: usr/lib/grub/i386-pc
-	Initramfs   string // from WriteInitramfs; "": each image builds its own, which takes seconds
+	Initramfs   string // from WriteInitramfs; LoadParts leaves it empty
 }
 
 // grubModuleDir is installed by Debian's grub-pc-bin.
@@ -60,6 +59,8 @@ type Options struct {
 	Meta       map[uint8]string
 }
 
+func (o Options) version() string { return cmp.Or(o.Version, "v1.14.1") }
+
 // Image describes a built disk image and the related assets that the factory serves.
 type Image struct {
 	Raw       string // the disk image
@@ -73,7 +74,7 @@ type Image struct {
 func Require(t testing.TB) {
 	t.Helper()
 	var missing []string
-	for _, need := range [][2]string{{"mkfs.vfat", "dosfstools"}, {"mcopy", "mtools"}, {"mkfs.xfs", "xfsprogs"}, {"grub-mkimage", "grub-common"}, {"go", "golang"}} {
+	for _, need := range [][2]string{{"mkfs.vfat", "dosfstools"}, {"mcopy", "mtools"}, {"mkfs.xfs", "xfsprogs"}, {"grub-mkimage", "grub-common"}, {"mksquashfs", "squashfs-tools"}, {"go", "golang"}} {
 		if _, err := exec.LookPath(need[0]); err != nil {
 			if _, err := os.Stat(filepath.Join("/usr/sbin", need[0])); err != nil { // not in an ordinary user's PATH
 				missing = append(missing, need[0]+" (apt-get install "+need[1]+")")
@@ -88,34 +89,30 @@ func Require(t testing.TB) {
 	}
 }
 
-// Build writes a disk image and its UKI to dir, and an initramfs unless p has one.
+// Build writes a UKI and a disk image that boots it to dir.
 func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
-	if o.Version == "" {
-		o.Version = "v1.14.1"
+	uki := filepath.Join(dir, "metal-amd64-uki.efi")
+	if err := WriteUKI(uki, p, o); err != nil {
+		return Image{}, fmt.Errorf("build the UKI: %w", err)
 	}
-	args := append(strings.Fields("console=ttyS0 "+emulated.KernelArgs), o.KernelArgs...)
-	spec := world.ImageSpec{Version: o.Version, Arch: "amd64", Platform: "metal", KernelArgs: args}
-	i := Image{
-		Raw: filepath.Join(dir, "metal-amd64.raw"), Kernel: p.Kernel, Initramfs: p.Initramfs,
-		UKI: filepath.Join(dir, "metal-amd64-uki.efi"), Cmdline: spec.Cmdline(),
-	}
-	if i.Initramfs == "" {
-		i.Initramfs = filepath.Join(dir, "initramfs-amd64.xz")
-		fetches := strings.Contains(i.Cmdline, " talos.config=")
-		if err := WriteInitramfs(ctx, i.Initramfs, p.Modules, !fetches); err != nil {
-			return i, fmt.Errorf("build the initramfs: %w", err)
-		}
-	}
+	return Install(ctx, dir, p, uki, o)
+}
 
-	if err := writeUKI(i.UKI, p.Stub, i, o.Version); err != nil {
-		return i, fmt.Errorf("build the UKI: %w", err)
+// Install writes a disk image that boots a UKI to dir. Like Talos' installer, it gives systemd-boot the UKI itself, and GRUB the
+// kernel, initramfs and command line from its sections. It ignores o.KernelArgs.
+func Install(ctx context.Context, dir string, p Parts, uki string, o Options) (Image, error) {
+	i, err := extractUKI(uki, dir)
+	if err != nil {
+		return i, fmt.Errorf("read %s: %w", uki, err)
 	}
+	i.Raw = filepath.Join(dir, "metal-amd64.raw")
+
 	l := smallLayout()
-	if err := l.writeEFI(ctx, dir, p, i, o.Version); err != nil {
+	if err := l.writeEFI(ctx, dir, p, i, o.version()); err != nil {
 		return i, fmt.Errorf("build the EFI partition: %w", err)
 	}
 
-	if err := l.writeBoot(ctx, dir, i, o.Version); err != nil {
+	if err := l.writeBoot(ctx, dir, i, o.version()); err != nil {
 		return i, fmt.Errorf("build the BOOT partition: %w", err)
 	}
 	if err := l.assemble(ctx, dir, p, o.Meta, i.Raw); err != nil {

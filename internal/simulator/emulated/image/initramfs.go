@@ -6,6 +6,7 @@ import (
 	"debug/elf"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -28,7 +29,7 @@ func driverModules() []string {
 // Maintenance mode makes it four times as large, and a machine that fetches its config does not need it.
 func WriteInitramfs(ctx context.Context, path, modulesDir string, withMaintenance bool) error {
 	var a cpioArchive
-	for _, name := range []string{"dev", "proc", "sys", "modules"} {
+	for _, name := range []string{"dev", "proc", "sys"} {
 		a.add(name, 0o040755, nil)
 	}
 	programs := []string{"init"}
@@ -43,19 +44,15 @@ func WriteInitramfs(ctx context.Context, path, modulesDir string, withMaintenanc
 		a.add(name, 0o100755, code)
 	}
 
-	list, err := resolveModules(ctx, modulesDir, driverModules())
-	if err != nil {
+	if err := a.addModules(ctx, "modules", modulesDir, driverModules()); err != nil {
 		return err
-	}
-	for i, m := range list {
-		a.add(fmt.Sprintf("modules/%02d-%s.ko", i, m.name), 0o100644, m.code)
 	}
 
-	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault))
+	out, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, z.EncodeAll(a.finish(), nil), 0o600)
+	return errors.Join(a.writeZstd(out), out.Close())
 }
 
 // compile builds one of the programs for linux/amd64 and returns the binary.
@@ -90,9 +87,28 @@ func (a *cpioArchive) add(name string, mode int, data []byte) {
 
 func (a *cpioArchive) pad() { a.buf.Write(make([]byte, -a.buf.Len()&3)) }
 
-func (a *cpioArchive) finish() []byte {
+// addModules adds a directory with the named kernel modules and their dependencies, numbered in load order.
+func (a *cpioArchive) addModules(ctx context.Context, dir, modulesDir string, names []string) error {
+	list, err := resolveModules(ctx, modulesDir, names)
+	if err != nil {
+		return err
+	}
+	a.add(dir, 0o040755, nil)
+	for i, m := range list {
+		a.add(fmt.Sprintf("%s/%02d-%s.ko", dir, i, m.name), 0o100644, m.code)
+	}
+	return nil
+}
+
+// writeZstd finishes the archive and writes it as one zstd frame.
+func (a *cpioArchive) writeZstd(w io.Writer) error {
 	a.add("TRAILER!!!", 0, nil)
-	return a.buf.Bytes()
+	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault))
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(z.EncodeAll(a.buf.Bytes(), nil))
+	return err
 }
 
 // module is an uncompressed kernel module.

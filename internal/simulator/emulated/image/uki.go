@@ -6,39 +6,71 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// writeUKI builds a unified kernel image: systemd's stub with the kernel, initramfs and command line appended as sections.
-// Source: UAPI.5 Unified Kernel Images; the order is Talos' (internal/pkg/uki).
-func writeUKI(path, stub string, i Image, version string) error {
-	base, err := os.ReadFile(stub)
+// WriteUKI builds a unified kernel image: systemd's stub with the kernel, initramfs and command line appended as sections. It
+// ignores o.Meta. Source: UAPI.5 Unified Kernel Images; the order and the profiles are Talos' (internal/pkg/uki).
+func WriteUKI(path string, p Parts, o Options) error {
+	stub, err := os.ReadFile(p.Stub)
 	if err != nil {
 		return err
 	}
-	kernel, err := os.ReadFile(i.Kernel)
+	kernel, err := os.ReadFile(p.Kernel)
+	if err != nil {
+		return err
+	}
+	initrd, err := os.ReadFile(p.Initramfs)
 	if err != nil {
 		return err
 	}
 
-	initrd, err := os.ReadFile(i.Initramfs)
-	if err != nil {
-		return err
-	}
-	release := fmt.Sprintf("NAME=\"Talos\"\nID=talos\nVERSION_ID=%s\nPRETTY_NAME=\"Talos (%[1]s)\"\n", version)
-	uki, err := appendSections(base, []section{
+	args := append(strings.Fields("console=ttyS0 "+emulated.KernelArgs), o.KernelArgs...)
+	cmdline := world.ImageSpec{Version: o.version(), Arch: "amd64", Platform: "metal", KernelArgs: args}.Cmdline()
+	release := fmt.Sprintf("NAME=\"Talos\"\nID=talos\nVERSION_ID=%s\nPRETTY_NAME=\"Talos (%[1]s)\"\n", o.version())
+	uki, err := appendSections(stub, []section{
 		{".osrel", []byte(release)},
-		{".cmdline", []byte(i.Cmdline)},
+		{".cmdline", []byte(cmdline)},
 		{".linux", kernel},
 		{".initrd", initrd},
+		{".profile", []byte("ID=main")},
+		{".profile", []byte("ID=reset-maintenance\nTITLE=Reset to maintenance mode")},
+		{".cmdline", []byte(cmdline + " talos.experimental.wipe=system:EPHEMERAL,STATE")},
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", filepath.Base(stub), err)
+		return fmt.Errorf("%s: %w", filepath.Base(p.Stub), err)
+	}
+	return os.WriteFile(path, uki, 0o600)
+}
+
+// extractUKI writes a UKI's kernel and initramfs to dir. The result has no disk image yet.
+func extractUKI(path, dir string) (Image, error) {
+	file, err := pe.Open(path)
+	if err != nil {
+		return Image{}, err
+	}
+	defer file.Close()
+
+	data := map[string][]byte{}
+	for _, name := range []string{".linux", ".initrd", ".cmdline"} {
+		s := file.Section(name) // the first one; later ones belong to other profiles
+		if s == nil {
+			return Image{}, fmt.Errorf("it has no section %s", name)
+		}
+		if data[name], err = io.ReadAll(io.LimitReader(s.Open(), int64(s.VirtualSize))); err != nil {
+			return Image{}, err
+		}
 	}
 
-	return os.WriteFile(path, uki, 0o600)
+	i := Image{UKI: path, Kernel: filepath.Join(dir, "kernel-amd64"), Initramfs: filepath.Join(dir, "initramfs-amd64.xz"), Cmdline: string(data[".cmdline"])}
+	return i, errors.Join(os.WriteFile(i.Kernel, data[".linux"], 0o600), os.WriteFile(i.Initramfs, data[".initrd"], 0o600))
 }
 
 type section struct {

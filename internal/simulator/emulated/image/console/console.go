@@ -10,6 +10,8 @@ import (
 // Event names. Each comment lists the fields that the event sets.
 const (
 	Started     = "started"     // Text: the kernel command line
+	Layer       = "layer"       // Text: "IMAGE NAME VERSION" of a mounted system extension; the lowest layer comes first
+	Files       = "files"       // Values: "MODE UID:GID" by path in the stacked layers, followed by a file's SHA-256 or a link's target
 	Identity    = "identity"    // UUID, Serial, MAC: from SMBIOS and the network card
 	Meta        = "meta"        // Disk, Values: the content of META
 	Network     = "network"     // Values: the address by interface
@@ -36,8 +38,8 @@ type Event struct {
 	SHA256 string            `json:"sha256,omitempty"`
 }
 
-// eventPrefix starts an event. Anything before it on the line is other programs' output.
-const eventPrefix = "@init "
+// EventPrefix starts an event. Anything before it on the line is other programs' output.
+const EventPrefix = "@init "
 
 // String formats the event as a line. It starts with a newline, because another program's line may be unfinished.
 func (e Event) String() string {
@@ -45,14 +47,14 @@ func (e Event) String() string {
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
 	_ = enc.Encode(e) // cannot fail for strings and numbers
-	return "\n" + eventPrefix + b.String()
+	return "\n" + EventPrefix + b.String()
 }
 
 // Parse returns the events in serial output. It ignores an incomplete last line.
 func Parse(text string) []Event {
 	var all []Event
 	for line := range strings.Lines(text) {
-		_, rest, ok := strings.Cut(line, eventPrefix)
+		_, rest, ok := strings.Cut(line, EventPrefix)
 		if !ok || !strings.HasSuffix(line, "\n") {
 			continue
 		}

@@ -1,7 +1,7 @@
 // Package main is the init of a test image. It imitates Talos from the kernel's start to the arrival of the machine config, and
-// reports on the serial line (package console). It reads the kernel command line and META, sets up the network, expands
-// talos.config and fetches the config once. Without talos.config it starts the maintenance API. It never applies the config and
-// never exits.
+// reports on the serial line (package console). It mounts the system extensions, reads the kernel command line and META, sets up
+// the network, expands talos.config and fetches the config once. Without talos.config it starts the maintenance API. It never
+// applies the config and never exits.
 package main
 
 import (
@@ -65,7 +65,10 @@ func (m *machine) boot() error {
 
 	m.cmdline = strings.TrimSpace(string(line))
 	m.report(console.Event{Name: console.Started, Text: m.cmdline})
-	if err := loadModules(); err != nil {
+	if err := m.mountExtensions(); err != nil {
+		return err
+	}
+	if err := loadModules("/modules"); err != nil {
 		return err
 	}
 
@@ -95,9 +98,9 @@ func mountAll() error {
 	return nil
 }
 
-// loadModules loads the initramfs' kernel modules in name order.
-func loadModules() error {
-	files, err := filepath.Glob("/modules/*.ko")
+// loadModules loads a directory's kernel modules in name order.
+func loadModules(dir string) error {
+	files, err := filepath.Glob(dir + "/*.ko")
 	if err != nil {
 		return err
 	}
