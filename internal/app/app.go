@@ -27,6 +27,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/imagecache"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
@@ -150,7 +151,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	ops := operation.New(operation.Env{
 		Store: a.Store, Drivers: drivers, Factory: factory, Renderer: renderer, Key: a.RescueKey, Dial: o.Dial,
 		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
-		ImageCache: a.Images, ViaManager: a.Settings.ImagesViaManager,
+		ImageCache: a.Images, ViaManager: a.Settings.ImagesViaManager, Installers: a.newInstallers(o),
 	})
 	node.New(ops)
 	a.Operations = install.New(cluster.New(ops))
@@ -226,12 +227,20 @@ func (a *App) newImageCache(ctx context.Context, o Options) (*imagecache.Cache, 
 	}), nil
 }
 
-// newHandler mounts all HTTP routes. Only the health checks and the routes for booting servers work without a login.
+// newInstallers returns the builder of installers with own extensions. Its folder is only a cache.
+func (a *App) newInstallers(o Options) *installer.Builder {
+	return installer.New(installer.Options{
+		Dir: filepath.Join(a.Settings.DataDir, "installers"), Transport: newTransport(o.Dial), FactoryURL: a.Settings.FactoryURL, OpenExtension: a.Store.OpenExtension, Log: a.log,
+	})
+}
+
+// newHandler mounts all HTTP routes. Only the health checks and the routes for servers that boot or upgrade work without a login.
 func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux := http.NewServeMux()
 	a.Boot = &bootconfig.Handler{Store: a.Store, Renderer: a.Manager.Renderer, Log: o.Log, Now: time.Now, Proxies: a.Settings.TrustedProxies}
 	mux.Handle("GET /config", a.Boot)
 	mux.Handle(imagecache.Route, a.Images)
+	mux.HandleFunc(operation.InstallerRoute, a.Operations.ServeInstaller)
 	mux.HandleFunc("GET /healthz", a.handleHealthz)
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
 	mux.HandleFunc("GET /metrics", a.handleMetrics)
@@ -350,6 +359,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	running.Go(func() { a.resealIfNeeded(ctx) })
 	running.Go(func() { a.Boot.RunPrerenderer(ctx) })
 	running.Go(func() { a.Images.Run(ctx) })
+	running.Go(func() { a.Operations.Installers.Run(ctx) })
 	running.Go(func() { a.runBackups(ctx) })
 	running.Go(func() { a.RestoreTests.Run(ctx) })
 	running.Go(func() { a.Store.RunCheckpoints(ctx) })
