@@ -19,7 +19,6 @@ var errSigned = errors.New("the image is signed")
 // explain gives an error of a build its kind and hint. An error that has no kind and does not come from the disk is about the format of the
 // base.
 func (b *Builder) explain(ctx context.Context, base string, err error) error {
-	upgrade := fleet.Command("server upgrade", fleet.NamePlaceholder, "--image", "IMAGE")
 	_, hasKind := errors.AsType[*fleet.Error](err)
 	switch {
 	case ctx.Err() != nil:
@@ -32,10 +31,10 @@ func (b *Builder) explain(ctx context.Context, base string, err error) error {
 		return fleet.Errorf(fleet.Unavailable, "build an installer image: %w", err).WithHint("check the disk and the permissions of %s", b.options.Dir)
 	case errors.Is(err, errSigned):
 		return fleet.Errorf(fleet.Refused, "%s is signed for secure boot, and adding an extension would break the signature", base).
-			WithHint("build the image with Talos' imager and your own keys, then run: %s", upgrade)
+			WithHint("build the image with Talos' imager and your own keys, then run: %s", fleet.Command("server upgrade", fleet.NamePlaceholder, "--image", "IMAGE"))
 	}
 	return fleet.Errorf(fleet.Refused, "cannot add extensions to %s: %w", base, err).
-		WithHint("build the image with Talos' imager, then run: %s", upgrade)
+		WithHint("build the image with Talos' imager, then run: %s", fleet.Command("server upgrade", fleet.NamePlaceholder, "--image", "IMAGE"))
 }
 
 const freeSpaceHint = "free some space on the manager's disk, and try again"
