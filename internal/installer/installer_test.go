@@ -231,6 +231,9 @@ func TestWhatIsNotUnderstoodIsRefused(t *testing.T) {
 		"read a layer":                imageOf("amd64", layerOf(tarOf(uki)[:900])),
 		"not a UEFI program":          imageWith(file{ukiPath, noise(1, 999)}),
 		"for 64 bits":                 imageWithHeaders(func(h *peHeaders, _ sections) { h.Magic = 0x10b }),
+		"symbol table":                imageWithHeaders(func(h *peHeaders, _ sections) { h.PointerToSymbolTable = 1024 }),
+		"unrecognized PE machine":     imageWithHeaders(func(h *peHeaders, _ sections) { h.Machine = 1 }),
+		"section is incomplete":       imageWithHeaders(func(h *peHeaders, _ sections) { h.SizeOfImage -= 4096 }),
 		"alignments of 0":             imageWithHeaders(func(h *peHeaders, _ sections) { h.FileAlignment = 0 }),
 		"data directory 5": imageWithHeaders(func(h *peHeaders, s sections) {
 			h.DataDirectory[5] = pe.DataDirectory{VirtualAddress: s[profileIndex].VirtualAddress, Size: 1}

@@ -104,15 +104,11 @@ func checkUKI(oldFile, newFile *io.SectionReader) (initramfs *io.SectionReader, 
 	if err := cmp.Or(oldErr, err); err != nil {
 		return nil, err
 	}
-	header, ok := changed.OptionalHeader.(*pe.OptionalHeader64)
-	if !ok || len(changed.Sections) != len(old.Sections) {
-		return nil, errors.New("the headers differ")
+	if !slices.EqualFunc(changed.Sections, old.Sections, func(a, b *pe.Section) bool { return a.Name == b.Name }) {
+		return nil, errors.New("the list of sections has changed")
 	}
 
 	for i, s := range changed.Sections {
-		if s.Name != old.Sections[i].Name || int64(s.VirtualAddress)+int64(s.VirtualSize) > int64(header.SizeOfImage) {
-			return nil, fmt.Errorf("section %q is misplaced", s.Name)
-		}
 		if s.Name == initramfsSection {
 			initramfs = io.NewSectionReader(s, 0, int64(s.VirtualSize))
 		} else if s.Size > 0 {

@@ -59,7 +59,11 @@ func parseUKI(file *io.SectionReader) (*uki, error) {
 	if u.initrd < 0 {
 		return nil, fmt.Errorf("no section %s", initramfsSection)
 	}
-	return u, u.checkLayout()
+	if err := u.checkLayout(); err != nil {
+		return nil, err
+	}
+	_, err := pe.NewFile(file) // as Talos' installer reads it; only now are its allocations bounded
+	return u, err
 }
 
 func (u *uki) readHeaders() error {
@@ -83,6 +87,8 @@ func (u *uki) readHeaders() error {
 	switch {
 	case string(h.Signature[:]) != "PE\x00\x00", h.Magic != pe32PlusMagic, int(h.SizeOfOptionalHeader) != binary.Size(h.OptionalHeader64):
 		return errors.New("not a UEFI program for 64 bits")
+	case h.PointerToSymbolTable != 0: // Talos' imager rejects a stub with symbols
+		return errors.New("it has a symbol table")
 	case h.NumberOfSections > maxSections:
 		return fmt.Errorf("%d sections", h.NumberOfSections)
 	case h.FileAlignment == 0, h.FileAlignment > maxFileAlignment, h.SectionAlignment == 0:
@@ -118,7 +124,7 @@ func (u *uki) checkLayout() error {
 			fileEnd = int64(s.PointerToRawData) + int64(s.SizeOfRawData)
 		}
 	}
-	if fileEnd > u.file.Size() || initrd.VirtualSize == 0 || initrd.VirtualSize > initrd.SizeOfRawData {
+	if fileEnd > u.file.Size() || memoryEnd > int64(h.SizeOfImage) || initrd.VirtualSize == 0 || initrd.VirtualSize > initrd.SizeOfRawData {
 		return errors.New("a section is incomplete")
 	}
 
@@ -154,9 +160,6 @@ func (u *uki) withInitramfs(initramfs concatenation) (concatenation, error) {
 		if int64(sections[i].PointerToRawData) >= oldEnd {
 			sections[i].PointerToRawData += uint32(fileShift)
 		}
-	}
-	if int64(h.PointerToSymbolTable) >= oldEnd {
-		h.PointerToSymbolTable += uint32(fileShift)
 	}
 	h.SizeOfInitializedData += uint32(fileShift)
 	h.SizeOfImage += uint32(memoryShift)
