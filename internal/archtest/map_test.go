@@ -58,6 +58,7 @@ var allowedImports = map[string][]string{
 	"internal/drill/drilltest":       {"skip"},
 	"internal/kms":                   {"seal"},
 	"internal/logs":                  {"diskspace", "fleet"},
+	"internal/installer":             {"diskspace", "fleet", "redirect"},
 	"internal/imagecache":            {"diskspace", "fleet"},
 	"internal/mirror":                {"fleet", "redirect"},
 	"internal/notify":                {"fleet"},
@@ -73,13 +74,13 @@ var allowedImports = map[string][]string{
 	"internal/manage/managetest": {"/client", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
 	"internal/operation/etcd":    {"fleet", "kube", "store", "talos"},
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},
-	"internal/operation":         {"fleet", "imagefactory", "kube", "machineconfig", "operation/etcd", "patches", "provider", "store", "talos", "verb", "workflow"},
+	"internal/operation":         {"fleet", "imagefactory", "installer", "kube", "machineconfig", "operation/etcd", "patches", "provider", "store", "talos", "verb", "workflow"},
 	// subpackages with one group of operations each
 	"internal/operation/cluster": {"/client", "backup", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "snapshot", "store", "talos", "verb", "workflow"},
-	"internal/operation/node":    {"fleet", "imagefactory", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
+	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
 	"internal/operation/install": {"fleet", "imagefactory", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
-		"/client", "bootconfig", "fleet", "imagefactory", "kube", "machineconfig", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
+		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
 		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/rescuehost", "simulator/world",
 		"store", "store/storetest", "talos", "verb", "wait", "workflow", "workflow/workflowtest",
 	},
@@ -109,7 +110,7 @@ var allowedImports = map[string][]string{
 	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "verb", "wait"},
 	// wiring
 	"internal/app": {
-		"access", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
+		"access", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
 		"provider/robot", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},

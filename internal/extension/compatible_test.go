@@ -16,9 +16,9 @@ func TestARangeOfVersionsMeansWhatItMeansToTalos(t *testing.T) {
 		m.Metadata.Compatibility.Talos.Version = versions
 		for _, talos := range []string{"1.13.9", "1.14.0-alpha.0", "1.14.0", "1.15.0-rc.1", "1.15.0"} {
 			theirs := extensions.New("", "", m).Validate(extensions.WithValidateConstraints(), extensions.WithTalosVersion(new(semver.MustParse(talos))))
-			ours := CheckTalos(fleet.Extension{TalosVersions: versions}, "v"+talos)
-			if (ours == nil) != (theirs == nil) || ours != nil && (fleet.KindOf(ours) != fleet.Refused || !strings.Contains(ours.Error(), versions)) {
-				t.Errorf("%q on %s: we say %v, Talos says %v", versions, talos, ours, theirs)
+			ours := fleet.Extension{TalosVersions: versions}.TalosConflict("v" + talos)
+			if (ours == "") != (theirs == nil) || ours != "" && !strings.Contains(ours, versions) {
+				t.Errorf("%q on %s: we say %q, Talos says %v", versions, talos, ours, theirs)
 			}
 		}
 	}
@@ -36,10 +36,14 @@ func TestATalosThatDoesNotKnowAFileOrFieldIsRefused(t *testing.T) {
 		{withFile(withFile(fine, "rootfs/usr/bin/ldconfig", "x"), "rootfs/etc/ld.so.conf", "x"), "v1.12.5", "v1.13.0", "rootfs/etc/ld.so.conf"},
 	} {
 		e := recordOfFolder(t, c.files)
-		if err := CheckTalos(e, c.refused); fleet.KindOf(err) != fleet.Refused || !strings.HasSuffix(err.Error(), "because of "+c.reason) {
-			t.Errorf("%s on %s: %v", c.reason, c.refused, err)
+		if why := e.TalosConflict(c.refused); !strings.HasSuffix(why, "because of "+c.reason) {
+			t.Errorf("%s on %s: %q", c.reason, c.refused, why)
 		}
-		check(t, CheckTalos(e, c.accepted))
+		if why := e.TalosConflict(c.accepted); why != "" {
+			t.Errorf("on %s: it %s", c.accepted, why)
+		}
 	}
-	check(t, CheckTalos(recordOfFolder(t, fine), "v1.6.0"))
+	if why := recordOfFolder(t, fine).TalosConflict("v1.6.0"); why != "" {
+		t.Errorf("a plain extension %s", why)
+	}
 }

@@ -114,7 +114,7 @@ func (e *Extension) readManifest(talos *targetVersions) Problems {
 
 	m, d := parseManifest(text)
 	e.Manifest = m
-	inRange, err := parseVersionRange(m.Metadata.Compatibility.Talos.Version)
+	inRange, err := fleet.ParseVersionRange(m.Metadata.Compatibility.Talos.Version)
 	if m.Metadata.Compatibility.Talos.Version == "" || err != nil {
 		return d.problems
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/extensions"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // ManifestFile is the name of an extension's manifest in its folder.
@@ -74,7 +76,7 @@ func (d *document) checkExtensionVersion(n *yaml.Node, fieldPath, text string) {
 func (d *document) checkCompatibility(n *yaml.Node, fieldPath string) {
 	d.checkMapping(n, fieldPath, field{"talos", func(n *yaml.Node, fieldPath string) {
 		d.checkMapping(n, fieldPath, field{"version", d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
-			if _, err := parseVersionRange(text); err != nil && text != "" {
+			if _, err := fleet.ParseVersionRange(text); err != nil && text != "" {
 				d.addError(n, fieldPath, `write it like ">= v1.9.0" or ">= v1.9.0 < v1.14.0"`, "%q is not a range of versions", text)
 			}
 		})})

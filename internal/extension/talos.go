@@ -2,7 +2,6 @@ package extension
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/blang/semver/v4"
 
@@ -42,18 +41,6 @@ func parseTalosVersion(text string) (semver.Version, error) {
 		return v, fleet.Errorf(fleet.Invalid, "%q is not a Talos version", text).WithHint("write it like v1.14.1")
 	}
 	return v, nil
-}
-
-// parseVersionRange parses a manifest's version range as Talos does, ignoring a v before a digit (machinery extensions/validate.go).
-func parseVersionRange(text string) (semver.Range, error) {
-	plain := strings.Builder{}
-	for i, c := range text {
-		if c == 'v' && i+1 < len(text) && text[i+1] >= '0' && text[i+1] <= '9' {
-			continue
-		}
-		plain.WriteRune(c)
-	}
-	return semver.ParseRange(plain.String())
 }
 
 // oldestMinorInRange returns the oldest known minor version in r, or the zero version.

@@ -15,8 +15,8 @@ func ParseVersionRange(text string) (semver.Range, error) {
 	return semver.ParseRange(versionPrefix.ReplaceAllString(text, "$1"))
 }
 
-// TalosConflict returns why the extension does not fit a Talos version, as a phrase that follows its name, or "" if it fits. A
-// pre-release counts as its release.
+// TalosConflict returns why the extension does not fit a Talos version, as a phrase that follows its name, or "" if it fits. As in
+// Talos' imager, a pre-release counts as its release.
 func (e Extension) TalosConflict(version string) string {
 	v, err := semver.ParseTolerant(version)
 	if err != nil {
@@ -28,7 +28,7 @@ func (e Extension) TalosConflict(version string) string {
 		return "is for Talos " + e.TalosVersions
 	}
 	if oldest, err := semver.ParseTolerant(e.MinTalos); err == nil && v.LT(oldest) {
-		return fmt.Sprintf("needs Talos v%s or later (%s)", oldest, e.MinTalosReason)
+		return fmt.Sprintf("needs Talos v%s or later, because of %s", oldest, e.MinTalosReason)
 	}
 	return ""
 }
