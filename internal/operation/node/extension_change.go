@@ -52,7 +52,8 @@ func (o *Operations) newExtensionChange(ctx context.Context, req operation.Reque
 	}
 
 	if i := c.useIndex(c.ownerID); i >= 0 {
-		c.from, c.uses = c.uses[i].Extension, slices.Delete(c.uses, i, i+1)
+		c.from = c.uses[i].Extension
+		c.uses = slices.Delete(c.uses, i, i+1)
 	}
 	if !c.isRemoval() {
 		c.uses = append(c.uses, fleet.ExtensionUse{Scope: c.scope, OwnerID: c.ownerID, Extension: c.to})
