@@ -21,6 +21,7 @@ type OwnExtension struct {
 	Sizes         map[string]int64 `json:"sizes" doc:"bytes that it takes on a node, for each supported architecture"`
 	Clusters      []Ref            `json:"clusters,omitempty" doc:"clusters whose nodes should run it"`
 	Servers       []Ref            `json:"servers,omitempty" doc:"servers that should run it by a setting of their own"`
+	Nodes         []Ref            `json:"nodes,omitempty" doc:"nodes that were last seen to run it"`
 	CreatedAt     time.Time        `json:"createdAt"`
 }
 

@@ -71,15 +71,25 @@ func (a *api) showOwnExtension(ctx context.Context, in *ShowExtensionInput) (*bo
 	return respond(all[0], nil)
 }
 
-// toOwnExtensions converts extensions, and adds the clusters and servers that use them.
+// toOwnExtensions converts extensions, and adds the clusters and servers that use them and the nodes that run them.
 func (a *api) toOwnExtensions(ctx context.Context, all ...fleet.Extension) ([]client.OwnExtension, error) {
 	uses, err := a.store.ExtensionUses(ctx)
 	if err != nil {
 		return nil, err
 	}
+	nodes, err := a.store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates, WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+
 	out := make([]client.OwnExtension, len(all))
 	for i, e := range all {
 		out[i] = toOwnExtension(e)
+		for _, s := range nodes {
+			if s.Image.HasOwnExtension(e.ID()) {
+				out[i].Nodes = append(out[i].Nodes, client.Ref{ID: s.ID, Name: s.Name, UseID: s.Ref() != s.Name})
+			}
+		}
 		for _, u := range uses {
 			if u.Extension.Digest != e.Digest {
 				continue

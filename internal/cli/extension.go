@@ -13,10 +13,12 @@ import (
 )
 
 func (p *program) extensionCommand() *cobra.Command {
-	return p.newGroupCommand("extension", "System extensions of your own, without a manager",
-		`A system extension adds files to Talos, and often a service: a privileged container that Talos runs. These commands create
-the files of one, check them, and build an OCI image. You need no manager.`,
-		p.extensionInit(), p.extensionLint(), p.extensionBuild())
+	return p.newGroupCommand("extension", "System extensions of your own: create them, and install them on nodes",
+		`A system extension adds files to Talos, and often a service: a privileged container that Talos runs. "init" creates the
+files of one, and "install" brings them to the nodes of a cluster. "init", "lint" and "build" need no manager.
+
+For official extensions, use a schematic. See docs/extensions.md.`,
+		p.extensionInit(), p.extensionLint(), p.extensionInstall(), p.extensionList(), p.extensionRemove(), p.extensionBuild())
 }
 
 func (p *program) extensionInit() *cobra.Command {
@@ -41,6 +43,7 @@ A program is a static Linux program, or a script together with what runs it. You
 		if len(t.Programs) == 0 {
 			p.notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
 		}
+		p.suggestExtensionInstall(dir)
 		return p.show(files, func(tab *table) {
 			for _, f := range files {
 				tab.row(filepath.Join(dir, f))
@@ -56,6 +59,10 @@ A program is a static Linux program, or a script together with what runs it. You
 	f.StringVar(&t.Talos, "talos", "", `Talos versions that it works on (default ">= v1.6.0")`)
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd
+}
+
+func (p *program) suggestExtensionInstall(dir string) {
+	p.notef("hint: to put it on nodes: %s", fleet.Command("extension install", quoteForShell(dir), "--cluster", fleet.NamePlaceholder))
 }
 
 // extensionLintResult is the JSON and YAML output of extension lint.
@@ -132,7 +139,8 @@ func (p *program) extensionBuild() *cobra.Command {
 		Long: `Build an OCI image of an extension for each architecture: into a folder, into FILE.tar, or to a registry. The same folder
 always gives the same digests. Correct all errors first.
 
-For a registry, log in with docker login. Give the image to the imager of Talos as --system-extension-image.`,
+The image is for the imager of Talos, as --system-extension-image. The manager's nodes need none: "extension install" takes the
+folder. For a registry, log in with docker login.`,
 		Example: `  talos-manager extension build hello-world --output image
   talos-manager extension build hello-world --push ghcr.io/me/hello-world:v1.0.0
   talos-manager extension build hello-world --arch arm64 --push localhost:5000/hello-world`, Args: expectArgs("DIR"),
@@ -141,7 +149,7 @@ For a registry, log in with docker login. Give the image to the imager of Talos 
 		if to == "" && push == "" {
 			return &usageError{text: "extension build: give --output or --push", hint: cmd.UseLine()}
 		}
-		e, problems, err := extension.Lint(args[0], extension.LintOptions{})
+		e, problems, err := extension.Lint(args[0], extension.LintOptions{ForImager: true})
 		if err != nil {
 			return err
 		}
@@ -167,6 +175,7 @@ For a registry, log in with docker login. Give the image to the imager of Talos 
 			}
 			p.notef("pushed as %s", ref)
 		}
+		p.suggestExtensionInstall(args[0])
 		return p.showBuiltImages(images)
 	}
 	f := cmd.Flags()

@@ -20,7 +20,7 @@ type serverUse string
 
 const (
 	anyServer     serverUse = "server"  // one of all servers
-	clusterServer serverUse = "node"    // servers of the cluster in the first argument, separated by commas
+	clusterServer serverUse = "node"    // servers of the command's cluster, separated by commas
 	layerOwner    serverUse = "layer"   // a layer, which may be server/NAME
 	eventTarget   serverUse = "subject" // a server, unless --subject names another kind of record
 )
@@ -53,12 +53,20 @@ func (p *program) markServerFlag(cmd *cobra.Command, flag string, use serverUse)
 	must(cmd.RegisterFlagCompletionFunc(flag, complete))
 }
 
-// completeClusterServers completes the servers of the cluster in the first argument, or of all clusters while that is missing.
-func (p *program) completeClusterServers(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	f := client.ServerFilter{Missing: true}
-	if len(args) > 0 {
-		f.Cluster = args[0]
+// clusterOfCommand returns the cluster that a command line names in --cluster or, if it has no such flag, in its first argument.
+func clusterOfCommand(cmd *cobra.Command, args []string) string {
+	if f := cmd.Flags().Lookup("cluster"); f != nil {
+		return f.Value.String()
 	}
+	if len(args) == 0 {
+		return ""
+	}
+	return args[0]
+}
+
+// completeClusterServers completes the servers of the command's cluster, or of all clusters while that is missing.
+func (p *program) completeClusterServers(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	f := client.ServerFilter{Cluster: clusterOfCommand(cmd, args), Missing: true}
 	names, directive := p.completeArgs(filteredServerNames(f), true)(cmd, args, word)
 	earlier := word[:strings.LastIndex(word, ",")+1]
 	return mapSlice(names, func(name string) string { return earlier + name }), directive
@@ -187,7 +195,7 @@ func (p *program) chooseServersOfCommand(ctx context.Context, c *client.Client, 
 		return err
 	}
 	if len(w.inCluster) > 0 {
-		if err := choose(args[0], w.inCluster); err != nil {
+		if err := choose(clusterOfCommand(cmd, args), w.inCluster); err != nil {
 			return err
 		}
 	}

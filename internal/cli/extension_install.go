@@ -1,0 +1,238 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/extension"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// extensionOperation is a command that starts one of two operations, on a cluster or on a server.
+type extensionOperation struct {
+	onCluster, onServer verb.Verb
+	cluster, server     string
+	dryRun              bool
+	waitFlags
+}
+
+func (p *program) extensionInstall() *cobra.Command {
+	o := extensionOperation{onCluster: verb.InstallClusterExtension, onServer: verb.InstallServerExtension}
+	cmd := &cobra.Command{
+		Use: "install EXTENSION", Short: "Install an extension on a cluster or a server",
+		Long: `Install an extension on all nodes of a cluster, or on one server. EXTENSION is its folder, a tar, tar.gz or zip file of that
+folder, or the name or ID of an earlier upload. Files are checked and uploaded first, also in a dry run.
+
+Each node installs its Talos again with the extension, and reboots. One node goes first, alone. Upgrades keep the extension, and
+new nodes get it. A new version replaces the old one. A server's own extension wins over its cluster's of the same name.
+
+It asks you to type the name before it begins. Scripts add --yes.`,
+		Example: `  talos-manager extension install hello-world --cluster prod --wait
+  talos-manager extension install hello-world.tar.gz --server db-1 --dry-run`, Args: expectArgs("EXTENSION"),
+	}
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names, directive := p.completeArgs(uploadedExtensionNames, false)(cmd, args, word)
+		if len(args) == 0 {
+			directive = cobra.ShellCompDirectiveDefault // shells offer files if no name matches
+		}
+		return names, directive
+	}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := o.checkFlags(cmd); err != nil {
+			return err
+		}
+		e, err := p.uploadOrFindExtension(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		if err := p.runExtensionOperation(ctx, c, cmd, o, e.ID); err != nil || o.dryRun || p.output != "table" {
+			return err
+		}
+		p.suggestServiceCommands(ctx, c, o, e)
+		return nil
+	})
+	p.addExtensionFlags(cmd, &o)
+	return cmd
+}
+
+func (p *program) extensionRemove() *cobra.Command {
+	o := extensionOperation{onCluster: verb.RemoveClusterExtension, onServer: verb.RemoveServerExtension}
+	cmd := &cobra.Command{
+		Use: "remove EXTENSION", Aliases: []string{"rm"}, Short: "Remove an extension from a cluster or a server",
+		Long: `Remove an extension, by its name, from the cluster or the server that it was installed on. Each node installs its Talos again
+without it, and reboots. What its service wrote to the disks stays, and so do patches for it.
+
+It asks you to type the name before it begins. Scripts add --yes.`,
+		Example: `  talos-manager extension remove hello-world --cluster prod --wait
+  talos-manager extension remove hello-world --server db-1 --dry-run`, Args: expectArgs("EXTENSION"),
+		ValidArgsFunction: p.completeArgs(uploadedExtensionNames, false),
+	}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := o.checkFlags(cmd); err != nil {
+			return err
+		}
+		return p.runExtensionOperation(ctx, c, cmd, o, strings.TrimSuffix(args[0], "/")) // shells complete the folder with a slash
+	})
+	p.addExtensionFlags(cmd, &o)
+	return cmd
+}
+
+func (p *program) addExtensionFlags(cmd *cobra.Command, o *extensionOperation) {
+	cmd.Flags().StringVar(&o.cluster, "cluster", "", "for all nodes of this cluster")
+	cmd.Flags().StringVar(&o.server, "server", "", "for this server only")
+	addOptionFlags(cmd, o.onCluster)
+	addDryRunFlag(cmd, &o.dryRun, "only show what it would do (or --plan)")
+	o.addFlags(cmd)
+	p.completeFlag(cmd, "cluster", clusterNames)
+	p.markServerFlag(cmd, "server", anyServer)
+	p.markServerFlag(cmd, "nodes", clusterServer)
+}
+
+func (o extensionOperation) checkFlags(cmd *cobra.Command) error {
+	command := "extension " + cmd.Name()
+	if (o.cluster == "") == (o.server == "") {
+		return &usageError{text: command + ": give either --cluster or --server", hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
+	}
+	for _, flag := range []string{"nodes", "at-once"} {
+		if o.server != "" && cmd.Flags().Changed(flag) {
+			return &usageError{text: command + ": --" + flag + " is for a cluster", hint: "leave it out, or give --cluster in place of --server"}
+		}
+	}
+	return nil
+}
+
+func (p *program) runExtensionOperation(ctx context.Context, c *client.Client, cmd *cobra.Command, o extensionOperation, ref string) error {
+	v, targets := o.onCluster, []string{o.cluster}
+	if o.server != "" {
+		v, targets = o.onServer, []string{o.server}
+	}
+	options, err := p.optionsFromFlags(cmd, v)
+	if err != nil {
+		return err
+	}
+	options[v.PositionalOption().Name] = ref
+	if o.dryRun {
+		return p.showOperationPreviews(ctx, c, v, targets, options)
+	}
+	return p.confirmAndStart(ctx, c, v, targets, options, o.waitFlags)
+}
+
+// uploadOrFindExtension uploads the folder or archive at ref. Any other ref names an earlier upload.
+func (p *program) uploadOrFindExtension(ctx context.Context, c *client.Client, ref string) (e client.OwnExtension, err error) {
+	var added client.AddedExtension
+	switch info, statErr := os.Stat(ref); {
+	case statErr == nil && info.IsDir():
+		added, err = p.uploadExtensionFolder(ctx, c, ref)
+	case statErr == nil && strings.ContainsAny(ref, `./\`): // a file with a plain name is more likely the extension's program
+		added, err = p.uploadExtensionArchive(ctx, c, ref)
+	case strings.ContainsAny(ref, `/\`):
+		return e, fleet.Errorf(fleet.NotFound, "%w", statErr).WithHint("name the extension's folder, or an archive of it")
+	default:
+		e, err = c.OwnExtension(ctx, ref)
+		if failed, ok := errors.AsType[*client.Error](err); ok && failed.Kind == client.NotFound {
+			err = fleet.Errorf(fleet.NotFound, "%s is neither a folder or archive here, nor an uploaded extension", ref).
+				WithHint("see the uploads: %s", fleet.Command("extension list", ""))
+		}
+		return e, err
+	}
+	if err == nil {
+		p.notef("extension %s %s is uploaded as %s", added.Name, stripControlChars(added.Version), added.ID)
+	}
+	return added.OwnExtension, err
+}
+
+func (p *program) uploadExtensionFolder(ctx context.Context, c *client.Client, dir string) (added client.AddedExtension, err error) {
+	e, problems, err := extension.Lint(dir, extension.LintOptions{})
+	if err != nil {
+		return added, err
+	}
+	p.printExtensionWarnings(problems)
+	if err := problems.Err(); err != nil {
+		return added, err
+	}
+
+	archive, w := io.Pipe()
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		w.CloseWithError(e.WriteArchive(w))
+	}()
+	added, err = c.AddExtension(ctx, archive)
+	archive.Close()
+	<-written
+
+	// The manager repeats the warnings above, and adds what only it knows.
+	p.printExtensionWarnings(slices.DeleteFunc(uploadWarnings(added), func(w extension.Problem) bool { return slices.Contains(problems, w) }))
+	return added, err
+}
+
+func (p *program) uploadExtensionArchive(ctx context.Context, c *client.Client, file string) (added client.AddedExtension, err error) {
+	archive, err := os.Open(file)
+	if err != nil {
+		return added, err
+	}
+	defer archive.Close()
+	added, err = c.AddExtension(ctx, archive)
+	p.printExtensionWarnings(uploadWarnings(added))
+	return added, err
+}
+
+func uploadWarnings(added client.AddedExtension) extension.Problems {
+	return mapSlice(added.Warnings, func(w client.ExtensionProblem) extension.Problem { return extension.Problem(w) })
+}
+
+// suggestServiceCommands names the commands that show an installed extension at work, and the recipe if a service waits for its
+// config. The install has succeeded or begun, so errors are not reported.
+func (p *program) suggestServiceCommands(ctx context.Context, c *client.Client, o extensionOperation, e client.OwnExtension) {
+	node, layer := o.findExampleNode(ctx, c, e.ID)
+	if node == "" {
+		return
+	}
+	if len(e.Services) == 0 {
+		p.notef("see it on the node: %s", fleet.Command("node system", node))
+		return
+	}
+	p.notef("see it run: %s", fleet.Command("node services", node))
+	p.notef("read its log: %s", fleet.Command("node logs", node, e.Services[0]))
+	if !o.wait {
+		return
+	}
+
+	inside, _ := c.Inside(ctx, node, "services")
+	for _, s := range inside.Services {
+		if slices.Contains(e.Services, s.ID) && s.State == "Waiting" && strings.Contains(s.Message, "extension service config") {
+			p.notef("%s waits for its config. Give it one: %s", s.ID, fleet.Command("recipe apply", "extension-service-config",
+				"--layer", layer, "--set", "service="+strings.TrimPrefix(s.ID, "ext-"), "--set", "environment=KEY=VALUE"))
+		}
+	}
+}
+
+// findExampleNode returns a node of the operation's target, or "" if it has none, and the target's layer. It prefers a node that
+// runs the extension.
+func (o extensionOperation) findExampleNode(ctx context.Context, c *client.Client, id string) (node, layer string) {
+	nodeStates := mapSlice(fleet.NodeStates, func(s fleet.State) string { return string(s) })
+	if o.server != "" {
+		if s, _ := c.Server(ctx, o.server); slices.Contains(nodeStates, s.State) {
+			return s.Arg(), client.ScopeServer + "/" + s.Arg()
+		}
+		return "", ""
+	}
+
+	e, _ := c.OwnExtension(ctx, id)
+	nodes, _ := c.Servers(ctx, client.ServerFilter{Cluster: o.cluster, States: nodeStates})
+	if len(nodes.Items) == 0 {
+		return "", ""
+	}
+	i := slices.IndexFunc(nodes.Items, func(s client.Server) bool {
+		return slices.ContainsFunc(e.Nodes, func(n client.Ref) bool { return n.ID == s.ID })
+	})
+	return nodes.Items[max(i, 0)].Arg(), client.ScopeCluster + "/" + o.cluster
+}
