@@ -142,11 +142,11 @@ func (h *Handler) render(ctx context.Context, configCode store.ConfigCode) (*ren
 	if err != nil {
 		return nil, err
 	}
-	config, err := h.Renderer.MachineConfig(ctx, s)
+	config, err := h.Renderer.FirstConfig(ctx, s, configCode.OperationID)
 	if err != nil {
 		return nil, err
 	}
-	return &renderedConfig{code: configCode, stamp: stamp, config: config.YAML}, nil
+	return &renderedConfig{code: configCode, stamp: stamp, config: config}, nil
 }
 
 // recordServed consumes the code and records the event. After it succeeds, the config must be sent.

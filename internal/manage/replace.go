@@ -29,6 +29,8 @@ type Replacement struct {
 	Assignment fleet.Assignment `json:"Assignment"`
 	Contents   fleet.Contents   `json:"Own"`  // patches and variables of the server's layer
 	Warnings   []string         `json:"Left"` // one sentence for each thing that is not copied
+	// Extensions are the old server's own extensions, unless the new one has its own of the same name.
+	Extensions []fleet.Extension `json:"Extensions,omitempty"`
 }
 
 // PlanReplacement computes the settings of a server that replaces another. It writes nothing. It fails if the new server is in
@@ -51,6 +53,9 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, req ReplaceReq
 	}
 
 	plan.inheritAssignment(oldServer, replacement, c, members, req)
+	if err := plan.inheritExtensions(ctx, layers.Store, oldServer, replacement); err != nil {
+		return plan, err
+	}
 	to := replacement
 	to.Assignment = plan.Assignment
 	if err := checkAssignment(to, plan.Assignment, c); err != nil {
@@ -93,6 +98,11 @@ func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, serve
 			after, err := e.Assign(ctx, s.ID, plan.Assignment)
 			if err != nil {
 				return err
+			}
+			for _, extension := range plan.Extensions {
+				if err := e.SetExtension(ctx, fleet.ScopeServer, s.ID, extension.Digest); err != nil {
+					return err
+				}
 			}
 			return e.Audit(ctx, actor, "server.assign", "server", s.ID, describeAssignment(s, after))
 		}
@@ -167,6 +177,19 @@ func (r *Replacement) inheritAssignment(oldServer, replacement fleet.Server, c f
 			oldServer.Name, replacement.Name, fleet.Command("server assign", replacement.Ref(), "--cluster", c.Name, "--role", string(old.Role), "--ephemeral-disk", "wwid:ID"))
 	}
 	r.Assignment = a
+}
+
+func (r *Replacement) inheritExtensions(ctx context.Context, db *store.Store, oldServer, replacement fleet.Server) error {
+	uses, err := db.ExtensionUses(ctx)
+	for _, old := range uses {
+		overridden := slices.ContainsFunc(uses, func(u fleet.ExtensionUse) bool {
+			return u.OwnerID == replacement.ID && u.Extension.Name == old.Extension.Name
+		})
+		if old.OwnerID == oldServer.ID && !overridden {
+			r.Extensions = append(r.Extensions, old.Extension)
+		}
+	}
+	return err
 }
 
 func (r *Replacement) warnf(format string, args ...any) {

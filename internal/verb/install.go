@@ -40,8 +40,8 @@ func InstallPhases() []Phase {
 		{Name: PhaseRescue, Steps: []string{"boot the rescue system", "reach the rescue system", "read the facts"}},
 		{Name: PhaseWrite, Steps: []string{"choose the disk", "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
 		{Name: PhaseBoot, Steps: []string{"boot Talos", "start Talos' kernel", "hand over the config"}},
-		{Name: PhaseNode, Steps: []string{"wait for the control plane", "check the node"}},
-		{Name: PhaseJoin, Steps: []string{"wait for Kubernetes", "upgrade the installed Talos", "label the node"}},
+		{Name: PhaseNode, Steps: []string{"wait for the control plane", "check the node", "upgrade the installed Talos", "join the cluster"}},
+		{Name: PhaseJoin, Steps: []string{"wait for Kubernetes", "label the node"}},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -30,11 +31,12 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
-	if run.Operation().Step == stepUpgrade { // it has joined, and stays a node with its current Talos
-		return nil
+	step := run.Operation().Step
+	if step == stepUpgrade && !s.IsNode() {
+		run.Warn(ctx, "%s stays out of its cluster, and gets no pods. To continue: %s", s.Name, operation.RetryCommand(run))
 	}
 	to := fleet.Broken
-	if !state.WriteStarted {
+	if !state.WriteStarted && step != stepUpgrade && step != stepJoin {
 		to = fleet.Known // the disk is unchanged
 	}
 	if s.State == fleet.Installing || s.State == fleet.Configured {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v4"
 
@@ -50,11 +49,9 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 		return v.Refusals[0]
 	}
 
-	hadUpgrade := state.Installer != ""
-	if state.Installer = ""; v.AlreadyInstalled {
-		if state.Installer, err = o.chooseInstaller(ctx, run, s); err != nil {
-			return err
-		}
+	state.KeepsTalos = v.AlreadyInstalled
+	if err := o.planUpgrade(ctx, run, s, state); err != nil {
+		return err
 	}
 	if err := confirmOverwrite(ctx, run, v, policy, &state); err != nil {
 		return err
@@ -67,9 +64,6 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	state.Disk, state.BootConflicts, state.Firmware = disk, v.BootConflicts, s.Facts.Firmware
 	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
-	}
-	if hadUpgrade != v.AlreadyInstalled { // the list of steps has changed
-		return workflow.Wait("the steps that follow", time.Millisecond)
 	}
 	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
 	if v.AlreadyInstalled {

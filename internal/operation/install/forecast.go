@@ -23,6 +23,7 @@ type forecastInput struct {
 	budgets     map[budgetKey]budgetInfo
 	accounts    map[string]accountCosts // by account ID
 	phases      []PhaseTime
+	extensions  []fleet.ExtensionUse
 	concurrency int
 }
 
@@ -49,6 +50,7 @@ type installJob struct {
 	cannotKexec    bool
 	// maintenance is set if Talos answers in maintenance mode. It gets its config and installs itself.
 	maintenance bool
+	upgrades    bool // its node boots once more, for its own extensions
 }
 
 // clusterInfo is what a forecast needs to know about a cluster.
@@ -197,6 +199,9 @@ func (sim *simulation) advance(inst *simInstall, now time.Time) {
 
 	last.Works = now
 	last.End = sim.phaseEnd(inst, last.Start, now)
+	if inst.upgrades && inst.phase == nodeIndex {
+		last.End = last.End.Add(sim.phaseDuration(inst, PhaseUpgrade))
+	}
 	inst.phaseEntered, inst.phaseDone = false, true
 	sim.schedule(last.End, inst)
 }

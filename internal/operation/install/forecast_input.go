@@ -21,6 +21,9 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 	if in.phases, err = o.phaseTimes(ctx); err != nil {
 		return nil, err
 	}
+	if in.extensions, err = o.Store.ExtensionUses(ctx); err != nil {
+		return nil, err
+	}
 
 	if err := o.addActiveInstalls(ctx, in); err != nil {
 		return nil, err
@@ -48,6 +51,9 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 		in.jobs = append(in.jobs, j)
 	}
 
+	if !slices.ContainsFunc(in.jobs, func(j installJob) bool { return j.upgrades }) {
+		in.phases = slices.DeleteFunc(in.phases, func(t PhaseTime) bool { return t.Phase == PhaseUpgrade })
+	}
 	return in, nil
 }
 
@@ -167,6 +173,7 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, UseID: s.Ref() != s.Name, Role: s.Assignment.Role, Account: account.name},
 		ref:            s.Ref(), accountID: s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
 		manualBoot: s.Provider == fleet.Manual, kexec: kexec, cannotKexec: o.checkKexecPossible(s) != nil,
+		upgrades: len(fleet.ExtensionsOf(s, in.extensions)) > 0,
 	}
 
 	if _, known := in.clusters[j.clusterID]; !known && j.clusterID != "" {

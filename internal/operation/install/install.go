@@ -64,7 +64,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	}
 
 	options = o.withDelivery(s, options)
-	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
+	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery), o.checkNotAwaitingRetry(ctx, s)); err != nil {
 		return fleet.Operation{}, err
 	}
 	if options.Boot == fleet.BootKexec {
@@ -93,7 +93,10 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 		return err
 	}
 	v, err := o.Renderer.CheckConfig(ctx, s)
-	return cmp.Or(err, v.Refusal)
+	if err := cmp.Or(err, v.Refusal); err != nil {
+		return err
+	}
+	return o.checkExtensions(ctx, s)
 }
 
 func (o *Operations) checkInstallable(s fleet.Server) error {
@@ -142,8 +145,12 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 		return nil, err
 	}
 	steps := o.installSteps(bootMethod(options, state))
-	if state.Installer != "" {
-		steps = o.withUpgradeStep(steps)
+	standalone, err := startsStandalone(run)
+	if err != nil {
+		return nil, err
+	}
+	if standalone {
+		steps = o.withUpgradeSteps(steps)
 	}
 	hold, err := o.HoldSteps(run)
 	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
@@ -204,8 +211,8 @@ type installState struct {
 	Initramfs   string           `json:"initramfs,omitempty"`
 	CommandLine string           `json:"commandLine,omitempty"`
 	KexecFailed bool             `json:"noKexec,omitempty"` // the next attempt chooses the boot method again
-	// Installer is the image to upgrade to if the Talos in maintenance mode is already installed; otherwise "".
-	Installer string `json:"installer,omitempty"`
+	// KeepsTalos is set if the Talos in maintenance mode is already installed. It is upgraded instead.
+	KeepsTalos bool `json:"kept,omitempty"`
 	// BootConflicts are the systems on other disks that would boot instead of Talos. ConfirmedQuestion is the text that a person
 	// agreed to.
 	BootConflicts     []verdict.BootConflict `json:"rivals,omitempty"`

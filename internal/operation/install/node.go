@@ -74,6 +74,9 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
 		}
+		if standalone, err := startsStandalone(run); standalone || err != nil { // it is no node yet
+			return err
+		}
 		if err := o.syncEndpoint(ctx, run, s); err != nil {
 			return err
 		}
@@ -162,7 +165,7 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 	}
 
 	switch {
-	case state.Installer != "": // it is upgraded once it has joined
+	case state.KeepsTalos: // it is upgraded next
 	case !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint != "":
 		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, state.TalosVersion)
 	case !state.isPlannedVersion(version.Tag):
@@ -210,6 +213,9 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	err = o.applyNodeRules(ctx, run, s)
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
+		if err := o.warnIfExtensionsDiffer(ctx, run, s); err != nil {
+			return err
+		}
 		return o.SetServerState(ctx, s, state)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
 		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).

@@ -29,7 +29,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 		var steps []string
 		if w.Kind == verb.Install.Kind {
 			for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
-				for _, s := range o.withUpgradeStep(o.installSteps(boot)) {
+				for _, s := range o.withUpgradeSteps(o.installSteps(boot)) {
 					steps = append(steps, s.Name)
 				}
 			}

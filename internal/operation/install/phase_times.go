@@ -41,6 +41,9 @@ func typicalDurations() map[fleet.Provider]map[string]time.Duration {
 		PhaseNode: 40 * time.Second, PhaseJoin: 60 * time.Second, PhaseBootstrap: 15 * time.Second, PhaseAPI: 90 * time.Second,
 		PhaseBoot + maintenanceSuffix: 3 * time.Second, PhaseNode + maintenanceSuffix: 30 * time.Second,
 	}
+	for _, durations := range []map[string]time.Duration{dedicated, cloud, manual} {
+		durations[PhaseUpgrade] = time.Minute + durations[PhaseBoot] // an estimate: send the installer, run it, and boot again
+	}
 	return map[fleet.Provider]map[string]time.Duration{fleet.HetznerRobot: dedicated, fleet.HetznerCloud: cloud, fleet.Manual: manual}
 }
 
@@ -53,7 +56,7 @@ func allPhases() []string {
 	for _, phase := range maintenancePhases() {
 		all = append(all, phase+maintenanceSuffix)
 	}
-	return append(all, PhaseBootstrap, PhaseAPI)
+	return append(all, PhaseUpgrade, PhaseBootstrap, PhaseAPI)
 }
 
 // minSamples is how many measured operations outweigh the typical duration. maxSamples is how many recent ones are read.
@@ -116,6 +119,7 @@ func phaseSpans() map[string]stepSpan {
 		PhaseNode:                {firstStep: "check the node", lastStep: "check the node"},
 		PhaseWrite + kexecSuffix: {firstStep: "load Talos' kernel", lastStep: "clear the way for the boot"},
 		PhaseBoot + kexecSuffix:  {firstStep: "start Talos' kernel", lastStep: "hand over the config"},
+		PhaseUpgrade:             {firstStep: stepUpgrade, lastStep: stepJoin},
 		PhaseJoin:                {firstStep: stepWaitKubernetes, lastStep: stepLabel},
 		PhaseBootstrap:           {afterStep: "choose the control plane", lastStep: "bootstrap etcd"},
 		PhaseAPI:                 {firstStep: "wait for etcd", lastStep: "wait for the Kubernetes API"},

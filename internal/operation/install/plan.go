@@ -91,6 +91,7 @@ const (
 	PhaseBoot      = verb.PhaseBoot
 	PhaseNode      = verb.PhaseNode
 	PhaseJoin      = verb.PhaseJoin
+	PhaseUpgrade   = "upgrade the new node"  // lengthens PhaseNode if the server has own extensions
 	PhaseBootstrap = "bootstrap etcd"        // cluster phase, after its first control plane has started
 	PhaseAPI       = "start Kubernetes' API" // cluster phase, after PhaseBootstrap
 )

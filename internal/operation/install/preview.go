@@ -98,7 +98,11 @@ func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, option
 	if p.Maintenance = o.probeMaintenanceMode(ctx, s)[s.ID]; p.Maintenance {
 		p.Delivery = fleet.Push
 	}
-	p.Steps, p.Warnings = o.previewSteps(p), o.installWarnings(ctx, s, options)
+	extensions, err := o.Store.ExtensionsOf(ctx, s)
+	if err != nil {
+		return p, err
+	}
+	p.Steps, p.Warnings = o.previewSteps(p, len(extensions) > 0), o.installWarnings(ctx, s, options)
 	if p.Problems, _, err = o.predictProblems(ctx, s, options, p.Maintenance); err != nil {
 		return p, err
 	}
@@ -116,7 +120,7 @@ func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, option
 }
 
 // previewSteps returns the names of the steps that would do any work.
-func (o *Operations) previewSteps(p Preview) []string {
+func (o *Operations) previewSteps(p Preview, upgrades bool) []string {
 	var all, idle []string
 	if p.Maintenance {
 		idle = []string{stepArmRescue, stepBootRescue, stepReach}
@@ -124,7 +128,11 @@ func (o *Operations) previewSteps(p Preview) []string {
 			idle = append(idle, step.Name)
 		}
 	}
-	for _, step := range o.installSteps(p.Boot) {
+	steps := o.installSteps(p.Boot)
+	if upgrades {
+		steps = o.withUpgradeSteps(steps)
+	}
+	for _, step := range steps {
 		if !slices.Contains(idle, step.Name) {
 			all = append(all, step.Name)
 		}
@@ -190,7 +198,7 @@ func (o *Operations) previewDisk(ctx context.Context, s fleet.Server, options Op
 	v, policy, err := o.predictVerdict(ctx, s, options, p.Maintenance)
 	p.Disk, p.Contents, p.Policy, p.Verdict, p.Question = v.Disk, v.Disk.Contents, policy, v.Summary, v.Question.Text
 	if v.AlreadyInstalled {
-		p.Contents, p.Steps = nil, slices.Insert(p.Steps, len(p.Steps)-1, stepUpgrade)
+		p.Contents, p.Steps = nil, o.previewSteps(*p, true)
 	}
 	return err
 }

@@ -216,7 +216,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	if err != nil {
 		return err
 	}
-	rendered, err := o.Renderer.MachineConfig(ctx, s)
+	config, err := o.Renderer.FirstConfig(ctx, s, run.ID())
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 
 	reply := ""
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		reply, err = node.ApplyAuto(ctx, rendered.YAML)
+		reply, err = node.ApplyAuto(ctx, config)
 		return err
 	})
 	switch kind := fleet.KindOf(err); {

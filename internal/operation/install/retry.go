@@ -64,10 +64,10 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 	if err := o.checkRetryable(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	values = operation.ValuesToClear(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey)
+	values = operation.ValuesToClear(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey, operation.ShutdownKey, upgradeKey, operation.InstallerKey)
 	switch op.Step {
-	case stepUpgrade:
-		return "", operation.ValuesToClear(operation.ShutdownKey), nil
+	case stepUpgrade, stepJoin:
+		return stepUpgrade, operation.ValuesToClear(operation.ShutdownKey, upgradeKey, operation.InstallerKey), o.EnsureBootstrap(ctx, op.Actor, s)
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
@@ -93,7 +93,7 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 // checkRetryable refuses to retry an install that a later one has superseded, or whose server has been reassigned.
 func (o *Operations) checkRetryable(ctx context.Context, op fleet.Operation, s fleet.Server) error {
 	// If the server has joined in the meantime, the remaining steps do not harm the node.
-	lateSteps := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepUpgrade, stepLabel}
+	lateSteps := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepUpgrade, stepJoin, stepWaitKubernetes, stepLabel}
 	joined := s.IsNode() && slices.Contains(lateSteps, op.Step)
 	if err := o.checkInstallable(s); err != nil && !joined {
 		return err

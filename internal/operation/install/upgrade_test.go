@@ -44,16 +44,11 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Errorf("its extensions are %v, %v", b.Extensions, err)
 		}
 
-		// Stopping the second etcd member loses the quorum.
-		second := l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
-		op := l.Wait(t, l.StartInstall(t, "cp-2").ID, time.Minute)
-		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.BootCount() != 1 {
-			l.LogOperation(t, op)
-			t.Fatalf("it is %s after %d boots, and asks %q", op.State, second.BootCount(), op.Question.Text)
-		}
-		if op = answerAndWait(t, l, op.ID, "cp-2", time.Minute); op.State != fleet.Succeeded || l.TalosVersion(t, "cp-2") != newest {
-			l.LogOperation(t, op)
-			t.Errorf("it is %s, and runs %s", op.State, l.TalosVersion(t, "cp-2"))
+		// The second control plane reboots before it joins etcd, so it has no quorum to ask about.
+		l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
+		l.WaitSuccess(t, l.StartInstall(t, "cp-2").ID)
+		if version := l.TalosVersion(t, "cp-2"); version != newest || l.Server(t, "cp-2").TalosVersion != newest {
+			t.Errorf("it runs %s, and %s by the records", version, l.Server(t, "cp-2").TalosVersion)
 		}
 
 		old := l.AddFormerNode(t, 3, "worker-2", "v1.12.0")
@@ -62,7 +57,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 		if err != nil || len(dry.Problems) != 1 || !strings.Contains(dry.Problems[0].Text, why) {
 			t.Errorf("the dry run has the problems %+v, %v", dry.Problems, err)
 		}
-		if op = l.Wait(t, l.StartInstall(t, "worker-2").ID, time.Minute); !strings.Contains(op.Error, why) || world.HasPartition(old.Disks[0], "STATE") {
+		if op := l.Wait(t, l.StartInstall(t, "worker-2").ID, time.Minute); !strings.Contains(op.Error, why) || world.HasPartition(old.Disks[0], "STATE") {
 			t.Errorf("it is %s: %s", op.State, op.Error)
 		}
 	})
@@ -86,5 +81,5 @@ func TestTheUpgradeOfAnInstallSurvivesDeath(t *testing.T) {
 				}
 			},
 		}
-	}, []string{"upgrade the installed Talos"})
+	}, []string{"upgrade the installed Talos", "join the cluster"})
 }

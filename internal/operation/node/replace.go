@@ -52,11 +52,14 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 	if err := checkIsKubernetesNode(ctx, req); err != nil {
 		return err
 	}
-	_, replacement, err := o.planSuccessor(ctx, req)
+	replacement, successor, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return err
 	}
-	if err := o.checkSuccessorInstallable(ctx, replacement); err != nil {
+	if err := o.checkSuccessorInstallable(ctx, successor); err != nil {
+		return err
+	}
+	if err := o.checkSuccessorExtensions(ctx, req.Cluster, successor, replacement.Extensions); err != nil {
 		return err
 	}
 	if err := o.checkOldServer(ctx, req); err != nil {
@@ -99,6 +102,23 @@ func (o *Operations) checkSuccessorInstallable(ctx context.Context, s fleet.Serv
 		return all[i].Precheck(ctx, operation.Request{Kind: verb.Install.Kind, Server: s})
 	}
 	return nil
+}
+
+// checkSuccessorExtensions refuses own extensions that the new server could not run. Its install checks them again with fresh
+// facts, before the old server is wiped.
+func (o *Operations) checkSuccessorExtensions(ctx context.Context, c fleet.Cluster, s fleet.Server, inherited []fleet.Extension) error {
+	uses, err := o.Store.ExtensionUses(ctx)
+	if err != nil {
+		return err
+	}
+	for _, e := range inherited {
+		uses = append(uses, fleet.ExtensionUse{Scope: fleet.ScopeServer, OwnerID: s.ID, Extension: e})
+	}
+	err = o.CheckExtensions(ctx, s, nil, c.NextTalos(), fleet.ExtensionsOf(s, uses))
+	if fleet.CauseOf(err).Code != fleet.CodeImage { // other problems may be due to patches that it has yet to inherit
+		return nil
+	}
+	return err
 }
 
 // checkOldServer refuses an old server that is declared lost but answers, or that should leave gracefully but does not answer.

@@ -122,13 +122,19 @@ func (k *kubeRuntime) runKubelet(ctx context.Context) {
 // waitForAPIServer waits for a reachable API server and returns its cluster's key, or "" if ctx ends.
 func (k *kubeRuntime) waitForAPIServer(ctx context.Context) string {
 	for {
-		if _, key := k.node.env.Clusters.findAPIServer(k.node); key != "" {
+		if _, key := k.node.env.Clusters.findAPIServer(k.node); key != "" && !k.isStandalone() {
 			return key
 		}
 		if !k.node.sleep(ctx, registerRetryInterval) {
 			return ""
 		}
 	}
+}
+
+// isStandalone reports whether the kubelet runs without registering. Source: controllers/k8s/kubelet_spec.go.
+func (k *kubeRuntime) isStandalone() bool {
+	c := k.node.config().K8sNodeConfig()
+	return c != nil && c.SkipNodeRegistration()
 }
 
 // runRegistration runs the kubelet against one cluster until ctx ends, the config changes, or the reachable cluster changes.
@@ -337,7 +343,7 @@ func (k *kubeRuntime) podProblems() []string {
 // nodeProblem returns why the node is not ready in Kubernetes, or "".
 func (k *kubeRuntime) nodeProblem() string {
 	name := k.nodeName()
-	if name == "" || k.node.env.Kubernetes == nil {
+	if name == "" || k.node.env.Kubernetes == nil || k.isStandalone() {
 		return ""
 	}
 	k.mu.Lock()

@@ -1,0 +1,39 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/installer"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// prebuiltKey names the InstallerID of the image that PrebuildInstaller has accepted.
+const prebuiltKey = "prebuilt installer"
+
+// PrebuildInstaller builds the installer of a server that runs no node yet, and refuses one that does not fit its facts. It
+// returns a pause until the build is done. SendInstaller later finds the image in the cache.
+func (r *Runner) PrebuildInstaller(ctx context.Context, run *workflow.Run, s fleet.Server, spec installer.Spec) error {
+	id, built := InstallerID(spec), ""
+	if _, err := run.Get(prebuiltKey, &built); err != nil || built == id {
+		return err
+	}
+	_, done, err := r.Background.StartOrPoll(ctx, "prebuild "+AttemptKey(run)+id, func(ctx context.Context) (string, error) {
+		image, err := r.Installers.Build(ctx, spec)
+		if err != nil {
+			return "", err
+		}
+		room, err := r.roomOf(ctx, s, nil)
+		if err != nil {
+			return "", err
+		}
+		return "", r.checkRoom(ctx, s, spec.Extensions, room, imageSize{"the installer with it is", image.Size, image.BootSize})
+	})
+	switch {
+	case err != nil:
+		return transferError(run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
+	case !done:
+		return workflow.Wait("the installer with the own extensions to be built", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout))
+	}
+	return run.Set(ctx, prebuiltKey, id)
+}
