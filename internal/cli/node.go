@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) nodeCommand() *cobra.Command {
@@ -49,6 +50,7 @@ func (p *program) newNodeTableCommand(name, short, part, columns string, rows fu
 			if len(all) == 0 {
 				return err
 			}
+			defer p.noteWaitingServices(ctx, c, all)
 			return errors.Join(p.show(all, func(t *table) {
 				header := strings.Split(columns, ", ")
 				if len(args) > 1 {
@@ -71,6 +73,29 @@ func (p *program) newNodeTableCommand(name, short, part, columns string, rows fu
 func serviceRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, s := range n.Services {
 		row(s.ID, s.State, cmp.Or(s.Health, "?"), t.age(s.Since), s.Message)
+	}
+}
+
+// noteWaitingServices prints the way on for services that wait for their ExtensionServiceConfig, once for each service and cluster.
+func (p *program) noteWaitingServices(ctx context.Context, c *client.Client, nodes []client.NodeInside) {
+	noted := map[[2]string]bool{}
+	for _, n := range nodes {
+		for _, s := range n.Services {
+			if !fleet.WaitsForServiceConfig(s.State, s.Message) {
+				continue
+			}
+			server, err := c.Server(ctx, n.Node.ID)
+			if err != nil || server.Assignment == nil { // the table says enough
+				continue
+			}
+			cluster, name := server.Assignment.Cluster.Name, stripControlChars(strings.TrimPrefix(s.ID, "ext-"))
+			if key := [2]string{cluster, name}; !noted[key] {
+				noted[key] = true
+				p.notef("warning: ext-%s waits for an ExtensionServiceConfig named %s", name, name)
+				p.notef("hint: add it: %s", fleet.ServiceConfigCommand(cluster, name))
+				p.notef("hint: then: %s", fleet.Command("cluster apply", cluster))
+			}
+		}
 	}
 }
 

@@ -67,6 +67,9 @@ func Routes(mux *http.ServeMux, deps Deps) {
 		private.HandleFunc(route, s.Wrap(h))
 	}
 	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.UploadSnapshot))
+	for route, h := range s.verbs.UploadHandlers() {
+		private.HandleFunc(route, s.WrapUpload(h))
+	}
 	mux.Handle("/", deps.Access.RequireAuth(private, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Wrap(h))

@@ -31,6 +31,9 @@ func (s *Site) Pages() map[string]page.Loader {
 	for _, b := range s.bulkActions() {
 		all[b.path] = s.bulkLoader(b)
 	}
+	for _, v := range installExtensionVerbs() {
+		all[uploadPattern(v)] = s.uploadLoader(v)
+	}
 	return all
 }
 

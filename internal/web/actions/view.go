@@ -43,6 +43,9 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		if err != nil {
 			return page.View{}, err
 		}
+		if o, ok := req.optionOf(verb.UploadedExtensions); ok && req.values[o.Name] == "" {
+			return page.View{}, page.RedirectError{To: req.uploadURL()}
+		}
 		d := actionData{Guards: v.Guards, MoreOpen: slices.ContainsFunc(req.chosenOptions(), func(o verb.Option) bool { return !o.Main })}
 		if d.Main, d.More, err = s.loadInputs(r.Context(), req); err != nil {
 			return page.View{}, err
@@ -64,12 +67,17 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 			d.Lost = v.Loses
 		}
 
-		view := newView(r, d, refresh)
-		section := page.Crumb{Name: page.Capitalize(string(v.Target())) + "s", Href: "/" + string(v.Target()) + "s"}
-		view.Title, view.Section, view.Crumbs = v.Label(), section.Href, []page.Crumb{section, {Name: req.targetName(), Href: req.targetURL()}}
+		view := req.inFrame(newView(r, d, refresh))
 		view.Address, view.Commands = req.address(), []page.Command{req.command(d.Form.Title)}
 		return view, nil
 	}
+}
+
+// inFrame gives a view the title of the request's verb, and the breadcrumb of its target.
+func (req request) inFrame(view page.View) page.View {
+	section := page.Crumb{Name: page.Capitalize(string(req.Target())) + "s", Href: "/" + string(req.Target()) + "s"}
+	view.Title, view.Section, view.Crumbs = req.Label(), section.Href, []page.Crumb{section, {Name: req.targetName(), Href: req.targetURL()}}
+	return view
 }
 
 // checkRequest returns the dry run of req, or nil if there is none yet.

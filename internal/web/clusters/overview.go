@@ -27,6 +27,10 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
+	extensions, err := s.ClusterExtensionsPart(ctx, f.Cluster)
+	if err != nil {
+		return page.View{}, err
+	}
 	base := "/clusters/" + f.Cluster.ID
 	strip, openDay, err := s.LoadStripPart(r, records.StripSubject{ClusterID: f.Cluster.ID, Since: f.Cluster.BootstrappedAt, URL: base, HistoryURL: base + "/history"})
 	if err != nil {
@@ -43,8 +47,8 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	}
 
 	changes := records.ChangesPart(history, base+"/history")
-	v := f.view("", overviewTab(nodes, strip, checklist, changes, report),
-		strip, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
+	v := f.view("", overviewTab(nodes, strip, extensions, checklist, changes, report),
+		strip, extensions, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
 	v.ReloadOn = func(c store.Change) bool { return reloadOn("events", "hours")(c) || records.AffectsChecklist(c) }
 	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(r, f) }
 	if report != nil {

@@ -1,7 +1,6 @@
 package clusters
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 type snapshotList struct {
@@ -30,23 +30,14 @@ func (s *Site) UploadSnapshot(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {
-	errMissing := fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
-	parts, err := r.MultipartReader()
+	file, err := page.UploadedFile(r)
 	if err != nil {
-		return kept, errMissing
+		return kept, err
 	}
-	for {
-		part, err := parts.NextPart()
-		if errors.Is(err, io.EOF) {
-			return kept, errMissing
-		}
-		if err != nil {
-			return kept, fleet.Errorf(fleet.Invalid, "read the form: %w", err)
-		}
-		if part.FormName() == "file" && part.FileName() != "" {
-			return s.Operations.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, part.FileName(), part)
-		}
+	if file == nil {
+		return kept, fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
 	}
+	return s.Operations.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), file)
 }
 
 // DownloadSnapshot sends a stored etcd snapshot.

@@ -29,8 +29,9 @@ const (
 	recipeFieldPrefix = "p_"
 )
 
-// recipeFields returns a field for each parameter, optionally filled with the recipe's example.
-func recipeFields(r recipe.Recipe, fillExample bool) []recipeField {
+// recipeFields returns a field for each parameter, filled with the recipe's example or the values that the query sets.
+// Secrets are never filled in.
+func recipeFields(r recipe.Recipe, query url.Values) []recipeField {
 	fields := make([]recipeField, 0, len(r.Parameters))
 	for _, p := range r.Parameters {
 		f := recipeField{
@@ -40,8 +41,13 @@ func recipeFields(r recipe.Recipe, fillExample bool) []recipeField {
 		if p.VersionRange != (recipe.VersionRange{}) {
 			f.Versions = p.VersionRange.String()
 		}
-		if v, ok := r.Example[p.Name]; ok && fillExample && !p.Secret {
+		if v, ok := r.Example[p.Name]; ok && query.Has("example") && !p.Secret {
 			f.Value = formatFieldValue(v)
+		}
+		for _, set := range query["set"] {
+			if value, ok := strings.CutPrefix(set, p.Name+"="); ok && !p.Secret {
+				f.Value = value
+			}
 		}
 		f.Hint = parameterHint(p)
 		fields = append(fields, f)

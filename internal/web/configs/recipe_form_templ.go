@@ -231,7 +231,7 @@ func recipeFormCard(d recipeData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "as", Label: "Name of the patch", Placeholder: d.Recipe.Name, Hint: "Only to use the recipe twice in the same place."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: recipeForm, Name: "as", Label: "Name of the patch", Value: d.As, Placeholder: d.Recipe.Name, Hint: "Only to use the recipe twice in the same place."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

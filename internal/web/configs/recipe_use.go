@@ -27,6 +27,7 @@ type recipeData struct {
 	Fields              []recipeField
 	Versions            []page.Option
 	Layer               string // the selected layer, e.g. "config/base"
+	As                  string // name of the patch
 	Layers              []page.Option
 	Schematics          []page.Option
 	Preview             *recipePreview
@@ -81,7 +82,8 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 	if d.Recipe, err = recipe.Get(r.PathValue("name")); err != nil {
 		return d, err
 	}
-	d.Fields = recipeFields(d.Recipe, r.URL.Query().Has("example"))
+	d.Fields = recipeFields(d.Recipe, r.URL.Query())
+	d.As = r.URL.Query().Get("as")
 	d.Layer = page.FieldValue(ctx, recipeForm, "layer", r.URL.Query().Get("layer"))
 
 	if d.Layers, err = s.layerOptions(ctx, d.Layer); err != nil {

@@ -119,6 +119,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{"/schematics/new", "Make a schematic…"}
 	case "schematic show", "schematic extensions":
 		return Option{"/schematics", "To the schematics"}
+	case "recipe apply":
+		return Option{recipeURL(remedy), "Use the recipe…"}
 	case "config list":
 		return Option{"/configs", "To the configs"}
 	case "config modernise":
@@ -134,6 +136,15 @@ func remedyPage(remedy fleet.Remedy) Option {
 	}
 
 	return Option{}
+}
+
+// recipeURL returns the address of a recipe's page, filled in as the command "recipe apply" advises.
+func recipeURL(remedy fleet.Remedy) string {
+	query := url.Values{}
+	for pair := range slices.Chunk(remedy.Args, 2) {
+		query.Add(strings.TrimPrefix(pair[0], "--"), pair[len(pair)-1])
+	}
+	return WithQuery("/recipes/"+url.PathEscape(remedy.Target), query)
 }
 
 // RemedyLinks returns the links for the given remedies, without duplicates.

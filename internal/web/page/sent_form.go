@@ -36,9 +36,10 @@ type SentForm struct {
 	Form        url.Values        `json:"Form"`
 	InputOnly   bool              `json:"ByAddress,omitempty"` // the URL determines the page; Form only refills the fields
 	Notice      *Notice           `json:"Notice,omitempty"`
-	Status      int               `json:"Status,omitempty"`  // HTTP status, if the form was rejected
-	RowErrors   map[string]Notice `json:"Rows,omitempty"`    // why individual servers were rejected
-	ShowSecrets bool              `json:"Secrets,omitempty"` // show the patch unredacted
+	Status      int               `json:"Status,omitempty"`   // HTTP status, if the form was rejected
+	RowErrors   map[string]Notice `json:"Rows,omitempty"`     // why individual servers were rejected
+	Problems    []Notice          `json:"Problems,omitempty"` // what was found in an uploaded file
+	ShowSecrets bool              `json:"Secrets,omitempty"`  // show the patch unredacted
 	NewToken    *CreatedToken     `json:"Made,omitempty"`
 	Failure     *Failure          `json:"Failure,omitempty"`
 	Adopted     *AdoptResult      `json:"Adopted,omitempty"`

@@ -49,10 +49,15 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
+	extensions, err := s.ServerExtensionsPart(r.Context(), d.Server, d.Row.Cluster, d.Actions)
+	if err != nil {
+		return page.View{}, err
+	}
+
 	v := d.newView()
 	v.Address += openDay
-	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, strip, lines) }
-	v.Parts, v.ReloadOn = append(append(v.Parts, strip), d.parts()...), reloadOn("configs", "schematics", "settings", "events", "hours")
+	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, strip, extensions, lines) }
+	v.Parts, v.ReloadOn = append(append(v.Parts, strip, extensions), d.parts()...), reloadOn("configs", "schematics", "settings", "events", "hours")
 	v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil } // earlier releases exported the disks from this address
 	v.Commands = []page.Command{showCommand(d.Server)}
 	if d.Latest != nil {

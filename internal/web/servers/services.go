@@ -106,7 +106,7 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
 	parts := []talos.Part{talos.PartLoad}
-	if d.LogSource == "" {
+	if d.LogSource != kernelLog { // a service's log comes with its state
 		parts = append(parts, talos.Part(d.Section))
 	}
 	if d.Details, err = s.Operations.NodeDetails(ctx, d.Server, parts...); err != nil {
@@ -117,10 +117,31 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 		d.Table = newDetailsTable(talos.Part(d.Section), d.Details)
 		return nil
 	}
+
+	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service talos.ServiceDetails) bool { return service.ID != d.LogSource })
+	if len(d.configNotices()) > 0 { // it has not started, so Talos may have no log of it
+		return nil
+	}
 	return s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
 	})
+}
+
+// configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
+func (d servicesData) configNotices() (all []page.Notice) {
+	for _, service := range d.Details.Services {
+		if !fleet.WaitsForServiceConfig(service.State, service.Message) {
+			continue
+		}
+		name := strings.TrimPrefix(service.ID, "ext-")
+		all = append(all, page.Notice{
+			Tone: page.Attention, Text: service.ID + " waits for an ExtensionServiceConfig named " + name + ".",
+			Hint:     "Add it with the recipe, and then apply the settings to the node. It needs no reboot.",
+			Remedies: []fleet.Remedy{fleet.ServiceConfigCommand(d.Row.Cluster, name), fleet.Command("server apply", d.Server.Ref())},
+		})
+	}
+	return all
 }
 
 func servicesCommands(d servicesData) []page.Command {
