@@ -9,7 +9,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/extensions/services"
 
 	"github.com/talos-manager/talos-manager/internal/extension/squashfs"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -23,6 +26,9 @@ func (e *Extension) Record() (fleet.Extension, error) {
 	}
 	for _, s := range e.Services {
 		record.Services = append(record.Services, s.ID())
+		if slices.ContainsFunc(s.Depends, func(d services.Dependency) bool { return d.Configuration }) {
+			record.RequiredConfigs = append(record.RequiredConfigs, s.Name)
+		}
 	}
 	record.MinTalos, record.MinTalosReason = e.minTalos()
 

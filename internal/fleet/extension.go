@@ -18,9 +18,10 @@ type Extension struct {
 	// the file or field that needs it.
 	MinTalos, MinTalosReason string
 
-	Services  []string               // as Talos names them: ext-hello
-	Sizes     map[Architecture]int64 // of each squashfs, in bytes; its keys are the supported architectures
-	CreatedAt time.Time
+	Services        []string               // as Talos names them: ext-hello
+	RequiredConfigs []string               // names of the ExtensionServiceConfig documents that its services wait for: hello
+	Sizes           map[Architecture]int64 // of each squashfs, in bytes; its keys are the supported architectures
+	CreatedAt       time.Time
 }
 
 // ShortDigestLength is the number of hex digits of the digest in an extension's ID.

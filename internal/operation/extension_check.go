@@ -31,11 +31,14 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 		packed += size
 	}
 
-	config, err := r.configForInstaller(ctx, s, boot, talosVersion)
+	config, nextConfig, err := r.configsForInstaller(ctx, s, boot, talosVersion)
 	if err != nil {
 		return err
 	}
 	if err := r.checkUnsigned(ctx, s, boot, config, all[0]); err != nil {
+		return err
+	}
+	if err := r.checkServiceConfigs(ctx, s, nextConfig, all); err != nil {
 		return err
 	}
 	if boot != nil {
@@ -112,15 +115,14 @@ func (r *Runner) extensionError(ctx context.Context, s fleet.Server, e fleet.Ext
 	return refused.WithHint("%s. Or remove it: %s", remedy, fleet.Command("extension remove", e.Name, owner...))
 }
 
-// configForInstaller returns the machine config with which the server fetches and runs an installer.
-func (r *Runner) configForInstaller(ctx context.Context, s fleet.Server, boot *talos.BootInfo, talosVersion string) ([]byte, error) {
+// configsForInstaller returns the machine config with which the server fetches and runs an installer, and the config of its next boot.
+func (r *Runner) configsForInstaller(ctx context.Context, s fleet.Server, boot *talos.BootInfo, talosVersion string) (running, next []byte, err error) {
 	if boot != nil {
-		running, _, err := r.MachineConfigs(ctx, s)
-		return running, err
+		return r.MachineConfigs(ctx, s)
 	}
 	s.TalosVersion = talosVersion
 	rendered, err := r.Renderer.MachineConfig(ctx, s)
-	return rendered.YAML, err
+	return rendered.YAML, rendered.YAML, err
 }
 
 // checkUnsigned refuses a server that needs a signed image. An added extension breaks the signatures: the firmware would start

@@ -27,6 +27,7 @@ func extensionColumns(e *fleet.Extension) columns {
 		{"min_talos", &e.MinTalos},
 		{"min_talos_reason", &e.MinTalosReason},
 		{"services", jsonAdapter{&e.Services}},
+		{"required_configs", jsonAdapter{&e.RequiredConfigs}},
 		{"sizes", jsonAdapter{&e.Sizes}},
 		{"created_at", timeAdapter{&e.CreatedAt}},
 	}

@@ -1,4 +1,4 @@
--- Own extensions. A row without a digest is still being written, or is being deleted. services and sizes are JSON.
+-- Own extensions. A row without a digest is still being written, or is being deleted. services, required_configs and sizes are JSON.
 CREATE TABLE extensions (
     id               TEXT PRIMARY KEY,
     digest           TEXT UNIQUE,
@@ -10,6 +10,7 @@ CREATE TABLE extensions (
     min_talos        TEXT NOT NULL,
     min_talos_reason TEXT NOT NULL,
     services         TEXT NOT NULL,
+    required_configs TEXT NOT NULL,
     sizes            TEXT NOT NULL,
     created_at       BIGINT NOT NULL,
     uploaded_at      BIGINT NOT NULL,

@@ -1,0 +1,45 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+// checkServiceConfigs refuses an extension whose service would wait for an ExtensionServiceConfig that config lacks. Talos' boot
+// waits for every service: the node would stay in the stage "booting", and reboot after 70 minutes (StartAllServices in Talos).
+func (r *Runner) checkServiceConfigs(ctx context.Context, s fleet.Server, config []byte, all []fleet.Extension) error {
+	for _, e := range all {
+		for _, name := range e.RequiredConfigs {
+			if !hasServiceConfig(config, name) {
+				return r.missingServiceConfigError(ctx, s, e, name)
+			}
+		}
+	}
+	return nil
+}
+
+func hasServiceConfig(config []byte, name string) bool {
+	return slices.Contains(machineconfig.ReadExtensionSupport(config).Services, name)
+}
+
+func (r *Runner) missingServiceConfigError(ctx context.Context, s fleet.Server, e fleet.Extension, name string) error {
+	c, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	refused := fleet.Errorf(fleet.Refused, "%s would never finish booting with extension %s: service ext-%s waits for an ExtensionServiceConfig named %s, which its machine config lacks",
+		s.Name, e.Name, name, name).WithCause(fleet.Cause{Code: fleet.CodeImage})
+
+	apply := fleet.Command("cluster apply", c.Name)
+	if rendered, err := r.Renderer.MachineConfig(ctx, s); s.IsNode() && err == nil && hasServiceConfig(rendered.YAML, name) {
+		return refused.WithHint("its settings have it. Apply them first: %s", apply)
+	}
+	add := fleet.Command("recipe apply", "extension-service-config", "--layer", "cluster/"+c.Name, "--as", name+"-config", "--set", "service="+name, "--set", "environment=NAME=VALUE")
+	if !s.IsNode() {
+		return refused.WithHint("add it first: %s", add)
+	}
+	return refused.WithHint("add it first: %s. Then: %s", add, apply)
+}
