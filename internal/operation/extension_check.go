@@ -152,8 +152,12 @@ type room struct {
 	boot   fleet.Partition
 }
 
-// smallestBootPartition is the BOOT partition of Talos before 1.11. It stands in if a server does not report its own.
-const smallestBootPartition = 1000 << 20
+const (
+	// defaultBootPartition is the size of BOOT before Talos 1.11. It stands in if a server does not report its partition.
+	defaultBootPartition = 1000 << 20
+	// grubEFIPartition is too small for a Talos. A node with GRUB reports it if it was started from a UKI on the network or an ISO.
+	grubEFIPartition = 100 << 20
+)
 
 func (r *Runner) roomOf(ctx context.Context, s fleet.Server, boot *talos.BootInfo) (room, error) {
 	found := room{memory: s.Facts.MemoryBytes}
@@ -173,8 +177,8 @@ func (r *Runner) roomOf(ctx context.Context, s fleet.Server, boot *talos.BootInf
 			return found, err
 		}
 	}
-	if found.boot.SizeBytes == 0 {
-		found.boot = fleet.Partition{Label: "BOOT", SizeBytes: smallestBootPartition}
+	if found.boot.SizeBytes <= grubEFIPartition {
+		found.boot = fleet.Partition{Label: "BOOT", SizeBytes: defaultBootPartition}
 	}
 	return found, nil
 }

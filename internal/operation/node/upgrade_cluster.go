@@ -180,7 +180,7 @@ func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Re
 func (u upgradePlan) rolloutChange() rollout.Change {
 	change := rollout.Change{UpToDate: u.UpToDate, GoesDown: true, NeedsAnotherRound: u.FinalVersion != ""}
 	if len(u.Own) > 0 {
-		change.NewImage = fmt.Sprint(u.Base, " ", u.Architecture, " ", u.ownIDs())
+		change.NewImage = operation.InstallerID(u.installerSpec())
 	}
 	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic or own extensions change
 		change.Summary = fmt.Sprintf("Talos %s is reinstalled.", to)

@@ -132,7 +132,8 @@ func newInput(form string, o verb.Option, value string, choices []page.Choice) i
 func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]page.Choice, error) {
 	switch o.Source {
 	case verb.TalosVersions:
-		return talosChoices(req, s.KnownVersions().Talos), nil
+		extensions, err := s.extensionsOf(ctx, req)
+		return talosChoices(req, s.KnownVersions().Talos, extensions), err
 	case verb.KubernetesVersions:
 		return kubernetesChoices(req.cluster), nil
 	case verb.LaterKubernetesVersions:

@@ -2,6 +2,7 @@ package actions
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -21,15 +22,23 @@ func (req request) describeVersionChange() string {
 	if o.Source == verb.KubernetesVersions {
 		from = req.cluster.KubernetesVersion
 	}
-	if !ok || from == "" || from == to {
+	if !ok || from == "" || from == to || to == verb.Current {
 		return ""
 	}
 	return "From " + from + " to " + to + "."
 }
 
+// extensionsOf returns the own extensions that a new Talos must fit.
+func (s *Site) extensionsOf(ctx context.Context, req request) ([]fleet.Extension, error) {
+	if req.Target() == verb.Server {
+		return s.Store.ExtensionsOf(ctx, req.server)
+	}
+	return s.Operations.ClusterExtensions(ctx, req.cluster.ID)
+}
+
 // talosChoices offers the version that the cluster is moving to, then the newest release of each minor. Releases that need a
-// later Kubernetes come last. releases are sorted newest first.
-func talosChoices(req request, releases []string) []page.Choice {
+// later Kubernetes, or that an own extension does not fit, come last. releases are sorted newest first.
+func talosChoices(req request, releases []string, extensions []fleet.Extension) []page.Choice {
 	running, target := req.runningTalos(), req.cluster.NextTalos()
 	var possible, blocked []page.Choice
 	if machineconfig.IsOlder(running, target) {
@@ -42,7 +51,11 @@ func talosChoices(req request, releases []string) []page.Choice {
 			continue
 		}
 		choice := page.Choice{Value: release, Name: release}
-		switch {
+		switch conflict := fleet.TalosConflict(extensions, release); {
+		case conflict != "":
+			choice.Meaning = "Not yet: " + conflict
+			blocked = append(blocked, choice)
+			continue
 		case machineconfig.CheckVersions(release, req.cluster.KubernetesVersion) != nil:
 			choice.Meaning = "Needs a later Kubernetes first"
 			blocked = append(blocked, choice)

@@ -20,11 +20,19 @@ func TestTalosChoicesStartWithTheBestVersion(t *testing.T) {
 		{"nothing is newer", fleet.Cluster{TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0"}, []string{"v1.14.1"}},
 	} {
 		var got []string
-		for _, c := range talosChoices(request{cluster: tc.cluster}, releases) {
+		for _, c := range talosChoices(request{cluster: tc.cluster}, releases, nil) {
 			got = append(got, c.Value)
 		}
 		if !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", tc.why, got, tc.want)
 		}
+	}
+}
+
+func TestATalosThatAnExtensionDoesNotFitComesLastAndSaysWhy(t *testing.T) {
+	req := request{cluster: fleet.Cluster{TalosVersion: "v1.13.2", KubernetesVersion: "v1.36.3"}}
+	got := talosChoices(req, []string{"v1.14.1", "v1.13.9"}, []fleet.Extension{{Name: "hello", TalosVersions: "< v1.14.0"}})
+	if len(got) != 2 || got[0].Value != "v1.13.9" || got[1].Meaning != "Not yet: extension hello is for Talos < v1.14.0" {
+		t.Errorf("got %+v", got)
 	}
 }
