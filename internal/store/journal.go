@@ -301,6 +301,11 @@ func (s *Store) writeOperationDetails(ctx context.Context, t *tx, id string, seq
 	if err := writeSteps(ctx, t, id, c.Steps); err != nil {
 		return err
 	}
+	for position, name := range c.StepOrder {
+		if _, err := t.ExecContext(ctx, `UPDATE operation_steps SET position = $3 WHERE operation_id = $1 AND name = $2`, id, name, position); err != nil {
+			return err
+		}
+	}
 	for i, line := range c.Log {
 		line.Seq = seq - int64(len(c.Log)-1-i)
 		if err := t.insert(ctx, "operation_log", append(logColumns(&line), column{"operation_id", id})); err != nil {

@@ -33,6 +33,11 @@ func (c Change) ApplyTo(op *fleet.Operation) {
 	for _, s := range c.Steps {
 		upsertStep(&op.Steps, s)
 	}
+	if c.StepOrder != nil {
+		slices.SortStableFunc(op.Steps, func(a, b fleet.OperationStep) int {
+			return slices.Index(c.StepOrder, a.Name) - slices.Index(c.StepOrder, b.Name)
+		})
+	}
 }
 
 func assignIfSet[T any](field *T, v *T) {
@@ -75,6 +80,9 @@ func (c Change) merge(d Change) Change {
 	out.Release = c.Release || d.Release
 	out.Log = slices.Concat(c.Log, d.Log)
 	out.Steps = slices.Clone(c.Steps)
+	if d.StepOrder != nil {
+		out.StepOrder = d.StepOrder
+	}
 
 	for _, s := range d.Steps {
 		upsertStep(&out.Steps, s)

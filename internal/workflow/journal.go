@@ -70,6 +70,7 @@ type Change struct {
 	Unit       *string
 	Outcome    *string
 	Steps      []fleet.OperationStep // upserted by name, in the order first seen
+	StepOrder  []string              // the names of all steps, if their order changes; only together with Steps
 	Log        []fleet.LogLine       // appended; the journal assigns Seq
 	Values     map[string][]byte     // upserted; a nil value deletes
 	Lease      *time.Time            // new expiry of the lease

@@ -173,19 +173,19 @@ func (r *Run) resolveSteps() (steps []Step, current int, err error) {
 func (r *Run) beginStep(ctx context.Context, steps []Step, i int) error {
 	r.mu.Lock()
 	st := r.stepRecord(steps[i].Name)
-	recorded, retrying, skipped := len(r.op.Steps), r.stepState.Errors > 0, r.isSkipped(st.Name)
+	retrying, skipped := r.stepState.Errors > 0, r.isSkipped(st.Name)
+	c := newStepsChange(r.op.Steps, steps)
 	r.mu.Unlock()
 	if st.State == fleet.Waiting && !retrying || st.State == fleet.Asking || skipped {
-		return nil
+		if c.isEmpty() {
+			return nil
+		}
+		return r.persist(ctx, c)
 	}
 	if r.takenOver && st.State == fleet.Running {
 		r.logf("warn", "step %q continues: the manager that ran it stopped without a message", st.Name)
 	}
-	c := r.enterStepChange(steps[i].Name, true)
-	if recorded < len(steps) {
-		c.Steps = append(r.allStepRecords(steps), c.Steps...)
-	}
-	return r.persist(ctx, c)
+	return r.persist(ctx, c.merge(r.enterStepChange(steps[i].Name, true)))
 }
 
 // enterStepChange returns the change that makes name the current step.
@@ -203,15 +203,27 @@ func (r *Run) enterStepChange(name string, running bool) Change {
 	return Change{Step: &name, Steps: []fleet.OperationStep{st}}
 }
 
-// allStepRecords returns a record for every step, including unstored ones, so that people see the whole list from the start.
-func (r *Run) allStepRecords(steps []Step) []fleet.OperationStep {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out := make([]fleet.OperationStep, len(steps))
-	for i, s := range steps {
-		out[i] = r.stepRecord(s.Name)
+// newStepsChange records the steps that have no record yet, so that people see the whole list from the start. A step that is
+// added later goes behind its predecessor.
+func newStepsChange(recorded []fleet.OperationStep, steps []Step) (c Change) {
+	var order []string
+	for _, s := range recorded {
+		order = append(order, s.Name)
 	}
-	return out
+	previous := -1
+	for _, s := range steps {
+		i := slices.Index(order, s.Name)
+		if i < 0 {
+			i = previous + 1
+			order = slices.Insert(order, i, s.Name)
+			c.Steps = append(c.Steps, fleet.OperationStep{Name: s.Name, State: fleet.Pending})
+		}
+		previous = i
+	}
+	if len(c.Steps) > 0 && len(recorded) > 0 {
+		c.StepOrder = order
+	}
+	return c
 }
 
 // callWithTimeout runs a step or clean-up with a context that ends before the lease does.

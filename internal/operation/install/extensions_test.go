@@ -64,7 +64,10 @@ func TestANewClusterStartsWithItsOwnExtension(t *testing.T) {
 			ids = append(ids, op.ID)
 		}
 		for i, id := range ids {
-			l.WaitSuccessAfterCrashes(t, id)
+			steps := l.WaitSuccessAfterCrashes(t, id).Steps
+			if name := steps[len(steps)-3].Name; name != "join the cluster" {
+				t.Errorf("the step before the wait for Kubernetes is %q", name)
+			}
 			wantOwnExtensions(t, l, names[i], hello)
 		}
 
@@ -81,7 +84,13 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 		l, ctx := operationtest.New(t), t.Context()
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "control-plane-2", "worker-1"})
 		l.BootNodes(t, "control-plane-1")
-		l.StartEngine(t, workflow.Options{})
+		late, workerID := managetest.AddExtension(t, l.Manager, "late", "v1.0.0"), l.ServerID(t, "worker-1")
+		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
+			if op.ServerID != workerID || step != "join the cluster" {
+				return nil
+			}
+			return l.Store.SetExtension(ctx, fleet.ScopeServer, workerID, late.Digest)
+		}})
 
 		setExtension(t, l, fleet.ScopeCluster, c.ID, "hello", managetest.ForTalos(t, "< v1.14.0"))
 		_, err := l.Ops.Install(ctx, "test", "worker-1", install.Options{})
@@ -105,13 +114,14 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 			}
 		}
 
-		// A retry takes the settings of its own time.
-		extra := setExtension(t, l, fleet.ScopeServer, l.ServerID(t, "worker-1"), "extra")
+		// A retry takes the current settings. A change after the upgrade comes too late, and is reported.
+		extra := setExtension(t, l, fleet.ScopeServer, workerID, "extra")
 		for name, id := range ids {
 			l.Machine(t, name).SetFaults(func(f *world.Faults) { f.InstallerExitCode = 0 })
 			l.Retry(t, id)
 			l.WaitSuccess(t, id)
 		}
+		l.WantLog(t, l.WaitSuccess(t, ids["worker-1"]), "worker-1 lacks extension late", "server upgrade worker-1 --to current")
 		wantOwnExtensions(t, l, "control-plane-2", hello)
 		wantOwnExtensions(t, l, "worker-1", extra, hello)
 	})
@@ -128,6 +138,19 @@ func TestOwnExtensionsFollowTheAssignment(t *testing.T) {
 		l.AddFormerNode(t, 2, "worker-2", newest)
 		hello := setExtension(t, l, fleet.ScopeServer, l.ServerID(t, "worker-1"), "hello")
 		l.InstallNodes(t, "cp-1", "worker-1")
+
+		facts := l.Server(t, "worker-2").Facts
+		signed := facts
+		signed.SecureBoot = true
+		setFacts := func(f fleet.Facts) {
+			if err := l.Store.SetFacts(ctx, l.ServerID(t, "worker-2"), f); err != nil {
+				t.Fatal(err)
+			}
+		}
+		setFacts(signed)
+		_, err := l.TryStart(t, verb.Replace.Kind, "worker-1", `{"with": "worker-2", "yes": true}`)
+		operationtest.WantError(t, "a successor with secure boot", err, "worker-2 cannot get extension hello", "imager")
+		setFacts(facts)
 
 		l.WaitSuccess(t, l.Start(t, verb.Replace, "worker-1", `{"with": "worker-2", "yes": true}`).ID)
 		wantOwnExtensions(t, l, "worker-2", hello)
