@@ -25,8 +25,6 @@ type installerTransfer struct {
 	Built bool           `json:"built,omitempty"` // and it fits the node
 	Token string         `json:"token,omitempty"` // set if the node pulls it; see ServeInstaller
 	Name  string         `json:"name,omitempty"`  // on the node; set once the node has all of it
-	// Failures counts the failed builds and transfers. The engine cannot, because it resets its count at every pause.
-	Failures int `json:"failures,omitempty"`
 }
 
 const (
@@ -95,7 +93,7 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	})
 	switch {
 	case err != nil:
-		return t.fail(ctx, run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
+		return transferError(ctx, run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
 	case !done:
 		return workflow.Wait("the installer with the own extensions to be built", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout))
 	}
@@ -132,13 +130,13 @@ func (r *Runner) pollTransfer(ctx context.Context, run *workflow.Run, s fleet.Se
 	})
 	switch {
 	case err != nil && t.Token != "":
-		return "", t.fail(ctx, run, HideInstallerToken(err), fleet.CodeImageUnreachable, fmt.Sprintf("the node must reach %s/v2/ and trust its certificate", r.URL))
+		return "", transferError(ctx, run, HideInstallerToken(err), fleet.CodeImageUnreachable, fmt.Sprintf("the node must reach %s/v2/ and trust its certificate", r.URL))
 	case err != nil:
-		return "", t.fail(ctx, run, err, fleet.CodeImageUnreachable, "the node must stay reachable while the installer is sent")
+		return "", transferError(ctx, run, err, fleet.CodeImageUnreachable, "the node must stay reachable while the installer is sent")
 	case !done:
 		return "", workflow.Wait(s.Name+" to receive the installer", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
-	t.Name, t.Failures = name, 0
+	t.Name = name
 	return name, run.Set(ctx, InstallerKey, t)
 }
 
@@ -164,16 +162,21 @@ func (r *Runner) transferInstaller(ctx context.Context, operationID string, s fl
 	return name, node.ImportInstaller(ctx, func(w io.Writer) error { return image.WriteArchive(w, name) })
 }
 
-// fail counts a failure, and makes the last one permanent. It adds a cause to err and, unless err has a hint, the requirement that
-// was probably not met.
-func (t *installerTransfer) fail(ctx context.Context, run *workflow.Run, err error, code fleet.Code, requirement string) error {
+// transferError adds a cause to err and, unless err has a hint, the requirement that was probably not met. It also counts the
+// step's failures and makes the last one permanent, because the engine resets its own count at every pause.
+func transferError(ctx context.Context, run *workflow.Run, err error, code fleet.Code, requirement string) error {
 	advice := fleet.AdviceOf(err)
 	if advice.Text == "" {
 		advice = fleet.Advicef("%s. Then: %s", requirement, RetryCommand(run))
 	}
 	err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: code}).WithHint("%s", advice)
-	if t.Failures++; t.Failures == transferAttempts {
-		t.Failures, err = 0, workflow.Permanent(err) // a retry has all attempts again
+
+	key, failures := "installer failures "+AttemptKey(run), 0
+	if _, err := run.Get(key, &failures); err != nil {
+		return err
 	}
-	return cmp.Or(run.Set(ctx, InstallerKey, t), err)
+	if failures++; failures >= transferAttempts {
+		return workflow.Permanent(err)
+	}
+	return cmp.Or(run.Set(ctx, key, failures), err)
 }
