@@ -58,16 +58,17 @@ func (l LayerRef) String() string {
 
 // Layer holds the patches and variables of one scope. Each save creates a revision.
 type Layer struct {
-	Scope    string          `json:"scope" enum:"cluster,role,config,server"`
-	Owner    Ref             `json:"owner" doc:"cluster, config or server"`
-	Role     string          `json:"role,omitempty" doc:"only for the scope role"`
-	Revision string          `json:"revision,omitempty" doc:"sha256 of the contents, hex; absent: never saved"`
-	Base     string          `json:"base" doc:"the base to send with your next save: the revision, or none if it was never saved"`
-	SavedAt  *time.Time      `json:"savedAt,omitempty"`
-	Draft    *LayerDraft     `json:"draft,omitempty" doc:"saved as a draft, without effect"`
-	Hidden   bool            `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
-	NotOn    []Ref           `json:"notOn,omitempty" doc:"nodes of this layer that do not run the saved settings yet; server apply gives them to a node"`
-	Warnings []BrokenServers `json:"warnings,omitempty" doc:"warnings about the machine configs that use this layer"`
+	Scope    string           `json:"scope" enum:"cluster,role,config,server"`
+	Owner    Ref              `json:"owner" doc:"cluster, config or server"`
+	Role     string           `json:"role,omitempty" doc:"only for the scope role"`
+	Revision string           `json:"revision,omitempty" doc:"sha256 of the contents, hex; absent: never saved"`
+	Base     string           `json:"base" doc:"the base to send with your next save: the revision, or none if it was never saved"`
+	SavedAt  *time.Time       `json:"savedAt,omitempty"`
+	Draft    *LayerDraft      `json:"draft,omitempty" doc:"saved as a draft, without effect"`
+	Hidden   bool             `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
+	NotOn    []Ref            `json:"notOn,omitempty" doc:"nodes of this layer that do not run the saved settings yet; server apply gives them to a node"`
+	Upgrades []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that nodes of this layer need to get the images of their settings"`
+	Warnings []BrokenServers  `json:"warnings,omitempty" doc:"warnings about the machine configs that use this layer"`
 	ConfigContents
 }
 

@@ -40,12 +40,13 @@ type PlannedCluster struct {
 
 // Plan describes the effect of a change on machine configs. It contains no secrets.
 type Plan struct {
-	Groups    []PlanGroup     `json:"groups" nullable:"false" doc:"servers whose configs change, grouped by identical change"`
-	Unchanged []PlanServer    `json:"unchanged" nullable:"false"`
-	Broken    []BrokenServers `json:"broken" nullable:"false" doc:"servers whose configs could not be generated; a save would be refused"`
-	Silent    []BrokenServers `json:"silent" nullable:"false" doc:"nodes that did not return their running config; they are compared with the records"`
-	Warnings  []BrokenServers `json:"warnings,omitempty" doc:"warnings about the configs; they do not block a save"`
-	Reboots   int             `json:"reboots" required:"false" doc:"number of nodes that an apply would reboot, because their verdict has reboots or pending"`
+	Groups    []PlanGroup      `json:"groups" nullable:"false" doc:"servers whose configs change, grouped by identical change"`
+	Unchanged []PlanServer     `json:"unchanged" nullable:"false"`
+	Broken    []BrokenServers  `json:"broken" nullable:"false" doc:"servers whose configs could not be generated; a save would be refused"`
+	Silent    []BrokenServers  `json:"silent" nullable:"false" doc:"nodes that did not return their running config; they are compared with the records"`
+	Warnings  []BrokenServers  `json:"warnings,omitempty" doc:"warnings about the configs; they do not block a save"`
+	Reboots   int              `json:"reboots" required:"false" doc:"number of nodes that an apply would reboot, because their verdict has reboots or pending"`
+	Upgrades  []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that nodes need, because an apply does not change their images"`
 	// Refusal is the error that saving the change would return.
 	Refusal *PlanRefusal `json:"refusal,omitempty" doc:"why a save would be refused; absent if it would not"`
 }
@@ -139,4 +140,11 @@ func (c *Client) DiffMachineConfigs(ctx context.Context, server, other string) (
 // ExplainMachineConfig reports which patch set each line of a server's machine config.
 func (c *Client) ExplainMachineConfig(ctx context.Context, server string) (e ExplainedConfig, err error) {
 	return e, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config/explain", server), nil, nil, &e)
+}
+
+// PendingUpgrade is the upgrade that gives nodes of one cluster the schematic, installer image and extensions of their settings.
+type PendingUpgrade struct {
+	Servers []Ref  `json:"servers" nullable:"false"`
+	Text    string `json:"text" doc:"what their images lack"`
+	Command string `json:"command" doc:"starts the upgrade; each node keeps its Talos version"`
 }

@@ -9,13 +9,14 @@ import (
 
 // Schematic describes a customised Talos image for the image factory to build.
 type Schematic struct {
-	ID        string          `json:"id"`
-	Name      string          `json:"name"`
-	FactoryID string          `json:"factoryID" doc:"its id at the image factory: sha256 of its contents, hex"`
-	YAML      string          `json:"yaml" doc:"as it was written"`
-	Parts     *SchematicParts `json:"parts,omitempty" doc:"the YAML as fields; absent if it cannot be parsed"`
-	SameAs    []string        `json:"sameAs,omitempty" doc:"other schematics with the same contents, which the factory builds once"`
-	CreatedAt time.Time       `json:"createdAt"`
+	ID        string           `json:"id"`
+	Name      string           `json:"name"`
+	FactoryID string           `json:"factoryID" doc:"its id at the image factory: sha256 of its contents, hex"`
+	YAML      string           `json:"yaml" doc:"as it was written"`
+	Parts     *SchematicParts  `json:"parts,omitempty" doc:"the YAML as fields; absent if it cannot be parsed"`
+	SameAs    []string         `json:"sameAs,omitempty" doc:"other schematics with the same contents, which the factory builds once"`
+	Upgrades  []PendingUpgrade `json:"upgrades,omitempty" doc:"upgrades that its nodes need to get the images of their settings; not in lists"`
+	CreatedAt time.Time        `json:"createdAt"`
 }
 
 // SchematicParts holds the customisations of a schematic as fields.

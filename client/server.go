@@ -26,46 +26,47 @@ const (
 
 // Server is a rented machine.
 type Server struct {
-	ID                 string      `json:"id"`
-	Name               string      `json:"name" doc:"name at the provider"`
-	UseID              bool        `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
-	Account            Ref         `json:"account"`
-	Provider           string      `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
-	ProviderID         string      `json:"providerID" doc:"Robot server number or Cloud server id; ADDRESS:PORT of SSH if it was added by hand"`
-	Product            string      `json:"product,omitempty" doc:"AX41-NVMe, cx23, …"`
-	Location           string      `json:"location,omitempty" doc:"FSN1-DC8, fsn1, …"`
-	Architecture       string      `json:"architecture,omitempty" enum:"amd64,arm64"`
-	State              string      `json:"state" enum:"known,installing,configured,ready,unhealthy,broken" doc:"state of the server in this manager"`
-	Condition          *Condition  `json:"condition,omitempty" doc:"summary of its health"`
-	Status             string      `json:"status,omitempty" doc:"the provider's own word: ready, running, …"`
-	Power              string      `json:"power" enum:"on,off,unknown"`
-	Locked             bool        `json:"locked,omitempty" doc:"the provider is busy with it"`
-	IPv4               string      `json:"ipv4,omitempty"`
-	IPv6               string      `json:"ipv6,omitempty" doc:"host address"`
-	IPv6Network        string      `json:"ipv6Network,omitempty" doc:"2001:db8:10:20::/64"`
-	VSwitch            *Ref        `json:"vSwitch,omitempty"`
-	Cancelled          bool        `json:"cancelled,omitempty" doc:"the contract is cancelled"`
-	Assignment         *Assignment `json:"assignment,omitempty" doc:"cluster, role, disk and config; absent: none"`
-	Operation          *Active     `json:"operation,omitempty" doc:"the operation that runs on it now"`
-	Facts              *Facts      `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
-	Changes            []Change    `json:"changes,omitempty" doc:"changes of its hardware, newest first; not in lists"`
-	Installed          *Installed  `json:"installed,omitempty" doc:"what an install wrote last; not in lists"`
-	Lost               *Lost       `json:"lost,omitempty" doc:"set if it was given up as lost and has not been installed since; not in lists"`
-	UUIDOverride       string      `json:"uuidOverride,omitempty" doc:"UUID that META gives to Talos in place of the board's"`
-	RanAs              string      `json:"ranAs,omitempty" doc:"UUID that its Talos last reported"`
-	TalosVersion       string      `json:"talosVersion,omitempty" doc:"version that its node was last seen to run"`
-	WantedTalosVersion string      `json:"wantedTalosVersion,omitempty" doc:"target version of its node, if it differs from the running one; not in lists"`
-	KubernetesVersion  string      `json:"kubernetesVersion,omitempty" doc:"version that its node was last seen to run"`
-	HostKeys           []string    `json:"hostKeys,omitempty" doc:"host keys of its rescue system, as a user entered them: SHA256:…"`
-	UUIDProblem        string      `json:"uuidProblem,omitempty" doc:"why its SMBIOS UUID cannot be used"`
-	UUIDMail           string      `json:"uuidMail,omitempty" doc:"mail to send to Hetzner about it"`
-	Differs            int         `json:"differs,omitempty" doc:"number of fields in which its node's running config differs from the settings"`
-	DiffersSince       time.Time   `json:"differsSince,omitzero"`
-	Trial              *Trial      `json:"trial,omitempty" doc:"the machine config that its node has on trial; not in lists"`
-	AtReboot           *AtReboot   `json:"atReboot,omitempty" doc:"settings that take effect at its node's next boot"`
-	CreatedAt          time.Time   `json:"createdAt,omitzero" doc:"when it was created at the provider"`
-	SeenAt             time.Time   `json:"seenAt,omitzero" doc:"last listing that contained it"`
-	MissingSince       time.Time   `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
+	ID                 string          `json:"id"`
+	Name               string          `json:"name" doc:"name at the provider"`
+	UseID              bool            `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
+	Account            Ref             `json:"account"`
+	Provider           string          `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
+	ProviderID         string          `json:"providerID" doc:"Robot server number or Cloud server id; ADDRESS:PORT of SSH if it was added by hand"`
+	Product            string          `json:"product,omitempty" doc:"AX41-NVMe, cx23, …"`
+	Location           string          `json:"location,omitempty" doc:"FSN1-DC8, fsn1, …"`
+	Architecture       string          `json:"architecture,omitempty" enum:"amd64,arm64"`
+	State              string          `json:"state" enum:"known,installing,configured,ready,unhealthy,broken" doc:"state of the server in this manager"`
+	Condition          *Condition      `json:"condition,omitempty" doc:"summary of its health"`
+	Status             string          `json:"status,omitempty" doc:"the provider's own word: ready, running, …"`
+	Power              string          `json:"power" enum:"on,off,unknown"`
+	Locked             bool            `json:"locked,omitempty" doc:"the provider is busy with it"`
+	IPv4               string          `json:"ipv4,omitempty"`
+	IPv6               string          `json:"ipv6,omitempty" doc:"host address"`
+	IPv6Network        string          `json:"ipv6Network,omitempty" doc:"2001:db8:10:20::/64"`
+	VSwitch            *Ref            `json:"vSwitch,omitempty"`
+	Cancelled          bool            `json:"cancelled,omitempty" doc:"the contract is cancelled"`
+	Assignment         *Assignment     `json:"assignment,omitempty" doc:"cluster, role, disk and config; absent: none"`
+	Operation          *Active         `json:"operation,omitempty" doc:"the operation that runs on it now"`
+	Facts              *Facts          `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
+	Changes            []Change        `json:"changes,omitempty" doc:"changes of its hardware, newest first; not in lists"`
+	Installed          *Installed      `json:"installed,omitempty" doc:"what an install wrote last; not in lists"`
+	Lost               *Lost           `json:"lost,omitempty" doc:"set if it was given up as lost and has not been installed since; not in lists"`
+	UUIDOverride       string          `json:"uuidOverride,omitempty" doc:"UUID that META gives to Talos in place of the board's"`
+	RanAs              string          `json:"ranAs,omitempty" doc:"UUID that its Talos last reported"`
+	TalosVersion       string          `json:"talosVersion,omitempty" doc:"version that its node was last seen to run"`
+	WantedTalosVersion string          `json:"wantedTalosVersion,omitempty" doc:"target version of its node, if it differs from the running one; not in lists"`
+	KubernetesVersion  string          `json:"kubernetesVersion,omitempty" doc:"version that its node was last seen to run"`
+	HostKeys           []string        `json:"hostKeys,omitempty" doc:"host keys of its rescue system, as a user entered them: SHA256:…"`
+	UUIDProblem        string          `json:"uuidProblem,omitempty" doc:"why its SMBIOS UUID cannot be used"`
+	UUIDMail           string          `json:"uuidMail,omitempty" doc:"mail to send to Hetzner about it"`
+	Differs            int             `json:"differs,omitempty" doc:"number of fields in which its node's running config differs from the settings"`
+	DiffersSince       time.Time       `json:"differsSince,omitzero"`
+	Upgrade            *PendingUpgrade `json:"upgrade,omitempty" doc:"the upgrade that its node needs to get the image of its settings"`
+	Trial              *Trial          `json:"trial,omitempty" doc:"the machine config that its node has on trial; not in lists"`
+	AtReboot           *AtReboot       `json:"atReboot,omitempty" doc:"settings that take effect at its node's next boot"`
+	CreatedAt          time.Time       `json:"createdAt,omitzero" doc:"when it was created at the provider"`
+	SeenAt             time.Time       `json:"seenAt,omitzero" doc:"last listing that contained it"`
+	MissingSince       time.Time       `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
 }
 
 // Address returns the server's IPv4 address, or its IPv6 address if it has none.
@@ -98,6 +99,7 @@ type Assignment struct {
 	HostnameNote  string `json:"hostnameNote,omitempty" doc:"consequences of a node name that differs from the server's name at Hetzner"`
 	Config        *Ref   `json:"config,omitempty" doc:"absent: the cluster's"`
 	Schematic     *Ref   `json:"schematic,omitempty" doc:"absent: the cluster's"`
+	SchematicNote string `json:"schematicNote,omitempty" doc:"says that its node keeps extensions although the settings name no schematic; not in lists"`
 	PrivateIP     string `json:"privateIP,omitempty"`
 	InstallDisk   string `json:"installDisk,omitempty" doc:"WWID (eui.…, naa.…), serial:… or rule:…; absent: the only disk of 10 GB or more"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; absent: the policy of the cluster"`
@@ -174,6 +176,7 @@ type AssignmentChange struct {
 	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`
 	Modernise     bool    `json:"modernise,omitempty" doc:"rewrite the patch for the Talos version of the cluster; parts that belong in the schematic stay in a comment"`
 	Draft         bool    `json:"draft,omitempty" doc:"save it as a draft, even if the config would break; publish it before you install"`
+	NextInstall   bool    `json:"nextInstall,omitempty" form:"-" doc:"if the change would break its running node, save it for the node's next install"`
 	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if etcd still counts it as a member"`
 }
 

@@ -81,9 +81,11 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 	if !l.SavedAt.IsZero() {
 		out.SavedAt = &l.SavedAt
 	}
-	if out.NotOn, err = a.outdatedNodes(ctx, fromLayerRef(in.LayerRef)); err != nil {
+	outdated, err := a.Manager.OutdatedNodes(ctx, fromLayerRef(in.LayerRef))
+	if err != nil {
 		return nil, err
 	}
+	out.NotOn, out.Upgrades = convertSliceOrNil(outdated.Configs, toServerRef), convertSliceOrNil(outdated.Upgrades, toPendingUpgrade)
 	warnings, err := a.Manager.Warnings(ctx, fromLayerRef(in.LayerRef), nil)
 	if err != nil {
 		return nil, err
@@ -94,15 +96,6 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 		out.Draft = &client.LayerDraft{Revision: l.Draft, Base: l.DraftBase, Hidden: hidden[1], ConfigContents: toContents(draft)}
 	}
 	return respond(out, nil)
-}
-
-// outdatedNodes returns the layer's nodes that do not run the saved settings yet.
-func (a *api) outdatedNodes(ctx context.Context, l patches.LayerRef) ([]client.Ref, error) {
-	nodes, err := a.Manager.OutdatedNodes(ctx, l)
-	if len(nodes) == 0 {
-		return nil, err
-	}
-	return convertSlice(nodes, toServerRef), err
 }
 
 func (a *api) layerOwner(ctx context.Context, in client.LayerRef) (client.Ref, error) {

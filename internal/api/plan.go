@@ -25,7 +25,7 @@ func (a *api) planChange(ctx context.Context, in *body[client.PlanRequest]) (*bo
 		if err != nil {
 			return nil, err
 		}
-		change.Servers = append(change.Servers, server)
+		change.Servers, change.NextInstall = append(change.Servers, server), change.NextInstall || s.NextInstall
 	}
 	if c := in.Body.Cluster; c != nil {
 		cluster, err := a.Manager.PreviewClusterChange(ctx, c.Cluster, c.ClusterChange)
@@ -34,7 +34,7 @@ func (a *api) planChange(ctx context.Context, in *body[client.PlanRequest]) (*bo
 		}
 		change.Cluster = cluster
 	}
-	change.NextInstall, change.Modernise = in.Body.NextInstall || in.Body.Cluster != nil && in.Body.Cluster.NextInstall, in.Body.Modernise
+	change.NextInstall, change.Modernise = change.NextInstall || in.Body.NextInstall || in.Body.Cluster != nil && in.Body.Cluster.NextInstall, in.Body.Modernise
 	o := patches.PlanOptions{Servers: in.Body.Servers}
 	if in.Body.Running {
 		o.Running = a.Operations.RunningConfig
@@ -50,7 +50,7 @@ func fromLayerRef(l client.LayerRef) patches.LayerRef {
 func toPlan(p patches.Plan) client.Plan {
 	out := client.Plan{
 		Groups: []client.PlanGroup{}, Unchanged: convertSlice(p.Unchanged, toPlanServer), Broken: convertSlice(p.Broken, toBrokenServers), Silent: convertSlice(p.Unreachable, toBrokenServers),
-		Warnings: convertSliceOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(),
+		Warnings: convertSliceOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(), Upgrades: convertSliceOrNil(p.Upgrades, toPendingUpgrade),
 	}
 	if p.Refusal != nil {
 		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal))}
@@ -63,6 +63,10 @@ func toPlan(p patches.Plan) client.Plan {
 
 func toPlanServer(s patches.PlanServer) client.PlanServer {
 	return client.PlanServer{Ref: client.Ref{ID: s.ID, Name: s.Name}, Node: s.IsNode, Note: s.Note}
+}
+
+func toPendingUpgrade(u fleet.PendingUpgrade) client.PendingUpgrade {
+	return client.PendingUpgrade{Servers: convertSlice(u.Nodes, toServerRef), Text: u.Text(), Command: u.Command().Command}
 }
 
 func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {

@@ -48,7 +48,13 @@ func (a *api) schematicResponse(ctx context.Context, ref string) (*body[client.S
 		return nil, err
 	}
 	duplicates, err := a.Manager.DuplicateSchematics(ctx)
-	return respond(a.toSchematic(s, duplicates), err)
+	if err != nil {
+		return nil, err
+	}
+	out := a.toSchematic(s, duplicates)
+	upgrades, err := a.Manager.SchematicUpgrades(ctx, s.ID)
+	out.Upgrades = convertSliceOrNil(upgrades, toPendingUpgrade)
+	return respond(out, err)
 }
 
 func (a *api) createSchematic(ctx context.Context, in *body[client.NewSchematic]) (*body[client.Schematic], error) {

@@ -126,6 +126,7 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 			return out, err
 		}
 		_, out.WantedTalosVersion = c.NodeTalosVersions(&s)
+		out.Assignment.SchematicNote = s.KeptSchematicNote(c)
 	}
 
 	if trial, active, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {
@@ -275,6 +276,9 @@ func toServer(s fleet.Server, n names, active *client.Active, status manage.Flee
 	}
 	if s.IsNode() {
 		out.TalosVersion, out.KubernetesVersion = s.TalosVersion, s.KubernetesVersion
+	}
+	if !s.ImageDrift.IsZero() {
+		out.Upgrade = new(toPendingUpgrade(fleet.PendingUpgrade{Nodes: []fleet.Server{s}}))
 	}
 	if w := s.PendingReboot; w.IsPending() {
 		out.AtReboot = &client.AtReboot{Settings: append([]string{}, w.Settings...), Since: w.Since}

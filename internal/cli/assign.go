@@ -29,6 +29,9 @@ func (p *program) serverAssign() *cobra.Command {
 		Use: "assign SERVER...", Short: "Assign servers to a cluster, with their role, disk and config",
 		Long: `Assign servers to a cluster, with their role, disk and config. The machines do not change until you install them.
 
+A node that runs can get another schematic, config, patch, private address, EPHEMERAL disk or disk policy. The answer
+names the upgrade or the apply that brings the change to it.
+
 A flag that you leave out changes nothing; an empty one clears the value. An empty --cluster takes servers out of their
 cluster; at a terminal, you confirm it for a running node by its name, or with --yes. Several servers can get the same
 cluster, role, config and schematic at once. Without --role, a new server gets its role by its name: names with
@@ -36,6 +39,7 @@ control-plane, master or cp are control planes, all others workers.`,
 		Example: `  talos-manager server assign control-plane-1 control-plane-2 control-plane-3 --cluster prod --role controlplane
   talos-manager server assign worker-1 --cluster prod --disk eui.0025388b71b4e09c --private-ip 10.0.1.7 --patch @worker-1.yaml
   talos-manager server assign worker-2 worker-3 --disk 'rule:smallest,transport=nvme' --disk-policy wipe-ours
+  talos-manager server assign gpu-1 --schematic gpu
   talos-manager server assign worker-1 --cluster ''`,
 		Args:              expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
@@ -70,8 +74,9 @@ control-plane, master or cp are control planes, all others workers.`,
 				continue
 			}
 			assigned.Items = append(assigned.Items, s)
-			p.printAssignmentNotes(s, change.Modernise)
+			p.printAssignmentNotes(s, change)
 		}
+		p.printOutdatedAssigned(ctx, c, assigned.Items)
 		if change.Cluster != nil && *change.Cluster != "" && change.Role == nil {
 			p.printDefaultRoles(assigned.Items)
 		}
@@ -91,7 +96,7 @@ control-plane, master or cp are control planes, all others workers.`,
 	return cmd
 }
 
-func (p *program) printAssignmentNotes(s client.Server, modernised bool) {
+func (p *program) printAssignmentNotes(s client.Server, change client.AssignmentChange) {
 	a := s.Assignment
 	if a == nil {
 		if s.Condition != nil && s.Condition.Why != "" {
@@ -99,13 +104,35 @@ func (p *program) printAssignmentNotes(s client.Server, modernised bool) {
 		}
 		return
 	}
-	if modernised {
+	if change.Modernise {
 		var own client.ConfigContents
 		own.SetPatch(client.Patch{Name: "own", Text: a.Patch})
 		p.printSchematicParts(own)
 	}
-	if a.HostnameNote != "" {
+	if a.HostnameNote != "" && !isNode(s) {
 		p.notef("note: %s", a.HostnameNote)
+	}
+	if a.SchematicNote != "" && change.Schematic != nil {
+		p.notef("note: %s", a.SchematicNote)
+	}
+}
+
+func isNode(s client.Server) bool {
+	return s.Assignment != nil && slices.Contains(fleet.NodeStates, fleet.State(s.State))
+}
+
+// printOutdatedAssigned names the commands that bring new assignments to running nodes: for one node its own, and for several
+// those of their clusters.
+func (p *program) printOutdatedAssigned(ctx context.Context, c *client.Client, servers []client.Server) {
+	nodes := slices.DeleteFunc(slices.Clone(servers), func(s client.Server) bool { return !isNode(s) })
+	if len(nodes) == 1 {
+		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeServer, Owner: nodes[0].ID})
+		return
+	}
+	clusters := mapSlice(nodes, func(s client.Server) string { return s.Assignment.Cluster.ID })
+	slices.Sort(clusters)
+	for _, id := range slices.Compact(clusters) {
+		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: id})
 	}
 }
 
@@ -119,7 +146,7 @@ func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref str
 	if err != nil {
 		return err
 	}
-	if s.Assignment == nil || !slices.Contains([]string{string(fleet.Configured), string(fleet.Ready), string(fleet.Unhealthy)}, s.State) {
+	if !isNode(s) {
 		return nil
 	}
 	loss := "the place of node " + s.Assignment.Hostname + " in cluster " + s.Assignment.Cluster.Name + ", with its own variables and patches,"
@@ -145,7 +172,7 @@ func (p *program) printDefaultRoles(servers []client.Server) {
 func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (client.AssignmentChange, error) {
 	var a client.AssignmentChange
 	readStructFlags(fs, &a)
-	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, Force: a.Force}) {
+	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, NextInstall: a.NextInstall, Force: a.Force}) {
 		return a, &usageError{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
 	}
 

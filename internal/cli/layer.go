@@ -101,7 +101,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 		return err
 	}
 	p.printConfigWarnings(v.Warnings)
-	p.printOutdatedNodes(v.NotOn)
+	p.printOutdatedNodes(v)
 	return p.show(v, func(t *table) {
 		contents := v.ConfigContents
 		if v.Draft != nil {
@@ -118,10 +118,11 @@ func (p *program) showLayer(v client.Layer, err error) error {
 	})
 }
 
-// printOutdatedNodes reports the nodes that do not run the saved settings yet, and the command that applies them.
-func (p *program) printOutdatedNodes(nodes []client.Ref) {
+// printOutdatedNodes reports the nodes that do not run the saved settings yet, and the commands that bring them there.
+func (p *program) printOutdatedNodes(l client.Layer) {
 	const maxNames = 20
-	names := mapSlice(nodes, client.Ref.Arg)
+	p.printPendingUpgrades(l.Upgrades)
+	names := mapSlice(l.NotOn, client.Ref.Arg)
 	switch {
 	case len(names) == 1:
 		p.notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
@@ -132,11 +133,21 @@ func (p *program) printOutdatedNodes(nodes []client.Ref) {
 	}
 }
 
+func (p *program) printPendingUpgrades(upgrades []client.PendingUpgrade) {
+	for _, u := range upgrades {
+		p.notef("%s", formatPendingUpgrade(u))
+	}
+}
+
+func formatPendingUpgrade(u client.PendingUpgrade) string {
+	return stripControlChars(u.Text) + ". An upgrade to the same version changes that:\n  " + u.Command
+}
+
 // printOutdatedNodesOfLayer fetches a layer and prints its warnings and outdated nodes, for saves that return no layer.
 func (p *program) printOutdatedNodesOfLayer(ctx context.Context, c *client.Client, l client.LayerRef) {
 	if v, err := c.Layer(ctx, l); err == nil { // the save has succeeded either way
 		p.printConfigWarnings(v.Warnings)
-		p.printOutdatedNodes(v.NotOn)
+		p.printOutdatedNodes(v)
 	}
 }
 

@@ -19,7 +19,7 @@ func (p *program) planCommand() *cobra.Command {
 		Long: `Show what would change in the machine config of each server, and whether a node must reboot for it. Nothing changes. If a
 save would be refused, the exit code is 3.
 
---running compares the settings with what the nodes run. --publish shows what the draft of a layer would change. The
+--running compares the settings with what the nodes run, also their schematics and extensions. --publish shows what the draft of a layer would change. The
 commands that change layers and assignments do the same with --dry-run.`,
 		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish cluster/prod", Args: expectArgs("[SERVER...]"),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
@@ -74,6 +74,8 @@ func planDifferenceError(plan client.Plan, running bool) error {
 	case len(names) > 0 && running:
 		return fleet.Errorf(fleet.Conflict, "these nodes differ from their settings: %s", strings.Join(names, ", ")).
 			WithHint("%s", fleet.Command("server apply", strings.Join(names, " ")))
+	case len(plan.Upgrades) > 0 && running:
+		return fleet.Errorf(fleet.Conflict, "%s", plan.Upgrades[0].Text).WithHint("%s", plan.Upgrades[0].Command)
 	case len(names) > 0:
 		return fleet.Errorf(fleet.Conflict, "the machine configs of these servers change: %s", strings.Join(names, ", "))
 	case len(broken) > 0:
@@ -133,6 +135,10 @@ func (p *program) showPlan(plan client.Plan, saved bool) error {
 		}
 	}
 
+	for _, u := range plan.Upgrades {
+		fmt.Fprintln(p.out, formatPendingUpgrade(u))
+	}
+
 	p.printConfigWarnings(plan.Warnings)
 	for _, b := range plan.Silent {
 		p.notef("%s did not answer: %s", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
@@ -155,7 +161,10 @@ func (p *program) printConfigWarnings(warnings []client.BrokenServers) {
 }
 
 func formatPlanSummary(plan client.Plan, saved bool) string {
-	changed, reboots, broken := 0, plan.Reboots, 0
+	changed, reboots, broken, upgrades := 0, plan.Reboots, 0, 0
+	for _, u := range plan.Upgrades {
+		upgrades += len(u.Servers)
+	}
 	for _, g := range plan.Groups {
 		changed += len(g.Servers)
 	}
@@ -168,6 +177,9 @@ func formatPlanSummary(plan client.Plan, saved bool) string {
 		text = "1 server changes, " + map[bool]string{true: "with", false: "without"}[reboots > 0] + " a reboot"
 	}
 	text += fmt.Sprintf("; %d do not change", len(plan.Unchanged))
+	if upgrades > 0 {
+		text += fmt.Sprintf("; %d to upgrade", upgrades)
+	}
 	switch {
 	case broken > 0 && saved:
 		text += fmt.Sprintf("; %d would break now", broken)

@@ -123,5 +123,6 @@ func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, draft bool
 		p.notef("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
 	default:
 		p.notef("%s: saved, revision %.12s", l, v.Revision)
+		p.printOutdatedNodes(*v)
 	}
 }

@@ -121,8 +121,8 @@ func (p *program) schematicUpdate() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use: "update SCHEMATIC", Short: "Change a schematic, for future installs and upgrades",
-		Long: `Change a schematic: add, replace or remove parts, or replace all of it with --file or --yaml. Nodes keep what they run;
-future installs and upgrades get the new one. The factory must have the extensions and overlays for the Talos versions of
+		Long: `Change a schematic: add, replace or remove parts, or replace all of it with --file or --yaml. Nodes keep what they run
+until their next upgrade, and the answer names its command. The factory must have the extensions and overlays for the Talos versions of
 the clusters that use it.`,
 		Example: `  talos-manager schematic update storage --extension drbd --remove-extension zfs
   talos-manager schematic update storage --name data --kernel-arg mitigations=off`, Args: expectArgs("SCHEMATIC"),
@@ -155,6 +155,7 @@ the clusters that use it.`,
 			return err
 		}
 		p.notef("schematic %s changed", v.Name)
+		p.printPendingUpgrades(v.Upgrades)
 		p.noteIdenticalSchematics(v)
 		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
 	})

@@ -130,6 +130,9 @@ func writeServerDetails(t *table, s client.Server) {
 	if s.Differs > 0 {
 		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Arg()))
 	}
+	if u := s.Upgrade; u != nil {
+		t.field("image", strings.TrimPrefix(u.Text, s.Name+" ")+": "+u.Command)
+	}
 	if s.Trial != nil {
 		t.field("tries", describeTrial(s))
 	}

@@ -59,6 +59,7 @@ const (
 	KindCertificate  Kind = "certificate"
 	KindBackup       Kind = "backup"
 	KindSettings     Kind = "settings"
+	KindImage        Kind = "image" // nodes lack the schematic or the extensions of their settings
 	KindReboot       Kind = "reboot"
 	KindCancelled    Kind = "cancelled"
 	KindStopped      Kind = "stopped"

@@ -37,6 +37,9 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 	if len(drifted) > 0 {
 		all = append(all, d.withRunningRemedy(d.driftCause(drifted)))
 	}
+	if nodes := d.nodesWithImageDrift(down); len(nodes) > 0 {
+		all = append(all, d.imageCause(nodes))
+	}
 	if len(waiting) > 0 {
 		all = append(all, d.withRunningRemedy(d.pendingRebootCause(waiting)))
 	}
@@ -72,6 +75,26 @@ func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 		command = fleet.Command("server apply", servers[0].Ref())
 	}
 	c.Remedies = []Remedy{newRemedy("Apply the settings", "You see first what changes.", command)}
+	return c
+}
+
+// nodesWithImageDrift leaves out the nodes that an operation may be upgrading.
+func (d *diagnosis) nodesWithImageDrift(down map[string]bool) []fleet.Server {
+	imageRollouts := []string{verb.UpgradeCluster.Kind, verb.InstallClusterExtension.Kind, verb.RemoveClusterExtension.Kind}
+	if slices.ContainsFunc(d.running, func(op fleet.Operation) bool { return slices.Contains(imageRollouts, op.Kind) }) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.servers), func(s fleet.Server) bool {
+		op := d.Latest[s.ID]
+		return s.ImageDrift.IsZero() || down[s.ID] || op != nil && !op.State.IsFinal()
+	})
+}
+
+func (d *diagnosis) imageCause(servers []fleet.Server) Cause {
+	c, names := d.newServersCause(KindImage, servers, func(fleet.Server) time.Time { return time.Time{} })
+	upgrade := fleet.PendingUpgrade{Cluster: d.cluster.Name, Nodes: servers}
+	c.Fact, c.Meaning = upgrade.Text(), "Only an upgrade changes the image of a node."
+	c.Remedies = []Remedy{newRemedy("Upgrade "+pick(len(names), "it", "them"), "The Talos version stays. "+pick(len(names), "The node reboots.", "The nodes reboot one by one."), upgrade.Command())}
 	return c
 }
 

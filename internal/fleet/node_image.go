@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
@@ -14,6 +15,29 @@ type NodeImage struct {
 	PlainSchematic string   `json:"plain,omitempty"`
 	Extensions     []string `json:"official,omitempty"` // as the schematic names them: "siderolabs/gvisor"
 	OwnExtensions  []string `json:"own,omitempty"`      // IDs, sorted
+	// Installer is the image that our last upgrade installed, without own extensions. No node reports it, so it may be "".
+	Installer string `json:"installer,omitempty"`
+}
+
+// ComesFrom reports whether the image may come from an installer, of whichever version. Unless we installed it, only the
+// schematic tells: an image that was built without the factory has none.
+func (i *NodeImage) ComesFrom(installer string) bool {
+	name := imageName(installer)
+	switch id := path.Base(name); {
+	case len(id) == len(VanillaSchematic):
+		return id == i.Schematic || id == i.PlainSchematic || i.Schematic != "" && i.PlainSchematic == ""
+	case i.Installer != "":
+		return name == imageName(i.Installer)
+	}
+	return i.Schematic == ""
+}
+
+// imageName returns an image reference without its tag and digest.
+func imageName(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	folder, file := path.Split(image)
+	file, _, _ = strings.Cut(file, ":")
+	return folder + file
 }
 
 // HasOwnExtension reports whether the image has the own extension with this ID. An image that was never seen is nil, and has none.
@@ -27,10 +51,12 @@ type WantedImage struct {
 	PlainSchematic string // see NodeImage; "" if the settings name no schematic, so that the node keeps its own
 	Extensions     []string
 	OwnExtensions  []string // IDs, sorted
+	Installer      string   // a config's installer image, which replaces the schematic
 }
 
 // ImageDrift is the difference between a node's image and the settings. Only an upgrade removes it.
 type ImageDrift struct {
+	Installer  string   `json:"installer,omitempty"`  // name of the config's installer image, if the node runs another
 	Schematic  string   `json:"schematic,omitempty"`  // name of the settings' schematic, if the node runs another
 	Missing    []string `json:"missing,omitempty"`    // official extensions of that schematic that the node lacks
 	MissingOwn []string `json:"missingOwn,omitempty"` // IDs of own extensions that the node lacks
@@ -43,6 +69,13 @@ func CompareImage(seen *NodeImage, wanted WantedImage) (d ImageDrift) {
 		return d
 	}
 	d.MissingOwn, d.ExtraOwn = difference(wanted.OwnExtensions, seen.OwnExtensions), difference(seen.OwnExtensions, wanted.OwnExtensions)
+
+	if wanted.Installer != "" {
+		if !seen.ComesFrom(wanted.Installer) {
+			d.Installer = imageName(wanted.Installer)
+		}
+		return d
+	}
 
 	running := seen.PlainSchematic
 	if seen.Schematic == "" { // as far as we know, nothing was added to Talos
@@ -65,39 +98,51 @@ func difference(all, others []string) (rest []string) {
 }
 
 // IsZero reports whether the node runs the image of the settings.
-func (d ImageDrift) IsZero() bool { return d.Schematic == "" && len(d.MissingOwn)+len(d.ExtraOwn) == 0 }
+func (d ImageDrift) IsZero() bool {
+	return d.Installer == "" && d.Schematic == "" && len(d.MissingOwn)+len(d.ExtraOwn) == 0
+}
 
 // Summary describes the drift in a phrase that follows the node's name: "lacks schematic gpu (nvidia-container-toolkit)".
-func (d ImageDrift) Summary() string {
-	var lacks, parts []string
+func (d ImageDrift) Summary() string { return d.describe("lacks", "runs") }
+
+// describe is like Summary, with the verbs for one node or for several.
+func (d ImageDrift) describe(lacks, runs string) string {
+	var lacking, parts []string
 	switch {
+	case d.Installer != "":
+		parts = append(parts, runs+" another image than "+d.Installer)
 	case len(d.Missing) > 0:
-		lacks = append(lacks, "schematic "+d.Schematic+" ("+strings.ReplaceAll(strings.Join(d.Missing, ", "), "siderolabs/", "")+")")
+		lacking = append(lacking, "schematic "+d.Schematic+" ("+shortExtensionNames(d.Missing)+")")
 	case d.Schematic != "":
-		parts = append(parts, "runs another schematic than "+d.Schematic)
+		parts = append(parts, runs+" another schematic than "+d.Schematic)
 	}
 
 	missing, extra := ownExtensionNames(d.MissingOwn), ownExtensionNames(d.ExtraOwn)
 	for _, name := range missing {
 		if slices.Contains(extra, name) {
-			parts = append(parts, "runs another version of extension "+name)
+			parts = append(parts, runs+" another version of extension "+name)
 		} else {
-			lacks = append(lacks, "extension "+name)
+			lacking = append(lacking, "extension "+name)
 		}
 	}
 	for _, name := range difference(extra, missing) {
-		parts = append(parts, "still runs extension "+name)
+		parts = append(parts, "still "+runs+" extension "+name)
 	}
 
-	if len(lacks) > 0 {
-		parts = slices.Insert(parts, 0, "lacks "+strings.Join(lacks, " and "))
+	if len(lacking) > 0 {
+		parts = slices.Insert(parts, 0, lacks+" "+strings.Join(lacking, " and "))
 	}
-	return strings.Join(parts, "; ")
+	return strings.Join(parts, ", and ")
 }
 
 func ownExtensionNames(ids []string) (names []string) {
 	for _, id := range ids {
-		names = append(names, id[:max(0, strings.LastIndex(id, "."))])
+		name, _, _ := ParseExtensionID(id)
+		names = append(names, name)
 	}
 	return names
+}
+
+func shortExtensionNames(official []string) string {
+	return strings.ReplaceAll(JoinTruncated(official, 4), "siderolabs/", "")
 }

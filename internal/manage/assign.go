@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Assign changes a server's assignment. It fails while the server is a node or is being installed, because its config would no
-// longer match what it runs.
+// Assign changes a server's assignment. It fails while the server is being installed. A running node gets the change by an
+// apply or an upgrade; see checkNodeCanChange.
 //
 // Clearing the cluster of a node frees the server for a new install. The machine, its Node object and etcd are not touched, so
 // removing a control plane of a running cluster requires Force.
@@ -33,10 +33,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 			return nil, err
 		}
 		leaves := change.Cluster != nil && *change.Cluster == ""
-		if err := m.checkAssignable(ctx, s, leaves); err != nil {
-			if onlyPatch := (client.AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
-				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("change its patches separately: talos-manager patch add server/%s NAME @FILE", s.Ref())
-			}
+		if err := m.checkNotInstalling(ctx, s); err != nil {
 			return nil, err
 		}
 		contents := fleet.Contents{}
@@ -44,6 +41,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 			if to, err = newServerChange(t.Records(), s, change); err != nil {
 				return nil, err
 			}
+			t.SetNextInstall(change.NextInstall)
 			if contents, err = t.CheckAssignment(ctx, to); err != nil {
 				return nil, err
 			}
@@ -62,6 +60,10 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 	})
 	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.OnAssigned != nil {
 		assigned = m.OnAssigned(ctx, assigned)
+	}
+	if err == nil && assigned.IsNode() {
+		m.recordImageDrift(ctx, store.ServerFilter{IDs: []string{assigned.ID}})
+		assigned, err = m.Store.Server(ctx, assigned.ID)
 	}
 	return assigned, m.SuggestAssignOption(ctx, err, to)
 }
@@ -123,7 +125,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describeAssignment(before, s))
 }
 
-func (m *Manager) checkAssignable(ctx context.Context, s fleet.Server, leavesCluster bool) error {
+func (m *Manager) checkNotInstalling(ctx context.Context, s fleet.Server) error {
 	busy, err := m.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Active: true, Limit: 1})
 	switch {
 	case err != nil:
@@ -131,11 +133,6 @@ func (m *Manager) checkAssignable(ctx context.Context, s fleet.Server, leavesClu
 	case len(busy) > 0:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).
 			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
-	case leavesCluster:
-		return nil
-	case s.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 	}
 	return nil
 }
@@ -161,6 +158,8 @@ func describeAssignment(before, s fleet.Server) string {
 	switch {
 	case s.Assignment.Draft:
 		return "draft: " + s.Name + " is assigned as a " + string(s.Assignment.Role) + ", node name " + s.Hostname()
+	case s.IsNode():
+		return "node " + s.Hostname() + ": " + cmp.Or(changedNodeFields(before.Assignment, s.Assignment), "assignment") + " saved"
 	case s.Assignment.Assigned():
 		return s.Name + " is assigned as a " + string(s.Assignment.Role) + ", node name " + s.Hostname()
 	case before.IsNode():
@@ -177,6 +176,12 @@ func newServerChange(records *store.Records, s fleet.Server, c client.Assignment
 	}
 	to = patches.ServerChange{Before: s, After: s, Patch: c.Patch, Modernise: c.Modernise}
 	to.After.Assignment = a
+	if err := checkNodeCanChange(s, to.After, records.Clusters[s.Assignment.ClusterID]); err != nil {
+		return patches.ServerChange{}, err
+	}
+	if err := checkAssignment(s, a, records.Clusters[a.ClusterID]); err != nil {
+		return patches.ServerChange{}, err
+	}
 	return to, nil
 }
 
@@ -193,7 +198,7 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 	if strings.HasPrefix(a.InstallDisk, "0x") {
 		a.InstallDisk = fleet.TalosWWID(a.InstallDisk) // as lsblk prints it
 	}
-	if c.InstallDisk != nil {
+	if c.InstallDisk != nil && !(s.IsNode() && a.InstallDisk == s.Assignment.InstallDisk) { // a form sends it unchanged
 		a.InstallDisk = s.Facts.ResolveDiskID(a.InstallDisk)
 	}
 
@@ -207,7 +212,7 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 	if a.Hostname == "" && fleet.CheckName("host", s.Name) != nil {
 		a.Hostname = fleet.NodeName(s.Name) // NodeNameWarning reports this
 	}
-	return a, checkAssignment(s, a, records.Clusters[a.ClusterID])
+	return a, nil
 }
 
 // resolveAssignmentRefs looks up the cluster, config and schematic that c names and stores their IDs in a.
@@ -253,7 +258,7 @@ func checkAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error 
 	if err := a.DiskPolicy.Check(); err != nil {
 		return err
 	}
-	if err := checkInstallDisk(s, a.InstallDisk); err != nil {
+	if err := checkInstallDisk(s, a.InstallDisk); err != nil && !s.IsNode() { // a node keeps its disk
 		return err
 	}
 	return checkEphemeralDisk(s, a)

@@ -40,6 +40,9 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+summary)
 		}}, nil
 	})
+	if err == nil && (change.Schematic != nil || change.Config != nil) {
+		m.recordImageDrift(ctx, store.ServerFilter{ClusterID: c.ID})
+	}
 	return c, patches.SuggestNextInstall(err)
 }
 

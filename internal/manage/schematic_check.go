@@ -170,7 +170,19 @@ func (m *Manager) checkAssignmentBuildable(ctx context.Context, ref string, chan
 	if err != nil {
 		return err
 	}
-	return m.checkBuildable(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), c.NextTalos(), s.Architecture)
+	versions := []string{c.NextTalos()}
+	if s.IsNode() { // it gets the schematic with the version that it runs
+		if cmp.Or(to.SchematicID, c.SchematicID) == cmp.Or(s.Assignment.SchematicID, c.SchematicID) {
+			return nil
+		}
+		versions = append(versions, cmp.Or(s.TalosVersion, c.TalosVersion))
+	}
+	for _, version := range slices.Compact(versions) {
+		if err := m.checkBuildable(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), version, s.Architecture); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkClusterBuildable runs checkBuildable for the schematics that a cluster change affects.

@@ -43,3 +43,12 @@ func (m *Manager) SchematicUses(ctx context.Context) (map[string]SchematicUse, e
 
 	return uses, nil
 }
+
+// SchematicUpgrades returns the upgrades that the nodes of a schematic need to get the images of their settings.
+func (m *Manager) SchematicUpgrades(ctx context.Context, id string) ([]fleet.PendingUpgrade, error) {
+	uses, err := m.SchematicUses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.Renderer.PendingUpgrades(ctx, uses[id].Servers)
+}

@@ -77,7 +77,9 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 			return e.Audit(ctx, actor, "schematic.update", "schematic", s.ID, m.describeSchematicChange(was, s))
 		}}, nil
 	})
-
+	if err == nil {
+		m.recordImageDrift(ctx, store.ServerFilter{})
+	}
 	return s, err
 }
 

@@ -83,7 +83,7 @@ func TestAServerWithAnInvalidNodeNameGetsAValidOne(t *testing.T) {
 	}
 }
 
-func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
+func TestANodeKeepsItsRoleAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why, server string
@@ -93,7 +93,7 @@ func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 		kind        fleet.Kind // "" if allowed
 		text, hint  string
 	}{
-		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "runs as a node", "--cluster ''"},
+		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "runs as a node", "talos-manager server leave worker-1"},
 		{"a worker may go", "worker-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, "", "kubectl delete node worker-1", ""},
 		{"etcd counts a control plane", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1"},
 		{"one that is not well counts too", "control-plane-1", fleet.Unhealthy, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1 --lost"},

@@ -21,6 +21,17 @@ func (r *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo
 	return b, err
 }
 
+// RecordNewImage records the image of a node that has just been installed, upgraded or rolled back. installer is the image that it
+// came from, without own extensions, or "" if that is not known.
+func (r *Runner) RecordNewImage(ctx context.Context, s fleet.Server, b talos.BootInfo, installer string) error {
+	image := b.Image()
+	image.Installer = installer
+	if err := r.Store.SetNodeImage(ctx, s.ID, image); err != nil { // forgets the previous installer
+		return err
+	}
+	return r.Renderer.RecordImage(ctx, s.ID, image)
+}
+
 // NotReadyReasonAfterBoot is like NotReadyReason but also requires Kubernetes to report bootID. Kubernetes keeps a node Ready for most
 // of a minute after it has gone down.
 func (r *Runner) NotReadyReasonAfterBoot(ctx context.Context, s fleet.Server, bootID string) (string, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Observe queries a node for the facts that its machine configs are checked against, and records them.
+// Observe queries a node for the facts that its machine configs are checked against, and records them and its image.
 func (r *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
 	_, observed, err := r.observeWithConfigs(ctx, s)
 	return observed, err
@@ -20,12 +20,20 @@ func (r *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (config
 		return configs, observed, err
 	}
 	defer node.Close()
+	var image fleet.NodeImage
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
-		if err = configs.read(ctx, node); err == nil {
-			observed, err = ObserveNode(ctx, node, configs.running, s.TalosVersion)
+		if err = configs.read(ctx, node); err != nil {
+			return err
 		}
+		if image, err = node.Image(ctx); err != nil {
+			return err
+		}
+		observed, err = ObserveNode(ctx, node, configs.running, s.TalosVersion)
 		return err
 	})
+	if err == nil {
+		err = r.Renderer.RecordImage(ctx, s.ID, image)
+	}
 	if err != nil {
 		return configs, observed, err
 	}

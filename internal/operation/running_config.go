@@ -106,7 +106,8 @@ func (r *Runner) recheckDrift(ctx context.Context, s fleet.Server) {
 	}
 }
 
-// RunningConfig reads the node's running machine config, secrets included. Plans compare with it; see patches.RunningConfigFunc.
+// RunningConfig reads the node's running machine config, secrets included, and records its image. Plans compare with both; see
+// patches.RunningConfigFunc.
 func (r *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
 	node, err := r.Connect(ctx, s)
 	if err != nil {
@@ -114,14 +115,18 @@ func (r *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, err
 	}
 	defer node.Close()
 	var config []byte
+	var image fleet.NodeImage
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		config, err = node.MachineConfig(ctx)
+		if config, err = node.MachineConfig(ctx); err == nil {
+			image, err = node.Image(ctx)
+		}
 		return err
 	})
-	if err == nil {
-		r.recheckDrift(ctx, s)
+	if err != nil {
+		return nil, err
 	}
-	return config, err
+	r.recheckDrift(ctx, s)
+	return config, r.Renderer.RecordImage(ctx, s.ID, image)
 }
 
 // SettledConfig is like RunningConfig but returns an error if the node boots with another config than it runs. In that case a

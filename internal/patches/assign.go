@@ -17,7 +17,7 @@ type ServerChange struct {
 
 // CheckAssignment checks a server with its new assignment, and returns the new contents of its layer. A draft assignment may be broken.
 func (t *Trial) CheckAssignment(ctx context.Context, c ServerChange) (contents fleet.Contents, err error) {
-	t.subject, t.singleServer = "assigning server "+c.Before.Name, true
+	t.subject, t.singleServer, t.noDraft = "assigning server "+c.Before.Name, true, c.Before.IsNode()
 	layer, contents, err := t.stageAssignment(ctx, c)
 	if err != nil {
 		return contents, err

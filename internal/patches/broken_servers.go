@@ -121,10 +121,14 @@ func serverNeutralReason(s trialServer, err error) string {
 func newBrokenServersError(t *Trial, broken []trialServer, errs []error) error {
 	if t.singleServer && len(broken) == 1 {
 		c, _ := t.after.cluster(broken[0].after.Assignment.ClusterID)
-		return withDraftHint(t.redactError(c, errs[0]))
+		return t.offerDraft(t.redactError(c, errs[0]))
 	}
 	b := &BrokenServersError{Subject: t.subject, Total: len(t.servers), Groups: groupByReason(t, broken, errs)}
-	err := fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Remedies: b.Groups[0].Remedies}).WithLocations(b.shownLocations()...)
+	return t.offerDraft(fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Remedies: b.Groups[0].Remedies}).WithLocations(b.shownLocations()...))
+}
+
+// offerDraft is like withDraftHint, unless the change cannot be saved as a draft.
+func (t *Trial) offerDraft(err error) error {
 	if t.noDraft {
 		return err
 	}

@@ -1,6 +1,7 @@
 package patches
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,37 +9,53 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Hash returns the hex SHA-256 of the config's text.
+// Hash returns the hex SHA-256 of the config's text without its installer image, which an apply never changes.
 func (c ServerConfig) Hash() string {
-	sum := sha256.Sum256(c.YAML)
+	return hashText(bytes.ReplaceAll(c.YAML, []byte(c.Input.InstallImage), nil))
+}
+
+// hasHash also accepts the hash of the whole text, which earlier releases stored.
+func (c ServerConfig) hasHash(hash string) bool { return hash == c.Hash() || hash == hashText(c.YAML) }
+
+func hashText(text []byte) string {
+	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }
 
-// OutdatedNodes returns the nodes that use a layer and do not run their current config yet, sorted by name. It relies on the
-// records and queries no node.
-func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) ([]fleet.Server, error) {
+// Outdated holds the nodes that do not run the saved settings yet. A node may need both an apply and an upgrade.
+type Outdated struct {
+	Configs  []fleet.Server // need an apply; sorted by name
+	Upgrades []fleet.PendingUpgrade
+}
+
+// OutdatedNodes returns the nodes that use a layer and do not run the saved settings yet. It relies on the records and queries
+// no node.
+func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) (out Outdated, err error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	filter := layer.serverFilter()
-	filter.States = []fleet.State{fleet.Configured, fleet.Ready, fleet.Unhealthy}
+	filter.States = fleet.NodeStates
 	all, err := ls.Store.Servers(ctx, filter)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 
-	var nodes, outdated []fleet.Server
+	var nodes []fleet.Server
 	for _, s := range all {
 		if c, ok := snap.cluster(s.Assignment.ClusterID); ok && !s.Assignment.Draft && layer.appliesTo(&s, &c) {
 			nodes = append(nodes, s)
 		}
 	}
+	if out.Upgrades, err = ls.Renderer.PendingUpgrades(ctx, nodes); err != nil {
+		return out, err
+	}
 	for i, outcome := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
 		s := nodes[i]
-		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && outcome.Hash() != s.ConfigHash {
-			outdated = append(outdated, s)
+		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.hasHash(s.ConfigHash) {
+			out.Configs = append(out.Configs, s)
 		}
 	}
-	return outdated, ctx.Err()
+	return out, ctx.Err()
 }

@@ -52,12 +52,13 @@ const (
 
 // Plan describes the effect of a change on machine configs. It contains no secrets.
 type Plan struct {
-	Groups      []PlanGroup   // changed servers, grouped by identical change, largest group first
-	Unchanged   []PlanServer  // by name
-	Broken      []BrokenGroup // configs that fail to render; a save would be rejected
-	Unreachable []BrokenGroup // nodes that did not answer, and were compared with the records instead
-	Warnings    []BrokenGroup // problems that do not block a save
-	Refusal     error         // why a save would be rejected; otherwise nil
+	Groups      []PlanGroup            // changed servers, grouped by identical change, largest group first
+	Unchanged   []PlanServer           // by name
+	Broken      []BrokenGroup          // configs that fail to render; a save would be rejected
+	Unreachable []BrokenGroup          // nodes that did not answer, and were compared with the records instead
+	Warnings    []BrokenGroup          // problems that do not block a save
+	Upgrades    []fleet.PendingUpgrade // for nodes whose images differ from the settings
+	Refusal     error                  // why a save would be rejected; otherwise nil
 }
 
 // RebootCount returns the number of nodes that an apply would reboot, because Talos requires it or the change needs it to take effect.
@@ -122,6 +123,9 @@ func (ls *Layers) Plan(ctx context.Context, c Change, o PlanOptions) (Plan, erro
 	}
 
 	p, err := buildPlan(t, all)
+	if err == nil {
+		p.Upgrades, err = t.pendingUpgrades(ctx, o.Running != nil)
+	}
 	p.Refusal, p.Warnings = refusal, append(p.Warnings, t.exampleWarnings(ctx)...)
 	return p, err
 }

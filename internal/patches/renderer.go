@@ -162,8 +162,9 @@ type layerKey struct {
 }
 
 type factorySchematic struct {
-	id  string // the image factory's ID
-	err error
+	id    string // the image factory's ID
+	plain imagefactory.PlainSchematic
+	err   error
 }
 
 func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
@@ -177,7 +178,9 @@ func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
 }
 
 func (snap *snapshot) resolveSchematic(yaml string) (schematic factorySchematic) {
-	schematic.id, schematic.err = snap.factory.SchematicID(yaml)
+	if schematic.id, schematic.err = snap.factory.SchematicID(yaml); schematic.err == nil {
+		schematic.plain, schematic.err = snap.factory.Plain(yaml)
+	}
 	return schematic
 }
 

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -26,14 +27,14 @@ type comparison struct {
 	at, due    time.Time
 }
 
-// CompareConfigs records which nodes' machine configs have drifted from the settings. It queries a node when its settings
-// change, and otherwise periodically. It applies nothing.
+// CompareConfigs records which nodes' machine configs and images have drifted from the settings. It queries a node when its
+// settings change, and otherwise periodically. It applies nothing.
 func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates})
 	if err != nil {
 		return err
 	}
-	return r.compareConfigs(ctx, servers, r.claimComparisonIfDue)
+	return errors.Join(r.Operations.Renderer.RecordImageDrift(ctx, servers), r.compareConfigs(ctx, servers, r.claimComparisonIfDue))
 }
 
 // compareDriftedConfigs compares the nodes of a cluster that are recorded as drifted or as waiting for a reboot.
@@ -44,7 +45,9 @@ func (r *Reconciler) compareDriftedConfigs(ctx context.Context, clusterID string
 		if err != nil {
 			return err
 		}
-		servers = append(servers, slices.DeleteFunc(found, func(s fleet.Server) bool { return problem == fleet.ProblemReboot && s.DriftedFields > 0 })...)
+		servers = append(servers, slices.DeleteFunc(found, func(s fleet.Server) bool {
+			return problem == fleet.ProblemReboot && (s.DriftedFields > 0 || !s.ImageDrift.IsZero())
+		})...)
 	}
 	return r.compareConfigs(ctx, servers, func(fleet.Server, patches.ServerConfig) bool { return true })
 }
@@ -94,7 +97,7 @@ func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server,
 
 // claimComparisonIfDue reports whether a node is due for a comparison and, if so, schedules the next one with jitter.
 func (r *Reconciler) claimComparisonIfDue(s fleet.Server, rendered patches.ServerConfig) bool {
-	hash, now := rendered.Hash(), r.Now()
+	hash, now := rendered.Hash()+s.TalosVersion, r.Now() // an upgrade by other means may have changed the image
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.comparisons[s.ID]

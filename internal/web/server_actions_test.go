@@ -76,7 +76,26 @@ func TestAnAssignmentHasADiskRuleAndAPolicy(t *testing.T) {
 		t.Errorf("the form lacks the saved rule, or the role of its address: %v", form)
 	}
 	l.submit(t, p, action, oneValue("diskRule", "type=hdd"), http.StatusUnprocessableEntity).assertText(t, "disks of server ")
-	l.get(t, "/servers/tab-node-1/assign", http.StatusOK).assertText(t, "take it out of its cluster first")
+}
+
+func TestANodeGetsASchematicOfItsOwn(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	before := l.serverNamed(t, "tab-node-1")
+	must(t, l.store.SetNodeImage(t.Context(), before.ID, fleet.NodeImage{Schematic: fleet.VanillaSchematic, PlainSchematic: fleet.VanillaSchematic}))
+	gpu, err := l.store.CreateSchematic(t.Context(), fleet.Schematic{Name: "gpu", YAML: "customization: {systemExtensions: {officialExtensions: [siderolabs/i915]}}"})
+	must(t, err)
+
+	l.submitServerAction(t, "tab-node-1", "assign", oneValue("schematic", gpu.ID), http.StatusOK).assertText(t, "lacks schematic gpu (i915)")
+	want := before.Assignment
+	if want.SchematicID = gpu.ID; l.serverNamed(t, "tab-node-1").Assignment != want {
+		t.Errorf("assignment %+v, want %+v", l.serverNamed(t, "tab-node-1").Assignment, want)
+	}
+	must(t, l.store.SetState(t.Context(), before.ID, fleet.Unhealthy, fleet.Ready))
+	for _, path := range []string{"/servers/" + before.ID, "/clusters/" + want.ClusterID, "/schematics/" + gpu.ID} {
+		l.get(t, path, http.StatusOK).assertText(t, "lacks schematic gpu (i915)")
+	}
 }
 
 func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {

@@ -113,8 +113,10 @@ func TestManyServersAreAssignedAtOnce(t *testing.T) {
 	free, node := l.serverNamed(t, "box-2"), l.serverNamed(t, "box-12")
 	must(t, l.store.SetState(t.Context(), node.ID, fleet.Known, fleet.Ready))
 	q := url.Values{"server": {free.ID, node.ID}}.Encode()
-	l.get(t, "/servers/assign?"+q, http.StatusOK).assertText(t, "Assign 1 server", "Left out: it is a node")
-	r, err := l.browser.PostForm(l.server.URL+"/rescue", url.Values{"servers": {free.ID + " " + node.ID}})
+	l.get(t, "/servers/assign?"+q, http.StatusOK).assertText(t, "Assign 2 servers", "It is a node")
+	r, err := l.browser.PostForm(l.server.URL+"/servers/assign", url.Values{"servers": {node.ID}, "cluster": {records.Unassigned}})
+	l.readPage(t, r, err, http.StatusPreconditionFailed).assertText(t, "box-12 is a node")
+	r, err = l.browser.PostForm(l.server.URL+"/rescue", url.Values{"servers": {free.ID + " " + node.ID}})
 	p = l.readPage(t, r, err, http.StatusPreconditionFailed)
 	p.assertText(t, "Booting the rescue system on 1 server; 1 server refused", "server box-12 is a node")
 	if got := len(l.operationsOf(t, "box-2")); got != 1 {

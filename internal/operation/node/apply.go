@@ -101,6 +101,13 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if plan.FatalReason != "" {
 		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Ref()))
 	}
+	note, err := o.pendingUpgradeNote(ctx, []fleet.Server{req.Server})
+	if err != nil {
+		return err
+	}
+	if note != "" {
+		run.Warn(ctx, "%s", note)
+	}
 	if plan.isNoop() {
 		run.Log(ctx, "%s", plan.noopMessage(req))
 		return nil
@@ -263,4 +270,13 @@ func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ 
 		values[applyKey] = applyState{Components: components}
 	}
 	return compareStep, values, err
+}
+
+// pendingUpgradeNote says what an apply leaves undone because it is in the images of these nodes of one cluster, or returns "".
+func (o *Operations) pendingUpgradeNote(ctx context.Context, nodes []fleet.Server) (string, error) {
+	upgrades, err := o.Renderer.PendingUpgrades(ctx, nodes)
+	if len(upgrades) == 0 {
+		return "", err
+	}
+	return upgrades[0].Text() + ". An apply does not change that, an upgrade does: " + upgrades[0].Command().Command, nil
 }

@@ -21,9 +21,30 @@ func (o *Operations) applyClusterDefinition() operation.Definition {
 		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "configure one after the other")...),
 		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Precheck(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+			return o.applyClusterQuestion(ctx, req, series)
 		},
 	}
+}
+
+// applyClusterQuestion also names the upgrade that the nodes need besides.
+func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Request, series rollout.Spec) (fleet.Question, error) {
+	q, err := o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+	if err != nil {
+		return q, err
+	}
+	nodes, err := o.rollouts.SelectServers(ctx, req)
+	if err != nil {
+		return q, err
+	}
+	note, err := o.pendingUpgradeNote(ctx, nodes)
+	switch {
+	case note == "":
+	case q.Text == "": // there is nothing to apply
+		q.Title += " But " + note
+	default:
+		q.Text += " Besides, " + note
+	}
+	return q, err
 }
 
 // previewApply describes what changes on a node. A node that already has its config is not rebooted.

@@ -236,8 +236,8 @@ func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string)
 func wantOutdatedNodes(t *testing.T, l *operationtest.Lab, want int) {
 	t.Helper()
 	nodes, err := l.Manager.OutdatedNodes(t.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"})
-	if err != nil || len(nodes) != want {
-		t.Errorf("%d nodes do not run what is saved, not %d: %v", len(nodes), want, err)
+	if err != nil || len(nodes.Configs) != want {
+		t.Errorf("%d nodes do not run what is saved, not %d: %v", len(nodes.Configs), want, err)
 	}
 }
 

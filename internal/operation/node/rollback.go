@@ -349,6 +349,9 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 	}
+	if err := o.RecordNewImage(ctx, req.Server, b, ""); err != nil {
+		return err
+	}
 	return o.Store.SetNodeVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
 }
 

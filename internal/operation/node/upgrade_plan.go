@@ -226,7 +226,11 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
 				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"))
 		}
-		u.Image, u.UpToDate = name+":"+u.To, true
+		running := bootInfo.Image()
+		if s.Image != nil && s.Image.Schematic == running.Schematic { // the record also knows which installer we used
+			running = *s.Image
+		}
+		u.Image, u.UpToDate = name+":"+u.To, running.ComesFrom(configured)
 		return nil
 	}
 

@@ -87,6 +87,9 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 			return err
 		}
 	}
+	if err := o.RecordNewImage(ctx, req.Server, b, u.Base); err != nil {
+		return err
+	}
 	return o.Store.SetNodeVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
 }
 

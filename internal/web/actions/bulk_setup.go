@@ -39,7 +39,7 @@ func (s *Site) bulkAssign() bulkAction {
 		inputs: s.loadAssignInputs,
 		describe: func(v fleet.Server, row *planRow) {
 			if v.IsNode() {
-				row.Skipped = "it is a node. Take it out of its cluster first"
+				row.Detail += " It is a node: only its config and schematic can change."
 			}
 		},
 		validate: func(r *http.Request) error {
@@ -49,10 +49,23 @@ func (s *Site) bulkAssign() bulkAction {
 			return nil
 		},
 		start: func(r *http.Request, actor, id string) (fleet.Operation, error) {
-			_, err := s.Manager.Assign(r.Context(), actor, id, readAssignmentChange(r))
-			return fleet.Operation{}, err
+			return fleet.Operation{}, s.assignOne(r, actor, id)
 		},
 	}
+}
+
+// assignOne never takes a node out of its cluster: that needs its name typed, on its own page.
+func (s *Site) assignOne(r *http.Request, actor, id string) error {
+	v, err := s.Store.Server(r.Context(), id)
+	if err != nil {
+		return err
+	}
+	change := readAssignmentChange(r)
+	if v.IsNode() && change.Cluster != nil && *change.Cluster == "" {
+		return fleet.Errorf(fleet.Refused, "%s is a node", v.Name).WithHint("take it out of its cluster on its own page")
+	}
+	_, err = s.Manager.Assign(r.Context(), actor, id, change)
+	return err
 }
 
 // keepValue is the option that leaves a field unchanged on each server. It cannot collide with an id.

@@ -122,11 +122,12 @@ func (d settingsData) diskPolicy() string {
 // loadUnappliedPart lists the nodes that do not run the saved settings. That renders every machine config, so a huge cluster
 // gets the list by the page's stream.
 func (s *Site) loadUnappliedPart(r *http.Request, f frame) (page.Part, error) {
-	var nodes []fleet.Server
+	var outdated patches.Outdated
 	var err error
 	if f.header.Row.Size() <= page.MaxSquares || page.IsStream(r) {
-		nodes, err = s.Manager.OutdatedNodes(r.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: f.Cluster.ID})
+		outdated, err = s.Manager.OutdatedNodes(r.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: f.Cluster.ID})
 	}
+	nodes := outdated.Configs // the frame shows a pending upgrade, as a cause
 	return page.Part{ID: "cluster-unapplied", Key: page.HashKey(records.ServerIDs(nodes)), Component: unappliedBox(nodes)}, err
 }
 
@@ -166,7 +167,7 @@ func (s *Site) ChangeCluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.RedirectDone(w, r, settingsURL(c.ID), "Saved "+c.Name+". Its nodes do not change until you apply the settings")
+	return s.RedirectDone(w, r, settingsURL(c.ID), "Saved "+c.Name+". Its nodes do not change until you apply the settings, or upgrade them for a schematic")
 }
 
 func settingsURL(ref string) string { return "/clusters/" + url.PathEscape(ref) + "/settings" }

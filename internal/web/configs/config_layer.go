@@ -40,7 +40,7 @@ type layerInfo struct {
 // layerChecks holds the findings that need the machine config of every server that uses a layer.
 type layerChecks struct {
 	Skipped   bool
-	Unapplied []fleet.Server // nodes that do not run the saved settings yet
+	Unapplied patches.Outdated
 	Warnings  []patches.BrokenGroup
 }
 

@@ -29,6 +29,7 @@ type schematicData struct {
 	ParseError   string
 	Clusters     []fleet.Cluster
 	Servers      []schematicServer
+	Upgrades     []fleet.PendingUpgrade
 	Version      string // the selected Talos version
 	Versions     []page.Option
 	Reports      []fleet.SchematicReport
@@ -102,6 +103,9 @@ func (s *Site) loadSchematicData(ctx context.Context, ref, version string) (d sc
 		return d, err
 	}
 
+	if d.Upgrades, err = s.Manager.Renderer.PendingUpgrades(ctx, use.Servers); err != nil {
+		return d, err
+	}
 	for _, v := range use.Servers {
 		d.Servers = append(d.Servers, schematicServer{v.ID, v.Name, clusters[v.Assignment.ClusterID], v.Assignment.SchematicID != ""})
 	}

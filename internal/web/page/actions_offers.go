@@ -88,7 +88,7 @@ func serverSetupOffers(subject Subject) []offer {
 	assigned, manual, node := s.Assignment.Assigned(), s.Provider == fleet.Manual, s.IsNode()
 	ours := !s.IsUnadopted() || s.WasNode()
 	ranTalos := s.WasNode() || s.State == fleet.Unhealthy
-	assign := handWritten{"server assign", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "role hostname disk config", !node}
+	assign := handWritten{"server assign", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "role hostname disk config schematic", true}
 	if assigned {
 		assign.label, assign.title = "Change the assignment…", "Change the assignment of %s"
 	}

@@ -44,7 +44,10 @@ func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
 	}
 	switch {
 	case f.IsNode():
-		d.Problem = f.Name + " is a node of " + f.Cluster + ". To change its assignment, take it out of its cluster first."
+		d.Summary = "Only its record changes. The node gets a schematic by an upgrade, and everything else when you apply the settings."
+		d.Fields = configAndSchematicFields(f)
+		d.Steps[1] = "Its page then offers the upgrade or the apply."
+		d.Refusals = []string{"A node keeps its cluster, role, name and install disk. Only a new install changes them."}
 	case len(f.Clusters) == 0:
 		d.Problem = "There is no cluster yet. Install Talos to create the first one."
 	}
@@ -172,11 +175,27 @@ func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.loadAssignPage, err)
 	}
+	if v.IsNode() {
+		return s.redirectAssignedNode(w, r, v)
+	}
 	text := v.Name + " is assigned as a " + strings.ToLower(page.RoleTitle(v.Assignment.Role)) + ", node name " + v.Hostname()
 	if v.Assignment.Draft {
 		text += ". It is a draft: publish it before you install"
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID, text)
+}
+
+// redirectAssignedNode leads to the page with the buttons that bring a new assignment to a running node.
+func (s *Site) redirectAssignedNode(w http.ResponseWriter, r *http.Request, v fleet.Server) error {
+	c, err := s.Store.Cluster(r.Context(), v.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	text := "Saved the assignment of " + v.Name + ". The node has not changed"
+	if note := v.KeptSchematicNote(c); note != "" {
+		text += ". " + page.Capitalize(note)
+	}
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/config", text)
 }
 
 func parseAssignmentForm(r *http.Request) (client.AssignmentChange, error) {

@@ -322,7 +322,7 @@ func diskOption(f assignForm, value, name string) templ.Component {
 	})
 }
 
-func moreAssignFields(f assignForm) templ.Component {
+func configAndSchematicFields(f assignForm) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -343,9 +343,44 @@ func moreAssignFields(f assignForm) templ.Component {
 			templ_7745c5c3_Var13 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "hostname", Label: "Node name", Value: f.Assignment.Hostname, Placeholder: f.Name, Hint: "Empty: the server’s own name, without its domain."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "config", Label: "Config", Value: f.Assignment.ConfigID, Options: f.Configs}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
+		}
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "schematic", Label: "Schematic", Value: f.Assignment.SchematicID, Options: f.Schematics}).Render(ctx, templ_7745c5c3_Buffer)
+		if templ_7745c5c3_Err != nil {
+			return templ_7745c5c3_Err
+		}
+		return nil
+	})
+}
+
+func moreAssignFields(f assignForm) templ.Component {
+	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
+		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
+		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
+			return templ_7745c5c3_CtxErr
+		}
+		templ_7745c5c3_Buffer, templ_7745c5c3_IsBuffer := templruntime.GetBuffer(templ_7745c5c3_W)
+		if !templ_7745c5c3_IsBuffer {
+			defer func() {
+				templ_7745c5c3_BufErr := templruntime.ReleaseBuffer(templ_7745c5c3_Buffer)
+				if templ_7745c5c3_Err == nil {
+					templ_7745c5c3_Err = templ_7745c5c3_BufErr
+				}
+			}()
+		}
+		ctx = templ.InitializeContext(ctx)
+		templ_7745c5c3_Var14 := templ.GetChildren(ctx)
+		if templ_7745c5c3_Var14 == nil {
+			templ_7745c5c3_Var14 = templ.NopComponent
+		}
+		ctx = templ.ClearChildren(ctx)
+		if !f.IsNode() {
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "hostname", Label: "Node name", Value: f.Assignment.Hostname, Placeholder: f.Name, Hint: "Empty: the server’s own name, without its domain."}).Render(ctx, templ_7745c5c3_Buffer)
+			if templ_7745c5c3_Err != nil {
+				return templ_7745c5c3_Err
+			}
 		}
 		templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "assign", Values: field.Convert[client.AssignmentChange](f.Assignment)}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
@@ -355,18 +390,18 @@ func moreAssignFields(f assignForm) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "config", Label: "Config", Value: f.Assignment.ConfigID, Options: f.Configs}).Render(ctx, templ_7745c5c3_Buffer)
-		if templ_7745c5c3_Err != nil {
-			return templ_7745c5c3_Err
-		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "schematic", Label: "Schematic", Value: f.Assignment.SchematicID, Options: f.Schematics}).Render(ctx, templ_7745c5c3_Buffer)
-		if templ_7745c5c3_Err != nil {
-			return templ_7745c5c3_Err
-		}
-		if len(f.Facts.Disks) == 0 {
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave this empty to choose when you install."}).Render(ctx, templ_7745c5c3_Buffer)
+		if !f.IsNode() {
+			templ_7745c5c3_Err = configAndSchematicFields(f).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
+			}
+		}
+		if len(f.Facts.Disks) == 0 {
+			if !f.IsNode() {
+				templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave this empty to choose when you install."}).Render(ctx, templ_7745c5c3_Buffer)
+				if templ_7745c5c3_Err != nil {
+					return templ_7745c5c3_Err
+				}
 			}
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, " ")
 			if templ_7745c5c3_Err != nil {
@@ -386,9 +421,11 @@ func moreAssignFields(f assignForm) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.CheckField(page.Field{Form: "assign", Name: "draft", Label: "Save it as a draft", Value: page.TrueOrEmpty(f.Assignment.Draft), Hint: "A draft may have errors. Publish it before you install."}).Render(ctx, templ_7745c5c3_Buffer)
-		if templ_7745c5c3_Err != nil {
-			return templ_7745c5c3_Err
+		if !f.IsNode() {
+			templ_7745c5c3_Err = page.CheckField(page.Field{Form: "assign", Name: "draft", Label: "Save it as a draft", Value: page.TrueOrEmpty(f.Assignment.Draft), Hint: "A draft may have errors. Publish it before you install."}).Render(ctx, templ_7745c5c3_Buffer)
+			if templ_7745c5c3_Err != nil {
+				return templ_7745c5c3_Err
+			}
 		}
 		if page.FieldValue(ctx, "assign", "patch", "") != "" {
 			templ_7745c5c3_Err = records.OverrideButton().Render(ctx, templ_7745c5c3_Buffer)

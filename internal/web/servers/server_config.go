@@ -11,6 +11,7 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -28,8 +29,9 @@ type serverConfigData struct {
 	OwnLayer     fleet.Layer // redacted
 	Draft        fleet.Contents
 	Blame        []patches.PatchBlame
-	Running      *runningComparison // nil if the node was not queried
-	Unapplied    []fleet.Server     // holds the server if its node does not run the saved settings yet
+	Running      *runningComparison     // nil if the node was not queried
+	Unapplied    []fleet.Server         // holds the server if its node does not run the saved settings yet
+	Upgrades     []fleet.PendingUpgrade // unless the header shows it
 }
 
 // configSource is a patch or other origin of config lines.
@@ -64,8 +66,13 @@ func (s *Site) LoadMachineConfigPage(r *http.Request) (page.View, error) {
 		if err := s.explainConfig(ctx, &d); err != nil {
 			return page.View{}, err
 		}
-		if d.Unapplied, err = s.Manager.OutdatedNodes(ctx, serverLayerRef(header.Server.ID)); err != nil {
+		outdated, err := s.Manager.OutdatedNodes(ctx, serverLayerRef(header.Server.ID))
+		if err != nil {
 			return page.View{}, err
+		}
+		d.Unapplied = outdated.Configs
+		if !slices.ContainsFunc(header.Causes, func(c condition.Cause) bool { return c.Kind == condition.KindImage }) {
+			d.Upgrades = outdated.Upgrades
 		}
 	}
 

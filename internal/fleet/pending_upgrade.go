@@ -1,0 +1,49 @@
+package fleet
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+)
+
+// PendingUpgrade is the upgrade that gives nodes of one cluster the image of their settings. They keep their Talos versions.
+type PendingUpgrade struct {
+	Cluster string   // its name
+	Nodes   []Server // each with an ImageDrift
+}
+
+// Command returns the command that starts the upgrade. A roll-out skips the nodes that have their image.
+func (u PendingUpgrade) Command() Remedy {
+	if len(u.Nodes) == 1 {
+		return Command("server upgrade", u.Nodes[0].Ref(), "--to", "current")
+	}
+	return Command("cluster upgrade", u.Cluster, "--talos", "current")
+}
+
+// Text says what the nodes lack, without a full stop: "db-1, db-2 lack extension hello".
+func (u PendingUpgrade) Text() string {
+	const maxNames = 3
+	var names []string
+	first, same := u.Nodes[0].ImageDrift, true
+	for _, s := range u.Nodes {
+		names, same = append(names, s.Name), same && reflect.DeepEqual(s.ImageDrift, first)
+	}
+	slices.SortFunc(names, CompareNames)
+
+	switch {
+	case len(names) == 1:
+		return names[0] + " " + first.Summary()
+	case same:
+		return JoinTruncated(names, maxNames) + " " + first.describe("lack", "run")
+	}
+	return JoinTruncated(names, maxNames) + " run other schematics or extensions than the saved ones"
+}
+
+// KeptSchematicNote says that a node keeps extensions although the settings name no schematic, or returns "".
+func (s *Server) KeptSchematicNote(c Cluster) string {
+	if s.Assignment.SchematicID != "" || c.SchematicID != "" || s.Image == nil || len(s.Image.Extensions) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("cluster %s has no schematic, so upgrades of %s keep the extensions that it runs (%s). To remove them, assign it an empty one: %s",
+		c.Name, s.Name, shortExtensionNames(s.Image.Extensions), Command("schematic create", "plain", "--yaml", "'customization: {}'").Command)
+}

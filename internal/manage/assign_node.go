@@ -1,0 +1,65 @@
+package manage
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// checkNodeCanChange refuses the changes of a running node's assignment that neither an apply nor an upgrade brings to it.
+func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
+	from, to := before.Assignment, after.Assignment
+	reinstall := func(reason string) error {
+		return fleet.Errorf(fleet.Refused, "server %s runs as a node of cluster %s, and %s", before.Name, c.Name, reason).
+			WithHint("only a new install changes that. Have it leave first, which deletes what is on it: %s", fleet.Command("server leave", before.Ref()))
+	}
+	endpoint, _ := url.Parse(c.Endpoint) // checked when it was saved
+
+	switch {
+	case !before.IsNode() || !from.Assigned():
+		return nil
+	case to.ClusterID != from.ClusterID:
+		return reinstall("has that cluster's secrets and data")
+	case to.Role != from.Role:
+		return reinstall("a node keeps the role that it joined with")
+	case after.Hostname() != before.Hostname():
+		return reinstall("Kubernetes cannot rename node " + before.Hostname())
+	case to.InstallDisk != from.InstallDisk:
+		return reinstall("Talos cannot move to another disk")
+	case to.Draft && !from.Draft:
+		return fleet.Errorf(fleet.Refused, "server %s runs as a node of cluster %s: with a draft, it would get no applies and no upgrades", before.Name, c.Name).
+			WithHint("save it without a draft. That changes nothing on the node yet")
+	case to.PrivateIP != from.PrivateIP && endpoint != nil && fleet.CanonicalAddress(from.PrivateIP) != "" && fleet.CanonicalAddress(endpoint.Hostname()) == fleet.CanonicalAddress(from.PrivateIP):
+		return fleet.Errorf(fleet.Refused, "the private address %s of server %s is the endpoint of cluster %s: its nodes would lose the Kubernetes API", from.PrivateIP, before.Name, c.Name).
+			WithHint("move the endpoint first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
+	}
+	return nil
+}
+
+// changedNodeFields names the fields that differ, among the fields that a running node may change.
+func changedNodeFields(from, to fleet.Assignment) string {
+	changed := map[string]bool{
+		"config": from.ConfigID != to.ConfigID, "schematic": from.SchematicID != to.SchematicID, "private address": from.PrivateIP != to.PrivateIP,
+		"disk policy": from.DiskPolicy != to.DiskPolicy, "EPHEMERAL disk": from.EphemeralDisk != to.EphemeralDisk,
+	}
+	maps.DeleteFunc(changed, func(_ string, differs bool) bool { return !differs })
+	return strings.Join(slices.Sorted(maps.Keys(changed)), ", ")
+}
+
+// recordImageDrift compares the images of nodes with settings that were just saved, so that lists and causes agree at once. A
+// failure is only logged: the save has succeeded, and package reconcile repeats the comparison.
+func (m *Manager) recordImageDrift(ctx context.Context, filter store.ServerFilter) {
+	filter.States, filter.WithoutFacts = fleet.NodeStates, true
+	nodes, err := m.Store.Servers(ctx, filter)
+	if err == nil {
+		err = m.Renderer.RecordImageDrift(ctx, nodes)
+	}
+	if err != nil {
+		m.Log.WarnContext(ctx, "the images of nodes are not compared with the settings", "error", err)
+	}
+}
