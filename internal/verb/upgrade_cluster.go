@@ -6,7 +6,7 @@ var UpgradeCluster = Verb{
 	Short:   "Upgrade Talos on the nodes of clusters, one after the other",
 	Options: UpgradeClusterOptions{},
 	Does: []string{
-		"The version is saved as the cluster's target version. Then one node after the other is upgraded, with the same steps as a single node.",
+		"The version is saved as the cluster's target version, unless it is current. Then one node after the other is upgraded, with the same steps as a single node.",
 		"If the version is more than one minor away, all nodes first go through the minors in between. Kubernetes keeps its version, unless you name one: then it follows, minor by minor.",
 	},
 	Loses:         Upgrade.Loses,

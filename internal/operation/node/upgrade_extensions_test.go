@@ -178,6 +178,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 			operationtest.WantError(t, why, err, text, hint)
 		}
 
+		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "is not of Talos v1.12.4", "leave out --to")
 		useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.6.0 < v1.14.0"))
 		refused("the last of two hops", verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "loseQuorum": true}`,
 			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove hello --server worker-1")

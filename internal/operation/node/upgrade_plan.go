@@ -142,11 +142,13 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 // chooseVersion picks the Talos to install: the requested one, else the next on the way to the cluster's target, else the newest.
 func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u *upgradePlan) error {
 	options := req.Options.(verb.UpgradeOptions)
+	_, tag := splitImageVersion(options.Image)
 	if options.To == verb.Current {
-		u.To = u.From
+		if u.To = u.From; tag != "" && machineconfig.NormalizeVersion(tag) != machineconfig.NormalizeVersion(u.From) {
+			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --to, or name an image of that version")
+		}
 		return nil
 	}
-	_, tag := splitImageVersion(options.Image)
 	requested := cmp.Or(options.To, tag)
 	if options.Image != "" && requested == "" {
 		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("say it: --to v1.14.1")
