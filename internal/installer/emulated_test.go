@@ -69,7 +69,7 @@ func TestAnEmulatedMachineBootsWithAnOwnExtension(t *testing.T) {
 				t.Errorf("the kernel command line is\n%s, want\n%s", started.Text, c.cmdline)
 			}
 			if layers := mountedLayers(output); !slices.Equal(layers, wantLayers) {
-				t.Errorf("the layers are %q, want %q", layers, wantLayers)
+				t.Fatalf("the layers are %q, want %q", layers, wantLayers)
 			}
 			files, _ := console.Last(output, console.Files)
 			checkMountedFiles(t, files.Values, official, own)
@@ -92,7 +92,7 @@ func helloWorldFiles() fstest.MapFS {
 		container + "private/empty":  {Mode: 0o400},
 		container + "tmp":            {Mode: fs.ModeDir | fs.ModeSticky | 0o777},
 	}
-	for i := range 300 { // more than one directory header and one metadata block hold
+	for i := range 300 { // too many for one directory header or one metadata block
 		files[fmt.Sprintf("%slinks/%d", container, i)] = &fstest.MapFile{Mode: fs.ModeSymlink | 0o777, Data: fmt.Appendf(nil, "target-%d", i)}
 	}
 	return files
