@@ -81,7 +81,7 @@ var allowedImports = map[string][]string{
 	"internal/operation/install": {"fleet", "imagefactory", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
 		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
-		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/rescuehost", "simulator/world",
+		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/installerimage", "simulator/rescuehost", "simulator/world",
 		"store", "store/storetest", "talos", "verb", "wait", "workflow", "workflow/workflowtest",
 	},
 	"internal/restoretest": {"backup", "drill", "fleet", "manage", "snapshot"},

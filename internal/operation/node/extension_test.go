@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
@@ -171,6 +172,37 @@ func TestAStoppedOperationRestoresTheSettingUnlessANodeIsDone(t *testing.T) {
 		l.Retry(t, op.ID)
 		l.WaitSuccess(t, op.ID)
 		wantInstalled(t, l, "worker-1", v2)
+	})
+}
+
+func TestATalosUpgradeGivesABuiltImageToOneNodeFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmall(t, 1)
+		l.InstallersSucceed = true
+		l.StartEngine(t, workflow.Options{})
+		v1, v2 := managetest.AddExtension(t, l.Manager, "hello", "v1.0.0"), managetest.AddExtension(t, l.Manager, "hello", "v2.0.0")
+		if err := l.Store.SetExtension(t.Context(), fleet.ScopeCluster, l.ClusterRecord(t).ID, v1.Digest); err != nil {
+			t.Fatal(err)
+		}
+		upgrade := l.RunToStep(t, verb.UpgradeCluster.Kind, "prod", `{"talos": "v1.14.1", "yes": true, "pods": "stop", "atOnce": "2", "nodes": "role=worker"}`, "upgrade one after the other")
+		if err := rollout.New(l.Ops.Runner).Pause(t.Context(), "test", upgrade.ID); err != nil {
+			t.Fatal(err)
+		}
+
+		// An install saves nothing while the upgrade runs.
+		install := l.Start(t, verb.InstallClusterExtension, "prod", extensionOptions(v2.ID(), `"nodes": "worker-1"`))
+		l.WaitForReason(t, install.ID, "operation "+upgrade.ID+" (upgrade) goes first")
+		wantSettings(t, l.Lab, "worker-1", v1)
+
+		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "test", upgrade.ID); err != nil {
+			t.Fatal(err)
+		}
+		if nodes := l.Children(t, l.WaitSuccess(t, upgrade.ID).ID); len(nodes) != 2 || nodes[1].CreatedAt.Before(nodes[0].FinishedAt) {
+			t.Errorf("the second worker does not wait for the first: %+v", nodes)
+		}
+		l.WaitSuccess(t, install.ID)
+		wantInstalled(t, l.Lab, "worker-1", v2)
 	})
 }
 

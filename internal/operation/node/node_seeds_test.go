@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -61,7 +62,7 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 		name, yes := operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))], a.Rand.IntN(5) > 0
 		podPolicy := []string{"ask", "leave", "stop"}[a.Rand.IntN(3)]
 		kind, options := verb.Reboot, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, podPolicy)
-		switch a.Rand.IntN(29) {
+		switch a.Rand.IntN(33) {
 		case 0, 1:
 			options = `{"yes": true, "hard": true}`
 		case 2:
@@ -95,6 +96,15 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 		case 25, 26:
 			kind, options = verb.Encrypt, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, podPolicy)
 			a.Nodes[slices.Index(operationtest.SmallNames, name)].EncryptEphemeral()
+		case 27, 28, 29, 30:
+			kind = []verb.Verb{verb.InstallServerExtension, verb.InstallClusterExtension, verb.RemoveServerExtension, verb.RemoveClusterExtension}[a.Rand.IntN(6)%4]
+			options = fmt.Sprintf(`{"yes": %t, "pods": %q, "extension": "hello"}`, yes, podPolicy)
+			if kind.Target() == verb.Cluster {
+				name = "prod"
+			}
+			if _, remove := kind.Options.(verb.ExtensionOptions).Change(); !remove {
+				managetest.AddExtension(t, a.Manager, "hello", "v1.0.0")
+			}
 		}
 		users.Go(func() {
 			op, err := a.TryStart(t, kind.Kind, name, options)

@@ -219,7 +219,7 @@ func (n *SmallNode) listen(port string) net.Listener {
 func (n *SmallNode) serveTalos(ctx context.Context) {
 	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{n.c.cert}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}})))
 	machine.RegisterMachineServiceServer(s, &machineService{n: n})
-	machine.RegisterImageServiceServer(s, imageService{c: n.c})
+	machine.RegisterImageServiceServer(s, imageService{n: n})
 	machine.RegisterLifecycleServiceServer(s, &lifecycleService{n: n})
 	v1alpha1.RegisterStateServer(s, &stateService{n: n})
 	l := n.listen("50000")

@@ -21,23 +21,28 @@ import (
 
 // nodeVersions holds the two Talos versions on a node's disk. The cluster's Mu guards it.
 type nodeVersions struct {
-	Talos           string            // running version
-	OtherTalos      string            // the other version on the disk, or ""
-	bootOther       bool              // the next boot uses OtherTalos
-	otherFails      bool              // OtherTalos does not start, so the node falls back
-	OnTrial         bool              // falls back on failure, until it has been Ready once
-	Installing      bool              // an installer is running
-	installedInBoot string            // ID of the boot in which an installer wrote to the disk
-	Stopping        bool              // a reboot or shutdown was requested
-	schematics      map[string]string // schematic ID by Talos version
+	Talos           string                     // running version
+	OtherTalos      string                     // the other version on the disk, or ""
+	bootOther       bool                       // the next boot uses OtherTalos
+	otherFails      bool                       // OtherTalos does not start, so the node falls back
+	OnTrial         bool                       // falls back on failure, until it has been Ready once
+	Installing      bool                       // an installer is running
+	installedInBoot string                     // ID of the boot in which an installer wrote to the disk
+	Stopping        bool                       // a reboot or shutdown was requested
+	schematics      map[string]string          // schematic ID by Talos version
+	own, otherOwn   []string                   // IDs of the own extensions of Talos and OtherTalos
+	imported        map[string]world.ImageSpec // by name
 }
 
-// extensions returns the extension status that names the running Talos' schematic.
+// extensions returns the extension statuses of the running Talos: its schematic and its own extensions.
 func (v *nodeVersions) extensions() (all []resource.Resource) {
 	if id := v.schematics[v.Talos]; id != "" {
 		e := runtime.NewExtensionStatus(runtime.NamespaceName, "0")
 		e.TypedSpec().Metadata = extensions.Metadata{Name: "schematic", Version: id}
 		all = append(all, e)
+	}
+	for _, id := range v.own {
+		all = append(all, runtime.NewExtensionStatus(runtime.NamespaceName, id))
 	}
 	return all
 }
@@ -47,19 +52,9 @@ func (v *nodeVersions) selectBootVersion() {
 	v.Installing, v.Stopping = false, false
 	if v.bootOther && !v.otherFails {
 		v.Talos, v.OtherTalos, v.OnTrial = v.OtherTalos, v.Talos, true
+		v.own, v.otherOwn = v.otherOwn, v.own
 	}
 	v.bootOther, v.otherFails = false, false
-}
-
-// imageService pulls any image successfully.
-type imageService struct {
-	machine.UnimplementedImageServiceServer
-	c *SmallCluster
-}
-
-func (svc imageService) Pull(in *machine.ImageServicePullRequest, out grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
-	svc.c.World.Sleep(out.Context(), svc.c.PullTime)
-	return out.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: in.GetImageRef()}})
 }
 
 // lifecycleService installs another Talos beside the running one. At random it fails, or installs a Talos that does not boot.
@@ -98,6 +93,14 @@ func (svc *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest,
 			code = 7
 		default:
 			schematicID, version, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
+			system, isImported := n.imported[image]
+			if isImported {
+				schematicID, version = system.Schematic, system.Version
+			}
+			n.otherOwn = nil
+			for _, e := range system.OwnExtensions {
+				n.otherOwn = append(n.otherOwn, strings.TrimSuffix(e.Layer.Image, ".sqsh"))
+			}
 			n.OtherTalos, n.bootOther, n.otherFails = version, true, c.FaultRand.IntN(5) == 0 && !c.InstallersSucceed
 			if len(schematicID) == sha256.Size*2 {
 				n.schematics = map[string]string{version: schematicID}
