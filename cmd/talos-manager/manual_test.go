@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 )
 
 // sharedDemos lists pages that run on one demo, in this order, because each demo costs four seconds of processor time. No page
@@ -85,11 +86,24 @@ func runOnDemo(t *testing.T, demo *demoProcess, commands []pageCommand) {
 	if err := os.Symlink(demo.dir, filepath.Join(sh.home, "talos-manager-demo")); err != nil {
 		t.Fatal(err)
 	}
+	writeReaderProgram(t, filepath.Join(sh.home, "my-program"))
 	sh.run(pageCommand{page: commands[0].page, text: ". talos-manager-demo/env.sh"})
 	for _, c := range commands {
 		sh.run(c)
 	}
 	checkNoOperationFailed(t, manager)
+}
+
+// writeReaderProgram writes the static program that the reader of extensions.md has. Simulated nodes never run it, so a header is enough.
+func writeReaderProgram(t *testing.T, path string) {
+	t.Helper()
+	program, err := os.ReadFile(filepath.Join(managetest.ExtensionDir(t, "hello", "v1.0.0"), "rootfs-amd64/usr/local/lib/containers/hello/hello"))
+	if err == nil {
+		err = os.WriteFile(path, program, 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // nameAnswer confirms a question with the first server or cluster that it names.
