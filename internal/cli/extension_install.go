@@ -56,7 +56,7 @@ It asks you to type the name before it begins. Scripts add --yes.`,
 		if err := p.runExtensionOperation(ctx, c, cmd, o, e.ID); err != nil || o.dryRun || p.output != "table" {
 			return err
 		}
-		p.suggestServiceCommands(ctx, c, o, e)
+		p.suggestServiceCommands(o.findExampleNode(ctx, c, e.ID), e)
 		return nil
 	})
 	p.addExtensionFlags(cmd, &o)
@@ -189,50 +189,35 @@ func uploadWarnings(added client.AddedExtension) extension.Problems {
 	return mapSlice(added.Warnings, func(w client.ExtensionProblem) extension.Problem { return extension.Problem(w) })
 }
 
-// suggestServiceCommands names the commands that show an installed extension at work, and the recipe if a service waits for its
-// config. The install has succeeded or begun, so errors are not reported.
-func (p *program) suggestServiceCommands(ctx context.Context, c *client.Client, o extensionOperation, e client.OwnExtension) {
-	node, layer := o.findExampleNode(ctx, c, e.ID)
-	if node == "" {
-		return
-	}
-	if len(e.Services) == 0 {
+// suggestServiceCommands names the commands that show an installed extension at work.
+func (p *program) suggestServiceCommands(node string, e client.OwnExtension) {
+	switch {
+	case node == "":
+	case len(e.Services) == 0:
 		p.notef("see it on the node: %s", fleet.Command("node system", node))
-		return
-	}
-	p.notef("see it run: %s", fleet.Command("node services", node))
-	p.notef("read its log: %s", fleet.Command("node logs", node, e.Services[0]))
-	if !o.wait {
-		return
-	}
-
-	inside, _ := c.Inside(ctx, node, "services")
-	for _, s := range inside.Services {
-		if slices.Contains(e.Services, s.ID) && s.State == "Waiting" && strings.Contains(s.Message, "extension service config") {
-			p.notef("%s waits for its config. Give it one: %s", s.ID, fleet.Command("recipe apply", "extension-service-config",
-				"--layer", layer, "--set", "service="+strings.TrimPrefix(s.ID, "ext-"), "--set", "environment=KEY=VALUE"))
-		}
+	default:
+		p.notef("see it run: %s\nread its log: %s", fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
 	}
 }
 
-// findExampleNode returns a node of the operation's target, or "" if it has none, and the target's layer. It prefers a node that
-// runs the extension.
-func (o extensionOperation) findExampleNode(ctx context.Context, c *client.Client, id string) (node, layer string) {
+// findExampleNode returns a node of the operation's target, preferably one that runs the extension. It returns "" if there is none,
+// and on an error, which must not fail an install that has begun.
+func (o extensionOperation) findExampleNode(ctx context.Context, c *client.Client, id string) string {
 	nodeStates := mapSlice(fleet.NodeStates, func(s fleet.State) string { return string(s) })
 	if o.server != "" {
 		if s, _ := c.Server(ctx, o.server); slices.Contains(nodeStates, s.State) {
-			return s.Arg(), client.ScopeServer + "/" + s.Arg()
+			return s.Arg()
 		}
-		return "", ""
+		return ""
 	}
 
 	e, _ := c.OwnExtension(ctx, id)
 	nodes, _ := c.Servers(ctx, client.ServerFilter{Cluster: o.cluster, States: nodeStates})
 	if len(nodes.Items) == 0 {
-		return "", ""
+		return ""
 	}
 	i := slices.IndexFunc(nodes.Items, func(s client.Server) bool {
 		return slices.ContainsFunc(e.Nodes, func(n client.Ref) bool { return n.ID == s.ID })
 	})
-	return nodes.Items[max(i, 0)].Arg(), client.ScopeCluster + "/" + o.cluster
+	return nodes.Items[max(i, 0)].Arg()
 }
