@@ -78,7 +78,7 @@ var allowedImports = map[string][]string{
 	// subpackages with one group of operations each
 	"internal/operation/cluster": {"/client", "backup", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
-	"internal/operation/install": {"fleet", "imagefactory", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
+	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
 		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
 		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/installerimage", "simulator/rescuehost", "simulator/world",
