@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -37,6 +38,7 @@ func (in *archiveInput) Resolve(c huma.Context) []error {
 func (a *api) addExtension(ctx context.Context, in *archiveInput) (*body[client.AddedExtension], error) {
 	e, warnings, err := a.Manager.AddExtension(ctx, access.Actor(ctx), in.data)
 	if err != nil {
+		discardFor(refusedUploadTime, in.data)
 		return nil, err
 	}
 	all, err := a.toOwnExtensions(ctx, e)
@@ -44,6 +46,18 @@ func (a *api) addExtension(ctx context.Context, in *archiveInput) (*body[client.
 		return nil, err
 	}
 	return respond(client.AddedExtension{OwnExtension: all[0], Warnings: toExtensionProblems(warnings)}, nil)
+}
+
+// refusedUploadTime is how long the rest of a refused upload is read. Closing a connection with unread data resets it, and a client
+// that sends at full speed may then miss the answer.
+const refusedUploadTime = 5 * time.Second
+
+func discardFor(d time.Duration, r io.Reader) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		if _, err := io.CopyN(io.Discard, r, 64<<10); err != nil {
+			return
+		}
+	}
 }
 
 func (a *api) listOwnExtensions(ctx context.Context, _ *empty) (*body[client.List[client.OwnExtension]], error) {

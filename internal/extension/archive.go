@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -64,7 +65,7 @@ func LintArchive(archive io.Reader, dir string) (*Extension, Problems, error) {
 
 	e := &Extension{dir: filepath.Join(unpacked, top), modeOf: func(name string) fs.FileMode { return u.files[path.Join(top, name)].mode }}
 	problems, err := e.lint(targetVersions{}, LintOptions{})
-	if u.guessed {
+	if u.guessModes {
 		problems = append(problems, Problem{
 			Warning: true, Text: "the zip file has no permissions and no symbolic links, so programs and scripts get mode 0755 and other files 0644",
 			Hint: "to keep them, pack the folder with tar",
@@ -168,6 +169,8 @@ func (u *unpacker) readZip(archive io.Reader, dir string) error {
 	if err != nil {
 		return err
 	}
+	// git archive writes modes only for programs and links. Other files are plain then, and nothing needs a guess.
+	u.guessModes = !slices.ContainsFunc(r.File, hasUnixMode)
 	for _, member := range r.File {
 		if err := u.addZipMember(member); err != nil {
 			return err
@@ -191,15 +194,21 @@ func copyWhileRoom(to *os.File, from io.Reader) (size int64, err error) {
 	}
 }
 
+// hasUnixMode is false for members that were packed on Windows, or by a library.
+func hasUnixMode(f *zip.File) bool {
+	const typeBits = 0o170000
+	return f.ExternalAttrs>>16&typeBits != 0
+}
+
 func (u *unpacker) addZipMember(f *zip.File) error {
-	const encryptedFlag, unixTypeBits, maxLinkLength = 1, 0o170000, 4096
+	const encryptedFlag, maxLinkLength = 1, 4096
 	if f.Flags&encryptedFlag != 0 {
 		return fleet.Errorf(fleet.Invalid, "the zip file has a password").WithHint(packHint)
 	}
 	e := entry{name: f.Name, mode: f.Mode(), size: int64(f.UncompressedSize64)}
-	if f.ExternalAttrs>>16&unixTypeBits == 0 { // made on Windows, or by a library
-		e.name, e.noMode = strings.ReplaceAll(f.Name, `\`, "/"), true
-		if e.mode.IsDir() || strings.HasSuffix(e.name, "/") {
+	if !hasUnixMode(f) {
+		e.name, e.mode = strings.ReplaceAll(f.Name, `\`, "/"), 0o644
+		if f.Mode().IsDir() || strings.HasSuffix(e.name, "/") {
 			e.mode = fs.ModeDir | 0o755
 		}
 	}

@@ -40,7 +40,6 @@ func CheckDiskSpace(dir string, size int64) error {
 type entry struct {
 	name     string
 	mode     fs.FileMode
-	noMode   bool   // the archive has no permissions for it
 	link     string // target of a symbolic link
 	hardLink string // name of an earlier entry with the same contents
 	size     int64
@@ -50,12 +49,12 @@ type entry struct {
 // unpacker writes entries below root. On disk they are private and not executable; their modes stay in memory. Symbolic links
 // are created last, so no entry is written through one.
 type unpacker struct {
-	root    *os.Root
-	files   map[string]file // by name below root
-	size    int64
-	count   int
-	guessed bool // some modes are guessed
-	isImage bool // the archive holds an OCI image
+	root       *os.Root
+	files      map[string]file // by name below root
+	size       int64
+	count      int
+	guessModes bool // the archive has no permissions
+	isImage    bool // the archive holds an OCI image
 }
 
 // add unpacks an entry if it can be part of an extension.
@@ -181,8 +180,8 @@ func (u *unpacker) writeEntry(name string, e entry) (file, error) {
 		return file{}, err
 	}
 	_, err = io.Copy(out, e.contents)
-	if e.noMode {
-		e.mode, u.guessed = guessMode(out), true
+	if u.guessModes {
+		e.mode = guessMode(out)
 	}
 	return file{mode: e.mode, size: e.size}, errors.Join(err, out.Close())
 }

@@ -37,7 +37,7 @@ func (r *Runner) missingServiceConfigError(ctx context.Context, s fleet.Server, 
 	if rendered, err := r.Renderer.MachineConfig(ctx, s); s.IsNode() && err == nil && hasServiceConfig(rendered.YAML, name) {
 		return refused.WithHint("its settings have it. Apply them first: %s", apply)
 	}
-	add := fleet.Command("recipe apply", "extension-service-config", "--layer", "cluster/"+c.Name, "--as", name+"-config", "--set", "service="+name, "--set", "environment=NAME=VALUE")
+	add := fleet.ServiceConfigCommand(c.Name, name)
 	if !s.IsNode() {
 		return refused.WithHint("add it first: %s", add)
 	}

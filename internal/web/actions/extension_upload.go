@@ -80,8 +80,7 @@ func (s *Site) uploadLoader(v verb.Verb) page.Loader {
 		}
 
 		view := req.inFrame(page.View{Body: func([]fleet.LogLine) templ.Component { return uploadPage(d) }})
-		view.Address = req.uploadURL()
-		view.Commands = []page.Command{{Label: "List the uploaded extensions", CLI: "extension list", API: "GET /api/v1/extensions"}}
+		view.Address, view.Commands = req.uploadURL(), []page.Command{listExtensionsCommand()}
 		return view, nil
 	}
 }

@@ -51,6 +51,10 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 			return page.View{}, err
 		}
 
+		if o, ok := req.optionOf(verb.InstalledExtensions); ok && req.values[o.Name] == "" {
+			return req.noExtensionView(), nil
+		}
+
 		dryRun, refresh := s.checkRequest(r, req)
 		if d.Plan, err = s.loadPlan(r.Context(), req, dryRun); err != nil {
 			return page.View{}, err

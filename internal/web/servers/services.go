@@ -119,13 +119,14 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 	}
 
 	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service talos.ServiceDetails) bool { return service.ID != d.LogSource })
-	if len(d.configNotices()) > 0 { // it has not started, so Talos may have no log of it
-		return nil
-	}
-	return s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
+	err = s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
 	})
+	if len(d.configNotices()) > 0 { // it has not started, so Talos may have no log of it
+		return nil
+	}
+	return err
 }
 
 // configNotices returns a notice for each service that waits for its ExtensionServiceConfig.

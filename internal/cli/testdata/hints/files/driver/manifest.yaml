@@ -1,0 +1,6 @@
+version: v1alpha1
+metadata:
+  name: driver
+  version: v1.0.0
+  author: Me
+  description: It has a kernel module.

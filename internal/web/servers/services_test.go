@@ -1,0 +1,25 @@
+package servers
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+func TestAServiceThatWaitsForItsConfigLeadsToTheRecipe(t *testing.T) {
+	d := servicesData{Details: talos.Details{Services: []talos.ServiceDetails{
+		{ID: "ext-agent", State: "Waiting", Message: `Waiting for service "containerd" to be "up", extension service config`},
+		{ID: "ext-hello", State: "Waiting", Message: "Waiting for network"},
+	}}}
+	d.Row.Cluster = "prod"
+	var html strings.Builder
+	if err := nodeSection(d).Render(t.Context(), &html); err != nil {
+		t.Fatal(err)
+	}
+
+	const link = "/recipes/extension-service-config?as=agent-config&amp;layer=cluster%2Fprod&amp;set=service%3Dagent"
+	if got := html.String(); strings.Count(got, "waits for an ExtensionServiceConfig") != 1 || !strings.Contains(got, link) {
+		t.Errorf("want one notice with the link %s: %s", link, got)
+	}
+}
