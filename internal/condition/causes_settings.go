@@ -80,8 +80,7 @@ func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 
 // nodesWithImageDrift leaves out the nodes that an operation may be upgrading.
 func (d *diagnosis) nodesWithImageDrift(down map[string]bool) []fleet.Server {
-	imageRollouts := []string{verb.UpgradeCluster.Kind, verb.InstallClusterExtension.Kind, verb.RemoveClusterExtension.Kind}
-	if slices.ContainsFunc(d.running, func(op fleet.Operation) bool { return slices.Contains(imageRollouts, op.Kind) }) {
+	if slices.ContainsFunc(d.running, func(op fleet.Operation) bool { return verb.ByKind(op.Kind).RollsOutImages }) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(d.servers), func(s fleet.Server) bool {

@@ -6,7 +6,7 @@ import "slices"
 var InstallClusterExtension = Verb{
 	Kind: "cluster.extension.install", Title: "Install an extension", ProgressTitle: "Installing an extension", Noun: "extension install", Part: "extensions",
 	Short:   "Install your own extension on the nodes of a cluster",
-	Options: InstallClusterExtensionOptions{}, TargetFlag: true,
+	Options: InstallClusterExtensionOptions{}, TargetFlag: true, RollsOutImages: true,
 	Does: []string{
 		"The extension is saved for the cluster, in place of another version of it. The manager adds it to the installer that each node would get anyway.",
 		"Then one node after the other installs that, and reboots. Talos keeps its version. Upgrades and new nodes get the extension, too.",
@@ -26,7 +26,7 @@ var InstallClusterExtension = Verb{
 var RemoveClusterExtension = Verb{
 	Kind: "cluster.extension.remove", Title: "Remove an extension", ProgressTitle: "Removing an extension", Noun: "extension removal", Part: "extensions",
 	Short:   "Remove your own extension from the nodes of a cluster",
-	Options: RemoveClusterExtensionOptions{}, TargetFlag: true,
+	Options: RemoveClusterExtensionOptions{}, TargetFlag: true, RollsOutImages: true,
 	Does: []string{
 		"The extension is removed from the cluster's settings. Then one node after the other installs its Talos without it, and reboots.",
 		"A server that has its own extension of this name keeps it.",

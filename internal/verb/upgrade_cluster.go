@@ -19,7 +19,7 @@ var UpgradeCluster = Verb{
 		Button:  "Upgrade %s",
 		Summary: "Workers go first, then control planes. Pods move to other nodes before each reboot, and no data is lost.",
 	},
-	Upgrades: true, FollowUp: rollbackFollowUp,
+	Upgrades: true, RollsOutImages: true, FollowUp: rollbackFollowUp,
 }
 
 // Newest is the version value that selects the newest compatible version.

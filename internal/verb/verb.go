@@ -67,6 +67,7 @@ type Verb struct {
 	AppliesSettings   bool   // gives the node its saved machine config
 	Reconfigures      bool   // changes the configs of all nodes, without an operation on each
 	Upgrades          bool   // installs a newer Talos or Kubernetes
+	RollsOutImages    bool   // gives all nodes the images of their settings
 	KeepsState        bool   // what other operations observed of the server stays valid
 	Part              string // the affected part of the target, e.g. "etcd"
 	TrialOnly         bool   // offered only during a config trial, by its own buttons

@@ -187,6 +187,13 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 		}
 	}
 
+	image, err := node.Image(ctx)
+	if err == nil {
+		err = o.Renderer.RecordImage(ctx, s.ID, image)
+	}
+	if err != nil {
+		return err
+	}
 	return o.RecordNodeUUID(ctx, s, id.UUID)
 }
 

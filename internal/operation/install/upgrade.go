@@ -131,7 +131,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	switch rebooted := shutdown.BootID != "" && n.boot.BootID != shutdown.BootID; {
 	case n.state.runsInstaller(n.boot, spec, rebooted):
 		run.Log(ctx, "it runs %s", describeImage(n.boot))
-		return nil
+		return o.RecordNewImage(ctx, n.server, n.boot, spec.Base)
 	case rebooted:
 		return notUpgradedError(run, n)
 	case o.Now().Before(shutdown.RequestedAt.Add(o.Paced(upgradeStartDelay))):

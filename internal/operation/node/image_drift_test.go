@@ -34,14 +34,14 @@ func TestNodesThatLackTheirImageAreShownUntilTheUpgrade(t *testing.T) {
 		}
 		managetest.OK(l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: new("storage")}))(t)
 		l.InstallNodes(t, "control-plane-1", "worker-1")
+		if image := l.Server(t, "worker-1").Image; image == nil || image.Schematic == image.PlainSchematic {
+			t.Fatalf("the image of an installed node: %+v", image)
+		}
 		for _, name := range []string{"control-plane-1", "worker-1"} {
 			s := l.Server(t, name)
 			if err := l.Ops.RecordConfigDrift(t.Context(), s, managetest.OK(l.Manager.Renderer.MachineConfig(t.Context(), s))(t)); err != nil {
 				t.Fatal(err)
 			}
-		}
-		if image := l.Server(t, "worker-1").Image; image == nil || image.Schematic == image.PlainSchematic {
-			t.Fatalf("the image of an installed node: %+v", image)
 		}
 		wantPendingUpgrade(t, l, "", "")
 
