@@ -33,13 +33,12 @@ func (r *Runner) missingServiceConfigError(ctx context.Context, s fleet.Server, 
 	refused := fleet.Errorf(fleet.Refused, "%s would never finish booting with extension %s: service ext-%s waits for an ExtensionServiceConfig named %s, which its machine config lacks",
 		s.Name, e.Name, name, name).WithCause(fleet.Cause{Code: fleet.CodeImage})
 
-	apply := fleet.Command("cluster apply", c.Name)
 	if rendered, err := r.Renderer.MachineConfig(ctx, s); s.IsNode() && err == nil && hasServiceConfig(rendered.YAML, name) {
-		return refused.WithHint("its settings have it. Apply them first: %s", apply)
+		return refused.WithHint("its settings have it. Apply them first: %s", fleet.Command("cluster apply", c.Name))
 	}
 	add := fleet.ServiceConfigCommand(c.Name, name)
 	if !s.IsNode() {
 		return refused.WithHint("add it first: %s", add)
 	}
-	return refused.WithHint("add it first: %s. Then: %s", add, apply)
+	return refused.WithHint("add it first: %s. Then: %s", add, fleet.Command("cluster apply", c.Name))
 }
