@@ -37,3 +37,17 @@ func HasRegistryMirror(machineConfig []byte, registry string) (bool, error) {
 	}
 	return c.RegistryMirrorConfigs()[registry] != nil, nil
 }
+
+// InstallKernelArgs returns machine.install.extraKernelArgs.
+func InstallKernelArgs(machineConfig []byte) ([]string, error) {
+	c, err := loadConfig(machineConfig)
+	if err != nil {
+		return nil, err
+	}
+	//lint:ignore SA1019 configs from before Talos 1.14 have it
+	if raw := c.RawV1Alpha1(); raw != nil && raw.MachineConfig != nil && raw.MachineConfig.MachineInstall != nil {
+		//lint:ignore SA1019 as above
+		return raw.MachineConfig.MachineInstall.InstallExtraKernelArgs, nil
+	}
+	return nil, nil
+}

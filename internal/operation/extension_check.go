@@ -44,10 +44,8 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 	if boot != nil {
 		talosVersion = boot.Tag // the running Talos receives the installer
 	}
-	if !canImport(talosVersion) {
-		if err := r.checkRegistryReachable(s, talosVersion, config); err != nil {
-			return err
-		}
+	if err := r.checkRegistryReachable(s, talosVersion, config); err != nil {
+		return err
 	}
 
 	room, err := r.roomOf(ctx, s, boot)

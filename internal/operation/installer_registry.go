@@ -15,8 +15,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// canImport reports whether a Talos version accepts an image over its API. Older ones can only pull from a registry.
-func canImport(talosVersion string) bool { return !machineconfig.IsNewerMinor("v1.13.0", talosVersion) }
+// UpgradesInOneCall reports whether a node needs Talos' older upgrade call, which installs and reboots. Talos before 1.13 has no
+// other. And only that call keeps the kernel arguments that the machine config adds to the image's, as long as
+// https://github.com/siderolabs/talos/issues/13967 is open.
+//
+// Such a node gets an own installer from a registry only. Before 1.13 it cannot import an image. Since then, that call pulls the
+// image once more after it has stopped the node's services. Source: talos internal/pkg/install/install.go.
+func UpgradesInOneCall(talosVersion string, configKernelArgs []string) bool {
+	return machineconfig.IsNewerMinor("v1.13.0", talosVersion) || len(configKernelArgs) > 0
+}
 
 // registryHost returns the manager's address as the first part of an image name.
 func registryHost(manager *url.URL) string {
@@ -30,19 +37,27 @@ func registryHost(manager *url.URL) string {
 	return host + ":443"
 }
 
-// checkRegistryReachable refuses a server that cannot pull from the manager.
+// checkRegistryReachable refuses a server that must pull its installer from the manager, and cannot.
 func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, config []byte) error {
+	args, err := machineconfig.InstallKernelArgs(config)
+	if err != nil || !UpgradesInOneCall(talosVersion, args) {
+		return err
+	}
+	otherWay := "Or upgrade to Talos 1.13 first, without own extensions: from then on, the manager sends the installer"
+	if !UpgradesInOneCall(talosVersion, nil) {
+		otherWay = "Or move machine.install.extraKernelArgs from its patches into its schematic: then the manager sends the installer"
+	}
+
 	refused := func(why string) *fleet.Error {
 		return fleet.Errorf(fleet.Refused, "Talos %s on %s must pull the installer with its own extensions from the manager, %s", talosVersion, s.Name, why).
 			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
-	const orUpgrade = "Or upgrade to Talos 1.13 first, without own extensions: from then on, the manager sends the installer"
 	manager, err := url.Parse(r.URL)
 	switch {
 	case err != nil || fleet.DefaultDelivery(r.URL, s) != fleet.Pull:
-		return refused("which it cannot reach").WithHint("set HOST to an address at which the nodes reach the manager. %s", orUpgrade)
+		return refused("which it cannot reach").WithHint("set HOST to an address at which the nodes reach the manager. %s", otherWay)
 	case strings.Trim(manager.Path, "/") != "":
-		return refused("whose address has a path").WithHint("set HOST to an address without a path, as a registry needs it. %s", orUpgrade)
+		return refused("whose address has a path").WithHint("set HOST to an address without a path, as a registry needs it. %s", otherWay)
 	case manager.Scheme == "https":
 		return nil
 	}
@@ -51,7 +66,7 @@ func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, con
 	if mirrored, err := machineconfig.HasRegistryMirror(config, host); err != nil || mirrored {
 		return err
 	}
-	return refused("which has no TLS").WithHint("serve HOST with https://, or give the node the recipe registry-mirrors with the mirror %s=http://%s. %s", host, host, orUpgrade)
+	return refused("which has no TLS").WithHint("serve HOST with https://, or give the node the recipe registry-mirrors with the mirror %s=http://%s. %s", host, host, otherWay)
 }
 
 // InstallerRoute is the pattern of ServeInstaller. It is the part of a registry's API that containerd needs to pull by digest.

@@ -85,10 +85,10 @@ func (r *Runner) hasInstaller(ctx context.Context, s fleet.Server, name string) 
 	return has, err
 }
 
-// pollBuild returns a pause until the installer is built. It then decides how the node gets it, and saves t.
+// pollBuild returns a pause until the installer is built. It then saves t.
 func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Server, t *installerTransfer) error {
 	spec := t.Spec
-	runningTalos, done, err := r.Background.StartOrPoll(ctx, "build "+AttemptKey(run)+InstallerID(spec), func(ctx context.Context) (string, error) {
+	token, done, err := r.Background.StartOrPoll(ctx, "build "+AttemptKey(run)+InstallerID(spec), func(ctx context.Context) (string, error) {
 		return r.buildForNode(ctx, s, spec)
 	})
 	switch {
@@ -99,14 +99,12 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	}
 
 	run.Log(ctx, "built an installer from %s with %s", spec.Base, strings.Join(fleet.ExtensionIDs(spec.Extensions), ", "))
-	if t.Built = true; !canImport(runningTalos) {
-		t.Token = strings.ToLower(rand.Text())
-	}
+	t.Built, t.Token = true, token
 	return run.Set(ctx, InstallerKey, t)
 }
 
-// buildForNode builds an installer, and refuses one that does not fit the node. It returns the node's Talos version.
-func (r *Runner) buildForNode(ctx context.Context, s fleet.Server, spec installer.Spec) (runningTalos string, err error) {
+// buildForNode builds an installer, and refuses one that does not fit the node. It returns a new token if the node must pull it.
+func (r *Runner) buildForNode(ctx context.Context, s fleet.Server, spec installer.Spec) (token string, err error) {
 	image, err := r.Installers.Build(ctx, spec)
 	if err != nil {
 		return "", err
@@ -119,7 +117,10 @@ func (r *Runner) buildForNode(ctx context.Context, s fleet.Server, spec installe
 	if err != nil {
 		return "", err
 	}
-	return boot.Tag, r.checkRoom(ctx, s, spec.Extensions, room, imageSize{"the installer with it is", image.Size, image.BootSize})
+	if UpgradesInOneCall(boot.Tag, boot.ConfigKernelArgs) {
+		token = strings.ToLower(rand.Text())
+	}
+	return token, r.checkRoom(ctx, s, spec.Extensions, room, imageSize{"the installer with it is", image.Size, image.BootSize})
 }
 
 // pollTransfer returns a pause until the node has the installer. It then saves and returns the image's name.

@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -167,8 +168,7 @@ func notUpgradedError(run *workflow.Run, n newNode) error {
 		WithHint("it has not joined its cluster. Look at the server's screen while it tries again: %s", operation.RetryCommand(run))
 }
 
-// requestUpgrade asks Talos to upgrade itself, and returns a pause. It records the boot ID first, so that a repeated step does
-// not send the request again.
+// requestUpgrade has the node install an image and reboot, and returns a pause.
 func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n newNode, spec installer.Spec) (err error) {
 	s, image := n.server, spec.Base
 	if len(spec.Extensions) > 0 {
@@ -182,6 +182,30 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n ne
 	}
 	defer node.Close()
 
+	// A reboot through the firmware proves that our image survives a power cut. Only a written disk is known to boot that way.
+	cold := len(spec.Extensions) > 0 && s.Installed.Boot == fleet.BootImage
+	if len(spec.Extensions) == 0 || operation.UpgradesInOneCall(n.boot.Tag, n.boot.ConfigKernelArgs) {
+		err = o.upgradeInOneCall(ctx, run, n, node, image, cold)
+	} else {
+		err = o.installAndReboot(ctx, run, n, node, image, cold)
+	}
+	if _, paused := errors.AsType[*workflow.Pause](err); paused {
+		return err
+	}
+	if err != nil {
+		return fleet.Errorf(fleet.KindOf(err), "%w", operation.HideInstallerToken(err)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
+			WithHint("it has not joined its cluster. It must be able to get and run the installer %s. Then: %s", spec.Base, operation.RetryCommand(run))
+	}
+
+	run.Log(ctx, "Talos %s restarts for its upgrade to %s", n.boot.Tag, strings.Join(append([]string{spec.Base}, fleet.ExtensionIDs(spec.Extensions)...), " + "))
+	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
+		return err
+	}
+	return o.bootPause(run, s)
+}
+
+// upgradeInOneCall asks Talos to install and reboot. It records the boot ID first, so that a repeated step does not ask again.
+func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, n newNode, node *talos.Node, image string, cold bool) error {
 	record := func() error {
 		return run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: n.boot.BootID, RequestedAt: o.Now()})
 	}
@@ -189,20 +213,48 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n ne
 		return err
 	}
 	const force = true // Talos would check an etcd that the node is not a member of
-	// A reboot through the firmware proves that our image survives a power cut. Only a written disk is known to boot that way.
-	cold := len(spec.Extensions) > 0 && s.Installed.Boot == fleet.BootImage
 	if err := node.Upgrade(ctx, image, force, cold); err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "%w", operation.HideInstallerToken(err)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("it has not joined its cluster. It must be able to get the installer %s. Then: %s", spec.Base, operation.RetryCommand(run))
-	}
-	run.Log(ctx, "Talos %s was told to upgrade itself to %s, and to restart", n.boot.Tag, strings.Join(append([]string{spec.Base}, fleet.ExtensionIDs(spec.Extensions)...), " + "))
-	if err := record(); err != nil { // the call may have taken minutes
 		return err
 	}
-	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
+	return record() // the call may have taken minutes
+}
+
+// installerBootKey names the last boot in which an installer was started. A retry keeps it.
+const installerBootKey = "installer started in"
+
+// installAndReboot runs an imported installer, and reboots. A second installer in one boot would overwrite the running Talos. So
+// after an installer that failed, or whose result was lost, it only reboots: the next boot shows whether another is needed.
+func (o *Operations) installAndReboot(ctx context.Context, run *workflow.Run, n newNode, node *talos.Node, image string, cold bool) error {
+	var startedIn string
+	if _, err := run.Get(installerBootKey, &startedIn); err != nil {
 		return err
 	}
-	return o.bootPause(run, s)
+
+	var shutdown operation.ShutdownRecord
+	if startedIn != n.boot.BootID {
+		if err := run.Set(ctx, installerBootKey, n.boot.BootID); err != nil {
+			return err
+		}
+		err := node.Install(ctx, image, func(line string) { run.Log(ctx, "installer: %s", line) })
+		if _, failed := errors.AsType[*talos.InstallError](err); failed { // each attempt costs a reboot, so a person decides
+			return fleet.Errorf(fleet.Refused, "the new image was not installed on %s: %w", n.server.Name, err)
+		}
+		if err != nil {
+			return err
+		}
+		shutdown.BootID = n.boot.BootID // the next boot must be the new image
+	} else if busy, err := node.IsInstalling(ctx); busy || err != nil {
+		return o.bootPause(run, n.server)
+	}
+
+	shutdown.RequestedAt = o.Now()
+	if err := run.Set(ctx, operation.ShutdownKey, shutdown); err != nil {
+		return err
+	}
+	if cold {
+		return node.RebootCold(ctx)
+	}
+	return node.Reboot(ctx)
 }
 
 // joinCluster gives the upgraded node its full config, and records it as a node.

@@ -225,6 +225,9 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 		s.Facts.MemoryBytes = 64e9
 		big := []fleet.Extension{{Name: "big", Sizes: map[fleet.Architecture]int64{fleet.AMD64: 600e6}}}
 		operationtest.WantError(t, "a small partition", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.14.1", big), "600 MB, and its BOOT partition of 1048 MB", "smaller")
+		l.Ops.URL = ""
+		l.SetPatch(t, "arguments", "machine: {install: {grubUseUKICmdline: false, extraKernelArgs: [quiet]}}")
+		operationtest.WantError(t, "kernel arguments need the call that pulls", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.13.9", big), "must pull the installer", "into its schematic")
 		l.SetPatch(t, "tpm", "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, tpm: {}}]}}}")
 		operationtest.WantError(t, "a key in the TPM", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.12.4", big), "disk keys in its TPM", "imager")
 	})

@@ -104,9 +104,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 		return u, err
 	}
 
-	// Only Talos' own upgrade call keeps the kernel arguments that the machine config adds to the image's, as long as
-	// https://github.com/siderolabs/talos/issues/13967 is open.
-	u.InOneCall = machineconfig.IsNewerMinor("v1.13.0", u.From) || len(b.ConfigKernelArgs) > 0
+	u.InOneCall = operation.UpgradesInOneCall(b.Tag, b.ConfigKernelArgs)
 	u.ColdBoot, err = o.needsColdBoot(ctx, s, &u)
 	return u, err
 }

@@ -156,6 +156,9 @@ func (n *node) preservedKernelArgs() (args []string) {
 
 // runLegacyInstaller runs the installer during a legacy upgrade.
 func (n *node) runLegacyInstaller(ctx context.Context, ref string) error {
+	if minorVersion(n.bootInfo.Version) >= 13 { // OptionsFromUpgradeRequest has lost WithPull(false) in talos internal/pkg/install
+		n.api.server.ForgetContent(systemContainerd, ref)
+	}
 	i, err := n.pullInstaller(ctx, ref)
 	if err != nil {
 		return err

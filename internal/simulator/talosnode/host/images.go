@@ -75,6 +75,14 @@ func (h *Host) PullContent(ctx context.Context, c *common.ContainerdInstance, re
 	return image.content, nil
 }
 
+// ForgetContent makes the next pull of an image ask its registry, even if the node has the image.
+func (h *Host) ForgetContent(c *common.ContainerdInstance, ref string) {
+	ns, ref := namespaceKeyOf(c), normalizeRef(ref)
+	h.images.mu.Lock()
+	defer h.images.mu.Unlock()
+	h.images.byNamespace[ns] = slices.DeleteFunc(h.images.byNamespace[ns], func(m storedImage) bool { return m.name == ref && m.content != nil })
+}
+
 // normalizeRef completes a reference like ParseDockerRef of github.com/distribution/reference.
 func normalizeRef(ref string) string {
 	switch host, _, ok := strings.Cut(ref, "/"); {
