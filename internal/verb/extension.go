@@ -104,13 +104,13 @@ var (
 
 type InstallExtensionOptions struct {
 	Confirmation
-	Extension string `json:"extension" arg:"last" doc:"an uploaded extension: its ID, or its name for the newest upload" label:"Extension" page:"main" of:"uploaded extension"`
+	Extension string `json:"extension,omitempty" arg:"last" doc:"an uploaded extension: its ID, or its name for the newest upload" label:"Extension" page:"main" of:"uploaded extension"`
 	DowntimeOptions
 }
 
 type RemoveExtensionOptions struct {
 	Confirmation
-	Extension string `json:"extension" arg:"last" doc:"name of the extension" label:"Extension" page:"main" of:"installed extension"`
+	Extension string `json:"extension,omitempty" arg:"last" doc:"name of the extension" label:"Extension" page:"main" of:"installed extension"`
 	DowntimeOptions
 }
 
