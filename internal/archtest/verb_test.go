@@ -20,12 +20,9 @@ func TestOperationKindsAreNotHardCoded(t *testing.T) {
 		for _, v := range described {
 			own := strings.ReplaceAll(v.Name(), "-", "_") // its files are reboot.go and reboot_more.go
 			variable := strings.ReplaceAll(v.Name(), "-", "")
-			if v.TargetFlag { // verb.InstallClusterExtension, in extension.go and extensions.go
+			if v.TargetFlag { // verb.InstallClusterExtension, in extension.go
 				own, _, _ = strings.Cut(v.Path(), "/")
 				variable += string(v.Target()) + own
-				if filepath.Base(path) == own+"s.go" {
-					continue
-				}
 			}
 			if name != v.Kind && !strings.EqualFold(name, "verb."+variable) {
 				continue
