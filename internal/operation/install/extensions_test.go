@@ -160,7 +160,7 @@ func TestOwnExtensionsFollowTheAssignment(t *testing.T) {
 			t.Fatal(err)
 		}
 		op := l.WaitSuccess(t, l.StartInstall(t, "worker-1").ID)
-		wantLogInOrder(t, l, op, "nothing is deleted", "told to upgrade itself")
+		wantLogInOrder(t, l, op, "nothing is deleted", "restarts for its upgrade")
 		wantOwnExtensions(t, l, "worker-1")
 	})
 }

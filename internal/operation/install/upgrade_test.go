@@ -24,7 +24,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 		l, ctx, newest := operationtest.New(t), t.Context(), machineconfig.NewestTalos()
 		l.StartEngine(t, workflow.Options{})
 		l.AddFormerNode(t, 0, "cp-1", newest)
-		wantLogInOrder(t, l, l.WaitSuccess(t, l.StartInstall(t, "cp-1").ID), "nothing is deleted", "!told to upgrade itself", "!will be lost")
+		wantLogInOrder(t, l, l.WaitSuccess(t, l.StartInstall(t, "cp-1").ID), "nothing is deleted", "!restarts for its upgrade", "!will be lost")
 
 		l.AddFormerNode(t, 1, "worker-1", newest)
 		iscsi, err := l.Manager.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "iscsi", Parts: &fleet.Customization{Extensions: []string{"siderolabs/iscsi-tools"}}})
