@@ -32,6 +32,9 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 		case err == nil && CheckSerial(s, n.Serial) != nil:
 			return false, nil // the address has moved to another server since the last sync
 		case err == nil:
+			if install, err := r.FindUnjoinedInstall(ctx, s); err != nil || install != "" {
+				return true, err // it is no node, and the mark would block the retry of its install
+			}
 			why = fleet.UnadoptedReason(n.Hostname)
 		case !talos.IsUnknownCA(err):
 			return true, nil // Talos is busy; it may be a node

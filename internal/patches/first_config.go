@@ -24,21 +24,22 @@ func (r *Renderer) FirstConfig(ctx context.Context, s fleet.Server, installID st
 	}
 
 	config, err := machineconfig.Standalone(cfg.YAML)
-	if err != nil || s.Assignment.Role == fleet.ControlPlane || machineconfig.UsesDiscoveryService(config) {
+	if err != nil || s.Assignment.Role == fleet.ControlPlane {
 		return config, err
 	}
 	return r.withControlPlaneEndpoint(ctx, config, cfg.Cluster, s)
 }
 
-// withControlPlaneEndpoint makes a control plane the endpoint of a standalone worker. Without Kubernetes and discovery, the worker
-// asks only that host for its certificate, on a port that a load balancer rarely forwards. Source: talos
-// controllers/k8s/static_endpoint.go.
+// withControlPlaneEndpoint makes a control plane the endpoint of a standalone worker. Unless a discovery service answers, the worker
+// asks only that host for its certificate, on a port that a load balancer rarely forwards. The endpoint of a worker is in no
+// certificate or token, and changes without a reboot. Source: talos controllers/k8s/static_endpoint.go.
 func (r *Renderer) withControlPlaneEndpoint(ctx context.Context, config []byte, c fleet.Cluster, worker fleet.Server) ([]byte, error) {
-	planes, err := r.Store.ControlPlanes(ctx, c, fleet.Ready, fleet.Configured, fleet.Installing)
+	best := []fleet.State{fleet.Ready, fleet.Configured, fleet.Unhealthy, fleet.Installing}
+	planes, err := r.Store.ControlPlanes(ctx, c, best...)
 	if err != nil || len(planes) == 0 {
 		return config, err
 	}
-	plane := planes[max(0, slices.IndexFunc(planes, func(s fleet.Server) bool { return s.State == fleet.Ready }))]
+	plane := slices.MinFunc(planes, func(a, b fleet.Server) int { return slices.Index(best, a.State) - slices.Index(best, b.State) })
 	host := plane.Address()
 	if worker.Assignment.PrivateIP != "" && plane.Assignment.PrivateIP != "" {
 		host = plane.Assignment.PrivateIP

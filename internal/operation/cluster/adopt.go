@@ -75,6 +75,14 @@ func (o *Operations) verifyAssignedNode(ctx context.Context, cluster *fleet.Clus
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
 			WithHint("is it in that cluster, were its secrets imported, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
 	}
+	install, err := o.FindUnjoinedInstall(ctx, s)
+	if err != nil {
+		return n, err
+	}
+	if install != "" {
+		return n, fleet.Errorf(fleet.Refused, "server %s is no node: its install stopped before it joined cluster %s", s.Name, cluster.Name).
+			WithHint("continue that install: %s", fleet.Command("operation retry", install))
+	}
 	return n, checkMatchesAssignment(s, n)
 }
 

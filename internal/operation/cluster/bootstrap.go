@@ -231,6 +231,9 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 		case report.etcd.HasData:
 			return "etcd runs on " + report.server.Name, nil
 		case report.err == nil && report.server.ID != chosen.ID && slices.Contains([]string{"Initialized", "Starting", "Waiting"}, report.etcd.State):
+			if !report.server.IsNode() && o.RunsStandalone(ctx, report.server) { // its etcd has never started
+				continue
+			}
 			report.err = fleet.Errorf(fleet.Unavailable, "etcd there is %s", report.etcd.State) // its disk may not be mounted yet
 		}
 		if report.err != nil && mustAnswer && unreachable == nil {

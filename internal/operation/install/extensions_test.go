@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -24,6 +25,14 @@ func setExtension(t *testing.T, l *operationtest.Lab, scope fleet.Scope, ownerID
 		t.Fatal(err)
 	}
 	return e
+}
+
+func addWorkerPatch(t *testing.T, l *operationtest.Lab, name, text string) {
+	t.Helper()
+	ref := patches.LayerRef{Scope: fleet.ScopeServer, Owner: "worker-1"}
+	if _, err := l.Manager.AddPatch(t.Context(), "test", ref, fleet.Patch{Name: name, Text: text}, -1, patches.SaveOptions{NextInstall: true}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func wantOwnExtensions(t *testing.T, l *operationtest.Lab, name string, want ...fleet.Extension) {
@@ -100,10 +109,16 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 		}
 
 		hello := setExtension(t, l, fleet.ScopeCluster, c.ID, "hello")
+		addWorkerPatch(t, l, "no-discovery", "apiVersion: v1alpha1\nkind: DiscoveryServiceConfig\nname: default\n$patch: delete\n")
+		l.SetState(t, "control-plane-1", fleet.Broken)
 		ids := map[string]string{}
-		for _, name := range []string{"control-plane-2", "worker-1"} {
+		for _, name := range []string{"worker-1", "control-plane-2"} {
 			l.Machine(t, name).SetFaults(func(f *world.Faults) { f.InstallerExitCode = 1 })
 			ids[name] = l.StartInstall(t, name).ID
+			if name == "worker-1" { // without discovery, its config must name a control plane that works
+				l.WaitForReason(t, ids[name], "a control plane of prod to be installed")
+				l.SetState(t, "control-plane-1", fleet.Ready)
+			}
 		}
 		for name, id := range ids {
 			l.WantFailure(t, id, "the installer ended with exit code 1", "it has not joined its cluster")

@@ -151,6 +151,8 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 	}
 	if standalone {
 		steps = o.withUpgradeSteps(steps)
+	} else if state.LegacyInstaller != "" {
+		steps = slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.finishLegacyUpgrade})
 	}
 	hold, err := o.HoldSteps(run)
 	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
@@ -213,6 +215,8 @@ type installState struct {
 	KexecFailed bool             `json:"noKexec,omitempty"` // the next attempt chooses the boot method again
 	// KeepsTalos is set if the Talos in maintenance mode is already installed. It is upgraded instead.
 	KeepsTalos bool `json:"kept,omitempty"`
+	// LegacyInstaller is what an earlier release stored instead of KeepsTalos. See finishLegacyUpgrade.
+	LegacyInstaller string `json:"installer,omitempty"`
 	// BootConflicts are the systems on other disks that would boot instead of Talos. ConfirmedQuestion is the text that a person
 	// agreed to.
 	BootConflicts     []verdict.BootConflict `json:"rivals,omitempty"`
@@ -260,6 +264,10 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 	var state installState
 	if _, err := run.Get(installStateKey, &state); err != nil { // from an earlier attempt, whose writes may be overwritten
 		return err
+	}
+	if state.LegacyInstaller != "" { // this attempt plans its own upgrade
+		state.LegacyInstaller = ""
+		return cmp.Or[error](run.Set(ctx, installStateKey, state), workflow.Wait("the steps that follow", time.Millisecond))
 	}
 	if decided, err := o.chooseBootMethod(ctx, run, s, options, &state); err != nil {
 		return err

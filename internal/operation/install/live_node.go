@@ -4,16 +4,13 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // checkNoLiveNode refuses to install over a node that was created externally, or that came up after its install had stopped. It
 // probes the server now, because the records may be stale.
 func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error {
 	if s.State == fleet.Broken && o.RunsAsNode(ctx, s) {
-		if o.runsStandalone(ctx, s) { // it never joined, so it has no data of the cluster
+		if o.RunsStandalone(ctx, s) { // it never joined, so it has no data of the cluster
 			return nil
 		}
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, though its install had stopped; another one would wipe it", s.Name).
@@ -33,23 +30,18 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 	return o.checkInstallable(s)
 }
 
-func (o *Operations) runsStandalone(ctx context.Context, s fleet.Server) bool {
-	config, err := o.RunningConfig(ctx, s)
-	return err == nil && machineconfig.IsStandalone(config)
-}
-
 // checkNotAwaitingRetry refuses a new install of a manually added server whose last one left it standalone. The new one could only
 // wait for a rescue system, and the last one could no longer be retried.
 func (o *Operations) checkNotAwaitingRetry(ctx context.Context, s fleet.Server) error {
-	if s.Provider != fleet.Manual || s.State != fleet.Broken || !o.runsStandalone(ctx, s) {
+	if s.Provider != fleet.Manual || s.State != fleet.Broken {
 		return nil
 	}
-	last, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Limit: 1})
-	if err != nil || len(last) == 0 {
+	id, err := o.FindUnjoinedInstall(ctx, s)
+	if err != nil || id == "" {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos, and its install stopped before it joined its cluster", s.Name).
-		WithHint("continue that install: %s. To start over, boot its rescue system first", fleet.Command("operation retry", last[0].ID))
+		WithHint("continue that install: %s. To start over, boot its rescue system first", fleet.Command("operation retry", id))
 }
 
 func unadoptedNodeError(s fleet.Server) error {

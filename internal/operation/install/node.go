@@ -165,7 +165,7 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 	}
 
 	switch {
-	case state.KeepsTalos: // it is upgraded next
+	case state.KeepsTalos, state.LegacyInstaller != "": // it is upgraded later
 	case !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint != "":
 		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, state.TalosVersion)
 	case !state.isPlannedVersion(version.Tag):

@@ -21,7 +21,7 @@ import (
 // left a cluster keeps its Talos, which does not install itself again and accepts no upgrade in maintenance mode.
 //
 // Such a server gets a standalone config, so it joins neither Kubernetes nor etcd. Its upgrade then needs no drain and no
-// quorum, and an install that stops leaves no node that takes pods. The server counts as a node only after the last arrow.
+// quorum, and an install that stops leaves no node that takes pods. The server counts as a node once it has the full config.
 //
 //	standalone config ──▶ upgrade, reboot ──▶ it runs the installer's image ──▶ full config: it joins
 
@@ -130,7 +130,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	}
 
 	switch rebooted := shutdown.BootID != "" && n.boot.BootID != shutdown.BootID; {
-	case n.state.runsInstaller(n.boot, spec, rebooted):
+	case n.state.hasBooted(n.boot, spec, rebooted):
 		run.Log(ctx, "it runs %s", describeImage(n.boot))
 		return o.RecordNewImage(ctx, n.server, n.boot, spec.Base)
 	case rebooted:
@@ -182,7 +182,8 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n ne
 	}
 	defer node.Close()
 
-	// A reboot through the firmware proves that our image survives a power cut. Only a written disk is known to boot that way.
+	// A reboot through the firmware proves that our image survives a power cut. After kexec or maintenance mode the firmware may
+	// boot another disk, so those reboot by kexec.
 	cold := len(spec.Extensions) > 0 && s.Installed.Boot == fleet.BootImage
 	if len(spec.Extensions) == 0 || operation.UpgradesInOneCall(n.boot.Tag, n.boot.ConfigKernelArgs) {
 		err = o.upgradeInOneCall(ctx, run, n, node, image, cold)
@@ -280,7 +281,7 @@ func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n new
 	if _, err := run.Get(upgradeKey, &spec); err != nil {
 		return err
 	}
-	if !n.state.runsInstaller(n.boot, spec, true) { // Talos reverts if a control plane waits too long for etcd
+	if !n.state.hasBooted(n.boot, spec, true) { // Talos reverts a control plane without etcd after its boot timeout of 70 minutes
 		return notUpgradedError(run, n)
 	}
 	if err := o.CheckNotEtcdMember(ctx, n.server); err != nil { // days may have passed since the first step

@@ -35,11 +35,15 @@ func (o *Operations) checkExtensions(ctx context.Context, s fleet.Server) error 
 
 // planUpgrade stores whether the node starts standalone. It returns a pause if that changes the list of steps.
 func (o *Operations) planUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) error {
-	needed, err := o.decideUpgrade(ctx, run, s, state)
+	stored, err := startsStandalone(run)
+	if err == nil && stored {
+		err = o.waitForCertificateIssuer(ctx, s)
+	}
 	if err != nil {
 		return err
 	}
-	if stored, err := startsStandalone(run); err != nil || stored == needed {
+	needed, err := o.decideUpgrade(ctx, run, s, state)
+	if err != nil || stored == needed {
 		return err
 	}
 	var value any
@@ -50,6 +54,23 @@ func (o *Operations) planUpgrade(ctx context.Context, run *workflow.Run, s fleet
 		return err
 	}
 	return workflow.Wait("the steps that follow", time.Millisecond)
+}
+
+// waitForCertificateIssuer has a standalone worker without discovery wait for an installed control plane. Its config names the
+// only host that it asks for its certificate, and cannot be changed before it has one.
+func (o *Operations) waitForCertificateIssuer(ctx context.Context, s fleet.Server) error {
+	if s.Assignment.Role == fleet.ControlPlane {
+		return nil
+	}
+	planes, err := o.Store.ControlPlanes(ctx, fleet.Cluster{ID: s.Assignment.ClusterID}, fleet.NodeStates...)
+	if err != nil || len(planes) > 0 {
+		return err
+	}
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
+	if err != nil || machineconfig.UsesDiscoveryService(rendered.YAML) {
+		return err
+	}
+	return workflow.Wait("a control plane of "+rendered.Cluster.Name+" to be installed", o.Paced(30*time.Second))
 }
 
 // decideUpgrade reports whether the node needs an upgrade before it joins. It refuses one that would fail, while the disk is
@@ -142,7 +163,7 @@ func (o *Operations) chooseInstaller(ctx context.Context, s fleet.Server, state 
 		return spec, err
 	}
 	cfg, err := o.Renderer.CollectInput(ctx, s)
-	if spec.Base = cfg.Config.InstallImage; err != nil || spec.Base != "" {
+	if spec.Base = withSecureBoot(cfg.Config.InstallImage, b); err != nil || spec.Base != "" {
 		return spec, err
 	}
 
@@ -159,16 +180,21 @@ func (o *Operations) chooseInstaller(ctx context.Context, s fleet.Server, state 
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).
 			WithHint("give the cluster a schematic with them: %s", fleet.Command("cluster update", cfg.Cluster.Name, "--schematic", fleet.NamePlaceholder))
 	}
-	spec.Base = o.Factory.InstallerImage(schematic, machineconfig.NormalizeVersion(state.TalosVersion), cmp.Or(b.Platform, "metal"))
-	if b.SecureBoot {
-		spec.Base = strings.Replace(spec.Base, "installer/", "installer-secureboot/", 1)
-	}
+	spec.Base = withSecureBoot(o.Factory.InstallerImage(schematic, machineconfig.NormalizeVersion(state.TalosVersion), cmp.Or(b.Platform, "metal")), b)
 	return spec, nil
 }
 
-// runsInstaller reports whether a node has booted the planned version with the schematic and the own extensions of spec. An
+// withSecureBoot returns the signed variant of a factory's installer if the node uses secure boot.
+func withSecureBoot(image string, b talos.BootInfo) string {
+	if !b.SecureBoot {
+		return image
+	}
+	return strings.Replace(image, "installer/", "installer-secureboot/", 1)
+}
+
+// hasBooted reports whether a node runs the planned version with the schematic and the own extensions of spec. An
 // installer from outside the factory names no schematic, so only the reboot after the upgrade shows that the node has it.
-func (state *installState) runsInstaller(b talos.BootInfo, spec installer.Spec, rebooted bool) bool {
+func (state *installState) hasBooted(b talos.BootInfo, spec installer.Spec, rebooted bool) bool {
 	schematic, _, _ := strings.Cut(path.Base(spec.Base), ":")
 	switch {
 	case !state.isPlannedVersion(b.Tag), !slices.Equal(b.OwnExtensions, fleet.ExtensionIDs(spec.Extensions)):

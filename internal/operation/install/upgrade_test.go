@@ -22,9 +22,34 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, ctx, newest := operationtest.New(t), t.Context(), machineconfig.NewestTalos()
-		l.StartEngine(t, workflow.Options{})
+		l.StartEngineCancellingAfter(t, "hand over the config")
 		l.AddFormerNode(t, 0, "cp-1", newest)
-		wantLogInOrder(t, l, l.WaitSuccess(t, l.StartInstall(t, "cp-1").ID), "nothing is deleted", "!restarts for its upgrade", "!will be lost")
+
+		// An install that stops before the join leaves no node to adopt.
+		id := l.Wait(t, l.StartInstall(t, "cp-1").ID, time.Minute).ID
+		operationtest.Eventually(t, "cp-1 to answer", func() error {
+			_, err := l.Ops.RunningConfig(ctx, l.Server(t, "cp-1"))
+			return err
+		})
+		_, err := l.Ops.Adopt(ctx, "test", "cp-1")
+		operationtest.WantError(t, "adopting a standalone node", err, "its install stopped before it joined", "operation retry "+id)
+		if state := l.Server(t, "cp-1").State; state != fleet.Broken {
+			t.Errorf("cp-1 is %s", state)
+		}
+		l.Retry(t, id)
+		wantLogInOrder(t, l, l.WaitSuccess(t, id), "nothing is deleted", "!restarts for its upgrade", "!will be lost")
+
+		// An earlier release upgraded the node after its join.
+		err = l.Store.UpdateAndFence(ctx, id, func(fleet.Operation) (workflow.Change, error) {
+			return workflow.Change{State: fleet.Failed, Step: new("upgrade the installed Talos"), Values: map[string][]byte{
+				"standalone": nil, "plan": []byte(`{"talosVersion": "` + newest + `", "boot": "image", "installer": "example.com/installer:mine"}`),
+			}}, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Retry(t, id)
+		l.WantLog(t, l.WaitSuccess(t, id), "server upgrade cp-1 --to "+newest)
 
 		l.AddFormerNode(t, 1, "worker-1", newest)
 		iscsi, err := l.Manager.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "iscsi", Parts: &fleet.Customization{Extensions: []string{"siderolabs/iscsi-tools"}}})

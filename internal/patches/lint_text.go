@@ -28,7 +28,7 @@ func CheckLintable(version string) error {
 	return nil
 }
 
-// Lint checks a standalone patch or machine config. If fromVersion is set, it returns only the findings that an upgrade from
+// Lint checks a patch or machine config by itself. If fromVersion is set, it returns only the findings that an upgrade from
 // that version adds. An empty kubernetes means the default of talosVersion.
 func Lint(text, talosVersion, kubernetes, fromVersion string) ([]schema.Finding, error) {
 	for _, v := range []string{talosVersion, cmp.Or(fromVersion, talosVersion)} {
@@ -69,7 +69,7 @@ func redactFindings(text string, found []schema.Finding) []schema.Finding {
 	return found
 }
 
-// ModerniseText rewrites a standalone patch. The changes, notes and proof are redacted, but the texts keep their secrets.
+// ModerniseText rewrites a patch by itself. The changes, notes and proof are redacted, but the texts keep their secrets.
 func ModerniseText(text, talosVersion string, o modernise.Options) (*modernise.Result, error) {
 	text = string(incoming.ExtractConfig([]byte(text)))
 	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
