@@ -75,7 +75,7 @@ type extensionLintResult struct {
 }
 
 func (p *program) extensionLint() *cobra.Command {
-	var o extension.LintOptions
+	o := extension.LintOptions{ForImager: true}
 	cmd := &cobra.Command{
 		Use: "lint DIR", Short: "Check an extension",
 		Long: `Find everything that stops Talos from using an extension, or its service from starting: with file, line and field, and what to
@@ -87,6 +87,7 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 		if err != nil {
 			return err
 		}
+		problems = append(problems, e.InstallProblems()...)
 		m := e.Manifest.Metadata
 		v := extensionLintResult{Name: m.Name, Version: m.Version, Architectures: e.Architectures, Problems: problems}
 		for _, s := range e.Services {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -165,7 +166,7 @@ func (u *unpacker) readZip(archive io.Reader, dir string) error {
 		return err
 	}
 
-	r, err := zip.NewReader(f, size)
+	r, err := openZip(f, size)
 	if err != nil {
 		return err
 	}
@@ -177,6 +178,30 @@ func (u *unpacker) readZip(archive io.Reader, dir string) error {
 		}
 	}
 	return nil
+}
+
+// maxZipDirectory limits a zip's list of files, which archive/zip loads whole. It has room for MaxFiles long names.
+const maxZipDirectory = 16 << 20
+
+func openZip(f io.ReaderAt, size int64) (*zip.Reader, error) {
+	limited := &directoryReader{f, maxZipDirectory}
+	r, err := zip.NewReader(limited, size)
+	limited.remaining = math.MaxInt64 // the contents have their own limits
+	return r, err
+}
+
+// directoryReader fails after a number of bytes.
+type directoryReader struct {
+	r         io.ReaderAt
+	remaining int64
+}
+
+func (d *directoryReader) ReadAt(p []byte, offset int64) (int, error) {
+	if d.remaining -= int64(len(p)); d.remaining < 0 {
+		return 0, fleet.Errorf(fleet.Invalid, "the zip file's list of files has more than %d MiB", maxZipDirectory>>20).
+			WithHint("pack only %s and the rootfs folders", ManifestFile)
+	}
+	return d.r.ReadAt(p, offset)
 }
 
 func copyWhileRoom(to *os.File, from io.Reader) (size int64, err error) {
@@ -201,7 +226,7 @@ func hasUnixMode(f *zip.File) bool {
 }
 
 func (u *unpacker) addZipMember(f *zip.File) error {
-	const encryptedFlag, maxLinkLength = 1, 4096
+	const encryptedFlag = 1
 	if f.Flags&encryptedFlag != 0 {
 		return fleet.Errorf(fleet.Invalid, "the zip file has a password").WithHint(packHint)
 	}
@@ -220,7 +245,7 @@ func (u *unpacker) addZipMember(f *zip.File) error {
 	defer contents.Close()
 	e.contents = contents
 	if e.mode.Type() == fs.ModeSymlink {
-		link, err := io.ReadAll(io.LimitReader(contents, maxLinkLength))
+		link, err := io.ReadAll(io.LimitReader(contents, maxPathLength+1))
 		if err != nil {
 			return err
 		}

@@ -102,6 +102,7 @@ func recordOfFolder(t *testing.T, files map[string]string) fleet.Extension {
 }
 
 func TestEveryArchiveOfAFolderHasItsDigest(t *testing.T) {
+	const appleDouble = "\x00\x05\x16\x07x"
 	fine := helloWorldFiles(t)
 	linked := withFile(withFile(fine, containerRootDir+"sh -> /hello", "-"), containerRootDir+"copy", fine[containerRootDir+"hello"])
 	link := special(tar.TypeSymlink, containerRootDir+"sh", "/hello")
@@ -123,7 +124,9 @@ func TestEveryArchiveOfAFolderHasItsDigest(t *testing.T) {
 		{"an absolute path", tarOf(t, helloWorldMembers(t, "/home/ada/hello/")), fine, ""},
 		{"git archive", tarOf(t, helloWorldMembers(t, "hello/", member{Header: tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "abc"}}})), fine, ""},
 		{"a repository", tarOf(t, helloWorldMembers(t, "hello/", regular("hello/.git/refs/heads/rootfs", "x"), regular("hello/deploy/manifest.yaml", "x"), regular("hello/main.go", "x"))), fine, ""},
-		{"tar of macOS", tarOf(t, helloWorldMembers(t, "hello/", regular("._hello", "x"), regular("hello/rootfs/._usr", "x"), regular("hello/rootfs/.DS_Store", "x"))), fine, ""},
+		{"tar of macOS", tarOf(t, helloWorldMembers(t, "hello/", regular("._hello", "x"), regular("hello/rootfs/._usr", appleDouble), regular("hello/rootfs/.DS_Store", "x"))), fine, ""},
+		{"a folder of macOS", tarOf(t, helloWorldMembers(t, "")), withFile(withFile(fine, "rootfs/.DS_Store", "x"), "rootfs/._usr", appleDouble), ""},
+		{"a file that is only named as by macOS", tarOf(t, helloWorldMembers(t, "", regular(containerRootDir+"._x", "mine"))), withFile(fine, containerRootDir+"._x", "mine"), ""},
 		{"a later entry replaces, and a umask does not count", tarOf(t, helloWorldMembers(t, "", regular(groupWritable.Name, "old"), groupWritable)), fine, ""},
 		{"links in a tar", tarOf(t, helloWorldMembers(t, "", link, special(tar.TypeLink, containerRootDir+"copy", "./"+containerRootDir+"hello"))), linked, ""},
 		{"links in a zip", zipOf(t, helloWorldMembers(t, "", link, regular(containerRootDir+"copy", fine[containerRootDir+"hello"])), true), linked, ""},
@@ -210,6 +213,9 @@ func TestABadArchiveIsRefusedAndWritesNothingOutside(t *testing.T) {
 		{"a link to nothing", with(special(tar.TypeSymlink, "rootfs/usr/local/a", "")), "symbolic link"},
 		{"a device", with(special(tar.TypeChar, "rootfs/usr/local/a", "")), "is a device"},
 		{"a name that is too long", with(regular("rootfs/"+strings.Repeat("a", 256), "x")), "name too long"},
+		{"a path that is too long", with(regular("rootfs/"+strings.Repeat("a/", 2048)+"a", "x")), "more than 4095 bytes"},
+		{"a target that is too long", with(special(tar.TypeSymlink, "rootfs/a", strings.Repeat("a", 4096))), "more than 4095 bytes"},
+		{"a zip with a huge list of files", zipOf(t, slices.Repeat([]member{special(tar.TypeDir, strings.Repeat("a", 60_000)+"/", "")}, 300), true), "list of files has more than 16 MiB"},
 		{"a large file, by its header", with(huge("rootfs/usr/local/a", MaxSize)), "more than 1 GiB when unpacked"},
 		{"a large file beside it", with(huge("disk.img", MaxArchiveSize+1)), "the archive has more than 2 GiB"},
 	} {

@@ -3,12 +3,15 @@ package extension
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // maxNameLength keeps the name of the extension's file in the initramfs, ID.sqsh, within Linux' 255 bytes.
 const maxNameLength = 255 - len(".") - fleet.ShortDigestLength - len(".sqsh")
+
+const modulesFolder = "/lib/modules"
 
 // kernelFolder is a folder that the kernel reads. Talos' imager treats its files specially, and the manager's installers do not.
 type kernelFolder struct{ path, text, hint string }
@@ -18,7 +21,7 @@ func kernelFolders() []kernelFolder {
 	const search = "add an official extension to the schematic: talos-manager schematic extensions"
 	const microcode = "CPU microcode must come first in the initramfs, where the manager cannot put it"
 	return []kernelFolder{
-		{"/lib/modules", "Talos loads only kernel modules that were signed when its kernel was built", search},
+		{modulesFolder, "Talos loads only kernel modules that were signed when its kernel was built", search},
 		{"/lib/firmware/intel-ucode", microcode, "add the official extension siderolabs/intel-ucode to the schematic"},
 		{"/lib/firmware/amd-ucode", microcode, "add the official extension siderolabs/amd-ucode to the schematic"},
 		{"/lib/firmware", "the kernel reads firmware before Talos mounts extensions, and the manager cannot install it", search},
@@ -45,6 +48,18 @@ func (e *Extension) checkInstallable() Problems {
 			if ok && !f.mode.IsDir() && !slices.Contains(problems, p) {
 				problems = append(problems, p)
 			}
+		}
+	}
+	return problems
+}
+
+// InstallProblems returns what an install would refuse, for an extension that was linted for the imager. These are warnings, except
+// for kernel modules, which no official kernel loads.
+func (e *Extension) InstallProblems() Problems {
+	problems := e.checkInstallable()
+	for i, p := range problems {
+		if !strings.HasSuffix(p.File, modulesFolder) {
+			problems[i].Warning, problems[i].Text = true, "extension install refuses this: "+p.Text
 		}
 	}
 	return problems

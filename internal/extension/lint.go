@@ -37,6 +37,8 @@ type rootFS struct {
 	arch  string // "" for all
 	name  string // rootfs, rootfs-amd64
 	files []file // sorted by path
+
+	hasSkipped bool // the folder also has files of macOS
 }
 
 // file is an entry of a root file system.
@@ -52,6 +54,7 @@ type file struct {
 type LintOptions struct {
 	Talos string // version it must work on; "" uses the manifest's range
 	// ForImager allows what only Talos' imager can put into an installer: firmware, and modules for a kernel of one's own.
+	// It also keeps the files that macOS adds to folders.
 	ForImager bool
 }
 
@@ -79,7 +82,7 @@ func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
 func (e *Extension) lint(talos targetVersions, o LintOptions) (Problems, error) {
 	problems := e.readManifest(&talos)
 	for _, arch := range append([]string{""}, Architectures()...) {
-		found, err := e.readRoot(arch)
+		found, err := e.readRoot(arch, o)
 		if err != nil {
 			return nil, err
 		}
@@ -181,6 +184,9 @@ func (e *Extension) runTalosValidation(talos targetVersions) Problems {
 	}
 	var problems Problems
 	for _, r := range e.roots {
+		if r.hasSkipped { // the library would see them on the disk; the manager validates the upload without them
+			continue
+		}
 		if err := extensions.New(filepath.Join(e.dir, r.name), filepath.Base(e.dir), e.Manifest).Validate(options...); err != nil {
 			problems = append(problems, Problem{File: r.name, Text: "Talos refuses it: " + err.Error()})
 		}

@@ -154,6 +154,13 @@ func TestAnExtensionNeedsNoService(t *testing.T) {
 	}
 }
 
+func TestImagesKeepTheFilesOfMacOS(t *testing.T) {
+	e, _ := mustLint(t, writeExtension(t, withFile(helloWorldFiles(t), "rootfs/usr/local/.DS_Store", "x")), LintOptions{ForImager: true})
+	if _, ok := e.filesForArch("amd64")["/usr/local/.DS_Store"]; !ok {
+		t.Error("the file is left out, so the same folder gives another image than before")
+	}
+}
+
 func TestLintFailsWithoutAnExtensionDirectory(t *testing.T) {
 	if _, _, err := Lint(filepath.Join(t.TempDir(), "none"), LintOptions{}); fleet.KindOf(err) != fleet.NotFound || fleet.HintOf(err) == "" {
 		t.Error(err)

@@ -13,7 +13,7 @@ import (
 )
 
 // readRoot reads the files of one root file system and reports the files that no Talos version accepts.
-func (e *Extension) readRoot(arch string) (Problems, error) {
+func (e *Extension) readRoot(arch string, o LintOptions) (Problems, error) {
 	name := "rootfs"
 	if arch != "" {
 		name += "-" + arch
@@ -43,6 +43,10 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 			return err
 		}
 		f := file{path: path.Join("/", filepath.ToSlash(rel)), mode: info.Mode(), size: info.Size()}
+		if !o.ForImager && isMacOSFile(f.path, f.mode, func(n int) []byte { return readHead(diskPath, n) }) {
+			r.hasSkipped = true
+			return nil
+		}
 		if e.modeOf != nil {
 			f.mode = f.mode.Type() | e.modeOf(name+f.path)&^fs.ModeType
 		}
@@ -56,6 +60,25 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 	e.roots = append(e.roots, r)
 
 	return problems, err
+}
+
+// isMacOSFile reports whether macOS added a file to a folder or an archive. Uploads leave such files out. A name that begins with
+// "._" counts only with the magic number of AppleDouble (RFC 1740).
+func isMacOSFile(name string, mode fs.FileMode, head func(n int) []byte) bool {
+	const magic = "\x00\x05\x16\x07"
+	base := path.Base(name)
+	return mode.IsRegular() && (base == ".DS_Store" || strings.HasPrefix(base, "._") && string(head(len(magic))) == magic)
+}
+
+// readHead returns up to n bytes from the start of a file. inspect reports files that cannot be read.
+func readHead(name string, n int) []byte {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, int64(n)))
+	return head
 }
 
 // inspect fills in the link target and ELF information, and checks the file's name, type and mode.

@@ -1,6 +1,7 @@
 package extension
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -22,6 +23,9 @@ const (
 	MaxFiles       = 50_000  // files, folders and links
 	MaxArchiveSize = 2 << 30 // bytes, with everything else that the folder holds
 )
+
+// maxPathLength is Linux' limit for a path and for the target of a link.
+const maxPathLength = 4095
 
 // diskReserve is the free space that an upload leaves for the database.
 const diskReserve = 200_000_000
@@ -46,6 +50,14 @@ type entry struct {
 	contents io.Reader
 }
 
+// peek returns the first n bytes of the contents, and leaves them unread.
+func (e *entry) peek(n int) []byte {
+	r := bufio.NewReader(e.contents)
+	e.contents = r
+	head, _ := r.Peek(n) // a broken archive fails again at the next read
+	return head
+}
+
 // unpacker writes entries below root. On disk they are private and not executable; their modes stay in memory. Symbolic links
 // are created last, so no entry is written through one.
 type unpacker struct {
@@ -59,12 +71,17 @@ type unpacker struct {
 
 // add unpacks an entry if it can be part of an extension.
 func (u *unpacker) add(e entry) error {
+	if max(len(e.name), len(e.link), len(e.hardLink)) > maxPathLength {
+		return fleet.Errorf(fleet.Invalid, "the name or the link target of %.80q has more than %d bytes", e.name, maxPathLength).WithHint("shorten it")
+	}
+	e.name, e.link = strings.Clone(e.name), strings.Clone(e.link) // tar's strings keep a header of up to 1 MiB in memory
+
 	name, err := cleanEntryName(e.name)
 	if err != nil {
 		return err
 	}
 	u.isImage = u.isImage || name == "oci-layout"
-	if !isExtensionFile(name) {
+	if !isExtensionFile(name) || isMacOSFile(name, e.mode, e.peek) {
 		return nil
 	}
 	if err := u.makeDir(path.Dir(name)); err != nil {
@@ -92,12 +109,11 @@ func cleanEntryName(name string) (string, error) {
 	return path.Clean(strings.TrimLeft(name, "/")), nil
 }
 
-// isExtensionFile reports whether name can be a manifest or part of a root file system, below any top folder. Files that macOS
-// adds to folders and archives are not.
+// isExtensionFile reports whether name can be a manifest or part of a root file system, below any top folder.
 func isExtensionFile(name string) bool {
 	inRoot := false
 	for part := range strings.SplitSeq(name, "/") {
-		if part == "__MACOSX" || part == ".DS_Store" || strings.HasPrefix(part, "._") || part == ".git" && !inRoot {
+		if !inRoot && (part == "__MACOSX" || part == ".git") {
 			return false
 		}
 		inRoot = inRoot || isRootName(part)

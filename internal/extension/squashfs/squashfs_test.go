@@ -120,6 +120,8 @@ func TestModesAreKeptExceptInSharedDirectories(t *testing.T) {
 		{"usr/local/bin", fs.ModeDir | 0o700, "drwxr-xr-x"},
 		{"usr/local/lib/containers", fs.ModeDir | 0o700, "drwxr-xr-x"},
 		{"etc/cri/conf.d", fs.ModeDir | 0o700, "drwxr-xr-x"},
+		{"usr/local/secrets", fs.ModeDir | 0o700, "drwx------"},
+		{"usr/local/lib/kubelet", fs.ModeDir | 0o700, "drwxr-xr-x"},
 		{"usr/local/bin/secret", 0o400, "-r--------"},
 		{service + "private", fs.ModeDir | 0o700, "drwx------"},
 		{service + "tmp", fs.ModeDir | fs.ModeSticky | 0o777, "drwxrwxrwt"},

@@ -85,10 +85,17 @@ func validateContents(f File) error {
 	return nil
 }
 
-// isShared reports whether Talos or another extension may have the directory too.
+// sharedLocalDirectories are those below /usr/local that Talos has, or that extensions use by convention.
+var sharedLocalDirectories = []string{
+	"bin", "etc", "etc/containers", "glibc", "include", "lib", "lib/containers", "lib/kubelet", "lib/kubelet/credentialproviders",
+	"lib64", "libexec", "sbin", "share",
+}
+
+// isShared reports whether Talos or other extensions have the directory too. Outside /usr/local, extensions may only add to
+// Talos' directories.
 func isShared(dir string) bool {
 	rest, local := strings.CutPrefix(dir, "usr/local/")
-	return !local || !strings.Contains(rest, "/") || rest == "lib/containers" || rest == "etc/containers"
+	return !local || slices.Contains(sharedLocalDirectories, rest)
 }
 
 // ensureNode returns the node of a path. It creates missing nodes as directories.
