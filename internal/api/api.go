@@ -20,6 +20,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
@@ -57,7 +58,7 @@ func Routes(mux *http.ServeMux, deps Deps) {
 	}
 	completeSchemas(h.OpenAPI().Components.Schemas)
 	routes.HandleFunc(basePath+"/", noRouteHandler(routes))
-	mux.Handle(basePath+"/", a.recoverPanics(deps.Access.RequireAuth(limitBodyReadTime(bodyReadTimeout, routes), writeError)))
+	mux.Handle(basePath+"/", a.recoverPanics(deps.Access.RequireAuth(httpd.LimitBodyReadTime(httpd.BodyReadTimeout, routes), writeError)))
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(h))
 }
 
@@ -90,7 +91,7 @@ func addRoute[I, O any](a *api, h huma.API, name, route, summary string, handler
 	tag, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	op := huma.Operation{
 		OperationID: name, Method: method, Path: basePath + path, Summary: summary, Tags: []string{tag},
-		MaxBodyBytes: 4 << 20, BodyReadTimeout: -1, // limitBodyReadTime sets the timeout
+		MaxBodyBytes: 4 << 20, BodyReadTimeout: -1, // httpd.LimitBodyReadTime sets the timeout
 		Responses: map[string]*huma.Response{"default": {Description: "Error", Content: map[string]*huma.MediaType{
 			"application/json": {Schema: h.OpenAPI().Components.Schemas.Schema(errorType, true, "")},
 		}}},

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -38,7 +39,7 @@ func (in *archiveInput) Resolve(c huma.Context) []error {
 func (a *api) addExtension(ctx context.Context, in *archiveInput) (*body[client.AddedExtension], error) {
 	e, warnings, err := a.Manager.AddExtension(ctx, access.Actor(ctx), in.data)
 	if err != nil {
-		discardFor(refusedUploadTime, in.data)
+		httpd.DiscardFor(refusedUploadTime, in.data)
 		return nil, err
 	}
 	all, err := a.toOwnExtensions(ctx, e)
@@ -48,17 +49,8 @@ func (a *api) addExtension(ctx context.Context, in *archiveInput) (*body[client.
 	return respond(client.AddedExtension{OwnExtension: all[0], Warnings: toExtensionProblems(warnings)}, nil)
 }
 
-// refusedUploadTime is how long the rest of a refused upload is read. Closing a connection with unread data resets it, and a client
-// that sends at full speed may then miss the answer.
+// refusedUploadTime is how long the rest of a refused upload is read.
 const refusedUploadTime = 5 * time.Second
-
-func discardFor(d time.Duration, r io.Reader) {
-	for end := time.Now().Add(d); time.Now().Before(end); {
-		if _, err := io.CopyN(io.Discard, r, 64<<10); err != nil {
-			return
-		}
-	}
-}
 
 func (a *api) listOwnExtensions(ctx context.Context, _ *empty) (*body[client.List[client.OwnExtension]], error) {
 	stored, err := a.store.Extensions(ctx)

@@ -96,7 +96,7 @@ var allowedImports = map[string][]string{
 	"internal/web/operations": {"access", "fleet", "operation", "operation/rollout", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},
 	"internal/web/servers":    {"/client", "access", "condition", "field", "fleet", "logs", "manage", "mirror", "operation", "operation/install", "patches", "store", "talos", "web/page", "web/progress", "web/records"},
-	"internal/web/actions":    {"/client", "access", "extension", "field", "fleet", "machineconfig", "operation", "operation/rollout", "store", "verb", "web/page", "web/records"},
+	"internal/web/actions":    {"/client", "access", "extension", "field", "fleet", "httpd", "machineconfig", "operation", "operation/rollout", "store", "verb", "web/page", "web/records"},
 	"internal/web/clusters":   {"/client", "access", "condition", "field", "fleet", "manage", "operation", "operation/cluster", "operation/etcd", "operation/rollout", "patches", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/backups":    {"access", "backup", "fleet", "restoretest", "store", "verb", "web/page", "web/records"},
 	"internal/web/settings":   {"/client", "access", "field", "fleet", "machineconfig", "operation/install", "store", "web/page", "web/records"},

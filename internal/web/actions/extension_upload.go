@@ -3,15 +3,16 @@ package actions
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -22,6 +23,7 @@ const (
 	uploadFormName     = "upload"
 	maxProblemsShown   = 50
 	maxEarlierUploads  = 20
+	refusedUploadTime  = 20 * time.Second
 	uploadPathOfTarget = "/extension/upload"
 )
 
@@ -93,7 +95,7 @@ func (s *Site) uploadExtension(w http.ResponseWriter, r *http.Request, v verb.Ve
 		return err
 	}
 	e, warnings, err := s.addExtension(r)
-	_, _ = io.CopyN(io.Discard, r.Body, extension.MaxArchiveSize) // a browser shows no answer before it has sent everything
+	httpd.DiscardFor(refusedUploadTime, r.Body) // a browser shows no answer before it has sent everything
 
 	if lint, ok := errors.AsType[*extension.LintError](err); ok {
 		refusal := page.Notice{Tone: page.Broken, Text: "The extension was not kept.", Hint: "Correct the errors below, and upload it again."}

@@ -69,11 +69,11 @@ func (s *Site) Wrap(h Handler) http.HandlerFunc {
 
 // WrapUpload is like Wrap but leaves the body unread, so that h can stream files that do not fit in memory.
 func (s *Site) WrapUpload(h Handler) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	return httpd.LimitBodyReadTime(httpd.BodyReadTimeout, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := h(w, r); err != nil {
 			s.ServeError(w, r, err)
 		}
-	}
+	})).ServeHTTP
 }
 
 // View is a loaded page.

@@ -1,4 +1,4 @@
-package api
+package httpd
 
 import (
 	"io"
@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// A client has bodyReadTimeout to send a request body, or each bodyChunkSize bytes of a long one.
+// A client has BodyReadTimeout to send a request body, or each bodyChunkSize bytes of a long one.
 const (
-	bodyReadTimeout = 30 * time.Second
+	BodyReadTimeout = 30 * time.Second
 	bodyChunkSize   = 1 << 20
 )
 
-// limitBodyReadTime limits the time for reading request bodies without limiting handlers. huma's own deadline stays on the
+// LimitBodyReadTime limits the time for reading request bodies without limiting handlers. huma's own deadline stays on the
 // connection after the body is read. When it expires, net/http assumes that the client is gone and cancels a handler that is
 // still working, for example waiting for Hetzner.
-func limitBodyReadTime(d time.Duration, next http.Handler) http.Handler {
+func LimitBodyReadTime(d time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = &deadlineReader{ReadCloser: r.Body, timeout: d, control: http.NewResponseController(w)}
 		next.ServeHTTP(w, r)
@@ -41,4 +41,14 @@ func (r *deadlineReader) Read(p []byte) (int, error) {
 		_ = r.control.SetReadDeadline(time.Time{})
 	}
 	return n, err
+}
+
+// DiscardFor reads the rest of a refused upload, for about d at most. Closing a connection with unread data resets it, and a client
+// that is still sending may then miss the answer.
+func DiscardFor(d time.Duration, body io.Reader) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		if _, err := io.CopyN(io.Discard, body, 64<<10); err != nil {
+			return
+		}
+	}
 }
