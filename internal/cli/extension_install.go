@@ -56,7 +56,7 @@ It asks you to type the name before it begins. Scripts add --yes.`,
 		if err := p.runExtensionOperation(ctx, c, cmd, o, e.ID); err != nil || o.dryRun || p.output != "table" {
 			return err
 		}
-		p.suggestServiceCommands(o.findExampleNode(ctx, c, e.ID), e)
+		p.suggestServiceCommands(o.findExampleNode(ctx, c, e.ID), e, o.wait)
 		return nil
 	})
 	p.addExtensionFlags(cmd, &o)
@@ -190,13 +190,17 @@ func uploadWarnings(added client.AddedExtension) extension.Problems {
 }
 
 // suggestServiceCommands names the commands that show an installed extension at work.
-func (p *program) suggestServiceCommands(node string, e client.OwnExtension) {
+func (p *program) suggestServiceCommands(node string, e client.OwnExtension, ended bool) {
+	var when string
+	if !ended {
+		when = "when it has ended, "
+	}
 	switch {
 	case node == "":
 	case len(e.Services) == 0:
-		p.notef("see it on the node: %s", fleet.Command("node system", node))
+		p.notef("%ssee it on the node: %s", when, fleet.Command("node system", node))
 	default:
-		p.notef("see it run: %s\nread its log: %s", fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
+		p.notef("%ssee it run: %s\nthen read its log: %s", when, fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
 	}
 }
 

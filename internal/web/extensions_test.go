@@ -67,10 +67,15 @@ func TestClustersAndServersShowTheirExtensions(t *testing.T) {
 
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "hello v1 On 2 of 3 nodes Remove…", "hello v2 On 0 of 7 nodes Only for prod-w-", "and 2 more")
 	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertText(t, "hello v1 Installed From cluster prod State and log of ext-hello")
-	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 Not on the node yet Remove…")
+	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 The node runs another version Remove…")
 	l.get(t, "/clusters/other/extension/remove", http.StatusOK).assertText(t, "other has no extension of your own")
 	if text := l.get(t, "/clusters/other", http.StatusOK).text(); strings.Contains(text, "Your own extensions") {
 		t.Errorf("a cluster without extensions has their card: %s", text)
+	}
+	for path, want := range map[string]bool{"/clusters/prod": true, "/clusters/other": false, "/servers/" + nodes[1].ID: false, "/servers/" + nodes[3].ID: true} {
+		if got := strings.Contains(l.get(t, path, http.StatusOK).text(), "Remove an extension…"); got != want {
+			t.Errorf("%s offers to remove an extension: %v", path, got)
+		}
 	}
 }
 

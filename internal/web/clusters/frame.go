@@ -68,7 +68,11 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 	if f.causes, err = manage.LoadCauses(ctx, s.Store, f.Cluster.ID); err != nil {
 		return f, err
 	}
-	f.header = s.loadHeader(ctx, f)
+	owners, err := s.ExtensionOwners(ctx)
+	if err != nil {
+		return f, err
+	}
+	f.header = s.loadHeader(ctx, f, owners[f.Cluster.ID])
 	return f, nil
 }
 
@@ -79,10 +83,10 @@ func (s *Site) loadCluster(r *http.Request) (fleet.Cluster, error) {
 	return c, err
 }
 
-func (s *Site) loadHeader(ctx context.Context, f frame) header {
+func (s *Site) loadHeader(ctx context.Context, f frame, hasExtension bool) header {
 	c, row := f.Cluster, records.NewClusterRow(f.Cluster, f.nodes, f.status)
 	h := header{
-		Row: row, Sentence: describeState(row), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c}),
+		Row: row, Sentence: describeState(row), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c, HasExtension: hasExtension}),
 		Bootstrapped: !c.BootstrappedAt.IsZero(),
 	}
 	if i := slices.IndexFunc(f.causes, func(cause condition.Cause) bool { return strings.HasPrefix(h.Sentence, cause.Fact) }); i >= 0 {

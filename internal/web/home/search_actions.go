@@ -21,6 +21,8 @@ type subjects struct {
 	clusters []fleet.Cluster
 	servers  []fleet.Server
 	status   manage.FleetStatus
+
+	extensionOwners map[string]bool
 }
 
 // findSubjects returns all clusters, and the servers that a word of q names. If none does, it returns a few nodes, so that a verb
@@ -30,6 +32,9 @@ func (s *Site) findSubjects(ctx context.Context, q query) (found subjects, err e
 		return found, err
 	}
 	if found.status, err = s.LoadStanding(ctx); err != nil {
+		return found, err
+	}
+	if found.extensionOwners, err = s.ExtensionOwners(ctx); err != nil {
 		return found, err
 	}
 	for _, word := range q.typed {
@@ -62,7 +67,7 @@ func (found subjects) matchActions(viewer string, q query) (actions, pages []hit
 		}
 	}
 	for _, c := range found.clusters {
-		add(&actions, c.Name, actionHits(page.Actions(viewer, page.Subject{Cluster: &c}))...)
+		add(&actions, c.Name, actionHits(page.Actions(viewer, page.Subject{Cluster: &c, HasExtension: found.extensionOwners[c.ID]}))...)
 		add(&pages, c.Name, clusterPageHits(c)...)
 	}
 	for _, v := range found.servers {
@@ -70,7 +75,9 @@ func (found subjects) matchActions(viewer string, q query) (actions, pages []hit
 		if slices.Contains(q.words, strings.ToLower(v.Hostname())) {
 			name = v.Hostname()
 		}
-		add(&actions, name, actionHits(page.Actions(viewer, records.ServerSubject(&v, found.status)))...)
+		subject := records.ServerSubject(&v, found.status)
+		subject.HasExtension = found.extensionOwners[v.ID]
+		add(&actions, name, actionHits(page.Actions(viewer, subject))...)
 		add(&pages, name, serverPageHits(v)...)
 	}
 	return bestHits(actions), bestHits(pages)

@@ -28,6 +28,8 @@ type Subject struct {
 	Cordoned bool // the server's node accepts no new pods
 	InRescue bool // the server's last operation left it in the rescue system
 	Busy     bool // an operation runs on the server, so no other can start
+
+	HasExtension bool // its own settings have an own extension
 }
 
 // offer is an action, and whether it applies to its subject now.
@@ -64,6 +66,11 @@ func offersTo(viewer string, subject Subject) (all []offer) {
 	}
 	if subject.Cluster != nil {
 		all = append(all, clusterOffers(subject.Cluster)...)
+	}
+	for i, o := range all {
+		if o.Command == verb.RemoveClusterExtension.Command() || o.Command == verb.RemoveServerExtension.Command() {
+			all[i].applies = o.applies && subject.HasExtension
+		}
 	}
 	return all
 }

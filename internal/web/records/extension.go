@@ -36,6 +36,16 @@ func extensionsPart(l extensionList) page.Part {
 	return page.NewPart("own-extensions", l, extensionsCard)
 }
 
+// ExtensionOwners returns the IDs of the clusters and servers that have an extension in their own settings.
+func (s *Site) ExtensionOwners(ctx context.Context) (map[string]bool, error) {
+	uses, err := s.Store.ExtensionUses(ctx)
+	owners := map[string]bool{}
+	for _, u := range uses {
+		owners[u.OwnerID] = true
+	}
+	return owners, err
+}
+
 // ClusterExtensionsPart returns the card with the extensions of a cluster, followed by those that only some of its servers have.
 func (s *Site) ClusterExtensionsPart(ctx context.Context, c fleet.Cluster) (page.Part, error) {
 	uses, err := s.Store.ExtensionUses(ctx)
@@ -160,6 +170,8 @@ func extensionStatusOn(v fleet.Server, e fleet.Extension) page.Status {
 		return page.Status{Label: "The node was not asked yet"}
 	case v.Image.HasOwnExtension(e.ID()):
 		return page.Status{Tone: page.Ok, Label: "Installed"}
+	case slices.ContainsFunc(v.Image.OwnExtensions, func(id string) bool { name, _, _ := fleet.ParseExtensionID(id); return name == e.Name }):
+		return page.Status{Tone: page.Attention, Label: "The node runs another version"}
 	}
-	return page.Status{Tone: page.Attention, Label: "Not on the node yet"}
+	return page.Status{Tone: page.Attention, Label: "Not on the node"}
 }

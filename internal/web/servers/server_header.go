@@ -49,7 +49,13 @@ func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderDa
 	}
 	d.Row = records.ServerRows([]fleet.Server{d.Server}, clusters, standing)[0]
 	d.Code = standing.ServerCondition(d.Server).Code
-	d.Actions = page.Actions(access.Actor(ctx), records.ServerSubject(&d.Server, standing))
+	owners, err := s.ExtensionOwners(ctx)
+	if err != nil {
+		return d, err
+	}
+	subject := records.ServerSubject(&d.Server, standing)
+	subject.HasExtension = owners[d.Server.ID]
+	d.Actions = page.Actions(access.Actor(ctx), subject)
 
 	causes, err := s.FleetCauses(ctx)
 	if err != nil {

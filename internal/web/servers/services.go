@@ -3,6 +3,7 @@ package servers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -91,7 +92,7 @@ func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
 
 	if d.Queried = d.Server.IsNode() && (page.IsStream(r) || page.WantsFreshQuery(r)); d.Queried {
 		if err := s.queryNode(ctx, &d); err != nil {
-			d.QueryError = page.ErrorNotice(err)
+			d.QueryError = queryErrorNotice(d.Server, err)
 		}
 	}
 
@@ -127,6 +128,13 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 		return nil
 	}
 	return err
+}
+
+func queryErrorNotice(v fleet.Server, err error) page.Notice {
+	if !talos.IsTransportError(err) && !errors.Is(err, context.DeadlineExceeded) {
+		return page.ErrorNotice(err)
+	}
+	return page.Notice{Tone: page.Attention, Text: v.Name + " does not answer.", Hint: "It may be rebooting. The reason given: " + talos.ErrorText(talos.UnwrapCallError(err))}
 }
 
 // configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
