@@ -68,6 +68,7 @@ func TestClustersAndServersShowTheirExtensions(t *testing.T) {
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "hello v1 On 2 of 3 nodes Remove…", "hello v2 On 0 of 7 nodes Only for prod-w-", "and 2 more")
 	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertText(t, "hello v1 Installed From cluster prod State and log of ext-hello")
 	l.get(t, "/servers/"+nodes[3].ID, http.StatusOK).assertText(t, "hello v2 The node runs another version Remove…")
+	l.get(t, "/clusters/prod/upgrade?talos=current", http.StatusOK).assertText(t, "The same version Only the schematic and the extensions change")
 	l.get(t, "/clusters/other/extension/remove", http.StatusOK).assertText(t, "other has no extension of your own")
 	if text := l.get(t, "/clusters/other", http.StatusOK).text(); strings.Contains(text, "Your own extensions") {
 		t.Errorf("a cluster without extensions has their card: %s", text)

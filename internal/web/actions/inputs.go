@@ -133,7 +133,11 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 	switch o.Source {
 	case verb.TalosVersions:
 		extensions, err := s.extensionsOf(ctx, req)
-		return talosChoices(req, s.KnownVersions().Talos, extensions), err
+		choices := talosChoices(req, s.KnownVersions().Talos, extensions)
+		if req.values[o.Name] == verb.Current {
+			choices = withCurrentChoice(choices, req.runningTalos())
+		}
+		return choices, err
 	case verb.KubernetesVersions:
 		return kubernetesChoices(req.cluster), nil
 	case verb.LaterKubernetesVersions:

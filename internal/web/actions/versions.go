@@ -74,6 +74,12 @@ func talosChoices(req request, releases []string, extensions []fleet.Extension) 
 	return append(possible, blocked...)
 }
 
+// withCurrentChoice puts verb.Current first, in place of the running version.
+func withCurrentChoice(choices []page.Choice, running string) []page.Choice {
+	current := page.Choice{Value: verb.Current, Name: "The same version", Meaning: "Only the schematic and the extensions change"}
+	return append([]page.Choice{current}, slices.DeleteFunc(choices, func(c page.Choice) bool { return c.Value == running })...)
+}
+
 // kubernetesChoices offers an unfinished upgrade, then the version that comes with the cluster's Talos. An upgrade advances by one
 // minor at most.
 func kubernetesChoices(c fleet.Cluster) (all []page.Choice) {

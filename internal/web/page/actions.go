@@ -32,6 +32,11 @@ type Subject struct {
 	HasExtension bool // its own settings have an own extension
 }
 
+// lacksArgumentOf reports whether v works on an installed extension, and the subject has none.
+func (s Subject) lacksArgumentOf(v verb.Verb) bool {
+	return v.TargetFlag && !s.HasExtension && v.PositionalOption().Source == verb.InstalledExtensions
+}
+
 // offer is an action, and whether it applies to its subject now.
 type offer struct {
 	Action
@@ -65,12 +70,7 @@ func offersTo(viewer string, subject Subject) (all []offer) {
 		all = serverOffers(subject)
 	}
 	if subject.Cluster != nil {
-		all = append(all, clusterOffers(subject.Cluster)...)
-	}
-	for i, o := range all {
-		if o.Command == verb.RemoveClusterExtension.Command() || o.Command == verb.RemoveServerExtension.Command() {
-			all[i].applies = o.applies && subject.HasExtension
-		}
+		all = append(all, clusterOffers(subject)...)
 	}
 	return all
 }

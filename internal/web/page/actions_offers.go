@@ -55,6 +55,8 @@ func serverVerbOffers(subject Subject) []offer {
 			continue
 		case v.OnlyBoots && s.IsLost(): // it would boot with its old data
 			o.applies = false
+		case subject.lacksArgumentOf(v):
+			o.applies = false
 		case v.Page.WorksWhenOff:
 			o.applies = s.IsNode()
 		case v.CordonedOnly:
@@ -113,11 +115,12 @@ func serverSetupOffers(subject Subject) []offer {
 // releaseCommand tells taking a server out of its cluster from other changes of its assignment.
 const releaseCommand = "server assign --cluster ''"
 
-func clusterOffers(c *fleet.Cluster) (all []offer) {
+func clusterOffers(subject Subject) (all []offer) {
+	c := subject.Cluster
 	at := "/clusters/" + url.PathEscape(c.ID) + "/"
 	runs := !c.BootstrappedAt.IsZero()
 	for _, v := range verb.GeneratedFor(verb.Cluster) {
-		all = append(all, offer{verbAction(v, c.ID, c.Name), runs})
+		all = append(all, offer{verbAction(v, c.ID, c.Name), runs && !subject.lacksArgumentOf(v)})
 	}
 	// Menus start with the upgrades, which the registry lists after the other roll-outs.
 	slices.SortStableFunc(all, func(a, b offer) int { return upgradeRank(a) - upgradeRank(b) })
