@@ -46,6 +46,9 @@ func (b *Builder) resolve(ctx context.Context, spec Spec) (baseImage, error) {
 	if err != nil {
 		return baseImage{}, fleet.Errorf(fleet.Invalid, "%q is not the name of an installer image", spec.Base).WithHint("write it as REGISTRY/NAME:TAG")
 	}
+	if spec.BaseDigest != "" {
+		ref = ref.Context().Digest(spec.BaseDigest)
+	}
 	key, last := fmt.Sprintf("base %s %s", ref.Name(), spec.Architecture), baseImage{ref: ref}
 	known := b.cache.readRecord(key, &last)
 	if _, byDigest := ref.(name.Digest); byDigest && known {

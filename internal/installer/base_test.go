@@ -62,6 +62,10 @@ func TestATagThatMovedIsFollowed(t *testing.T) {
 	if third := f.mustBuild(t, spec); second.Digest == first.Digest || third.Digest != second.Digest {
 		t.Errorf("before %s, after %s, and with the registry down %s", first.Digest, second.Digest, third.Digest)
 	}
+	spec.BaseDigest = first.BaseDigest
+	if pinned := f.mustBuild(t, spec); pinned.Digest != first.Digest {
+		t.Errorf("with the first base's digest it is %s, want %s", pinned.Digest, first.Digest)
+	}
 }
 
 func TestErrorsOfTheRegistryNameTheImage(t *testing.T) {

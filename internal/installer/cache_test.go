@@ -164,7 +164,7 @@ func TestTheLeastRecentlyUsedImageGoesFirst(t *testing.T) {
 	_, f.cache.maxBytes = f.cache.list()
 	f.cache.maxBytes--
 	f.cache.trim(0)
-	if !isComplete(newer) || f.find(specOf(base, hello).key(must(officialImage("amd64").Digest()))) != nil {
+	if !isComplete(newer) || f.find(specOf(base, hello), must(officialImage("amd64").Digest()).String()) != nil {
 		t.Errorf("want %s to stay and %s to go", newer.Digest, older.Digest)
 	}
 }

@@ -18,9 +18,10 @@ import (
 
 // Image is a built installer image for one architecture. It refers to files in the Builder's cache, and needs no closing.
 type Image struct {
-	Digest   string // of its manifest: sha256:…
-	Size     int64  // bytes of its manifest, config and layers
-	BootSize int64  // bytes that it takes on the EFI or BOOT partition
+	Digest     string // of its manifest: sha256:…
+	Size       int64  // bytes of its manifest, config and layers
+	BootSize   int64  // bytes that it takes on the EFI or BOOT partition
+	BaseDigest string // of the manifest of its base
 
 	cache  *cache
 	record buildRecord
@@ -44,8 +45,8 @@ func (r buildRecord) blobs() []v1.Descriptor {
 	return blobs
 }
 
-func newImage(c *cache, r buildRecord) *Image {
-	return &Image{Digest: r.Manifest.Digest.String(), Size: totalSize(r.blobs()), BootSize: r.BootSize, cache: c, record: r}
+func newImage(c *cache, r buildRecord, baseDigest string) *Image {
+	return &Image{Digest: r.Manifest.Digest.String(), Size: totalSize(r.blobs()), BootSize: r.BootSize, BaseDigest: baseDigest, cache: c, record: r}
 }
 
 // WriteArchive writes the image as an OCI layout in a tar file. containerd imports it under exactly the given name. Talos looks

@@ -22,8 +22,6 @@ import (
 	"strings"
 	"time"
 
-	v1 "github.com/google/go-containerregistry/pkg/v1"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -35,6 +33,7 @@ type Spec struct {
 	Base         string // reference of an installer image or of an index of them, by tag or by digest
 	Architecture fleet.Architecture
 	Extensions   []fleet.Extension // in any order; they replace the own extensions of the base
+	BaseDigest   string            // optional: Image.BaseDigest of an earlier build; it wins over the tag of Base
 }
 
 // Options configure a Builder. Dir and OpenExtension are required.
@@ -83,7 +82,7 @@ func (b *Builder) Run(ctx context.Context) {
 // Build returns the image of a spec, from the cache if possible. The same base and extensions give the same digest. The image stays in
 // the cache for at least an hour after its last use.
 //
-// A tag is looked up on every call. If the registry does not answer, the tag keeps its last digest.
+// A tag is looked up on every call without a BaseDigest. If the registry does not answer, the tag keeps its last digest.
 //
 // The kinds of errors are Refused for a base that cannot be extended, NotFound and Unavailable for its registry, and Exhausted for the
 // disk.
@@ -100,12 +99,17 @@ func (b *Builder) Build(ctx context.Context, spec Spec) (*Image, error) {
 }
 
 func (b *Builder) findOrBuild(ctx context.Context, spec Spec) (*Image, error) {
+	if spec.BaseDigest != "" {
+		if image := b.find(spec, spec.BaseDigest); image != nil {
+			return image, nil
+		}
+	}
 	base, err := b.resolve(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	key := spec.key(base.Digest)
-	if image := b.find(key); image != nil {
+	baseDigest := base.Digest.String()
+	if image := b.find(spec, baseDigest); image != nil {
 		return image, nil
 	}
 
@@ -115,7 +119,7 @@ func (b *Builder) findOrBuild(ctx context.Context, spec Spec) (*Image, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if image := b.find(key); image != nil {
+	if image := b.find(spec, baseDigest); image != nil {
 		return image, nil
 	}
 
@@ -124,19 +128,19 @@ func (b *Builder) findOrBuild(ctx context.Context, spec Spec) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.cache.writeRecord(key, record); err != nil {
+	if err := b.cache.writeRecord(spec.key(baseDigest), record); err != nil {
 		return nil, err
 	}
-	image := newImage(b.cache, record)
+	image := newImage(b.cache, record, baseDigest)
 	b.cache.trim(0)
 	b.options.Log.Info("installer image built", "base", spec.Base, "digest", image.Digest, "bytes", image.Size, "took", time.Since(start))
 	return image, nil
 }
 
 // find returns nil unless all parts of the image are in the cache.
-func (b *Builder) find(key string) *Image {
+func (b *Builder) find(spec Spec, baseDigest string) *Image {
 	var record buildRecord
-	if !b.cache.readRecord(key, &record) {
+	if !b.cache.readRecord(spec.key(baseDigest), &record) {
 		return nil
 	}
 	for _, blob := range record.blobs() {
@@ -144,7 +148,7 @@ func (b *Builder) find(key string) *Image {
 			return nil
 		}
 	}
-	return newImage(b.cache, record)
+	return newImage(b.cache, record, baseDigest)
 }
 
 // validate expects the extensions to be sorted by name.
@@ -168,8 +172,8 @@ func (s Spec) validate() error {
 }
 
 // key names the result of a build in the cache.
-func (s Spec) key(base v1.Hash) string {
-	key := fmt.Sprintf("build %d %s %s", builderVersion, base, s.Architecture)
+func (s Spec) key(baseDigest string) string {
+	key := fmt.Sprintf("build %d %s %s", builderVersion, baseDigest, s.Architecture)
 	for _, e := range s.Extensions {
 		key += " " + e.Name + "@" + e.Digest
 	}

@@ -51,3 +51,14 @@ func InstallKernelArgs(machineConfig []byte) ([]string, error) {
 	}
 	return nil, nil
 }
+
+// HasInstallExtensions reports whether a machine config has machine.install.extensions.
+func HasInstallExtensions(machineConfig []byte) (bool, error) {
+	c, err := loadConfig(machineConfig)
+	if err != nil {
+		return false, err
+	}
+	raw := c.RawV1Alpha1()
+	//lint:ignore SA1019 configs from before Talos 1.10 have it
+	return raw != nil && raw.MachineConfig != nil && raw.MachineConfig.MachineInstall != nil && len(raw.MachineConfig.MachineInstall.InstallExtensions) > 0, nil
+}

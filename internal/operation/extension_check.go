@@ -18,6 +18,11 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 	if len(all) == 0 {
 		return nil
 	}
+	if boot == nil || !s.IsNode() { // an upgrade checks this itself, unless it is part of a roll-out
+		if err := r.CheckExtensionsProven(ctx, s, all); err != nil {
+			return err
+		}
+	}
 	if err := r.CheckExtensionVersions(ctx, s, talosVersion, all); err != nil {
 		return err
 	}
@@ -36,6 +41,9 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 		return err
 	}
 	if err := r.checkUnsigned(ctx, s, boot, config, all[0]); err != nil {
+		return err
+	}
+	if err := r.checkNoConfigExtensions(ctx, s, talosVersion, config, all[0]); err != nil {
 		return err
 	}
 	if err := r.checkServiceConfigs(ctx, s, nextConfig, all); err != nil {
@@ -94,23 +102,29 @@ func (r *Runner) ClusterExtensions(ctx context.Context, clusterID string) (all [
 // extensionError returns a refusal because of e. Its hint is remedy and, if the settings have the extension, the command that removes it.
 func (r *Runner) extensionError(ctx context.Context, s fleet.Server, e fleet.Extension, remedy, format string, args ...any) error {
 	refused := fleet.Errorf(fleet.Refused, format, args...).WithCause(fleet.Cause{Code: fleet.CodeImage})
-	uses, err := r.Store.ExtensionUses(ctx)
-	if err != nil {
+	switch remove, inSettings, err := r.removeExtensionCommand(ctx, s, e); {
+	case err != nil:
 		return err
+	case inSettings:
+		return refused.WithHint("%s. Or remove it: %s", remedy, remove)
 	}
+	return refused.WithHint("%s", remedy)
+}
+
+// removeExtensionCommand returns the command that removes e from the settings of s or of its cluster.
+func (r *Runner) removeExtensionCommand(ctx context.Context, s fleet.Server, e fleet.Extension) (remove fleet.Remedy, inSettings bool, err error) {
+	uses, err := r.Store.ExtensionUses(ctx)
 	isUsedBy := func(ownerID string) bool {
 		return slices.ContainsFunc(uses, func(u fleet.ExtensionUse) bool { return u.OwnerID == ownerID && u.Extension.Digest == e.Digest })
 	}
-
-	owner := []string{"--server", s.Ref()}
-	if !isUsedBy(s.ID) {
+	switch {
+	case isUsedBy(s.ID):
+		return fleet.Command("extension remove --server", s.Ref(), e.Name), true, err
+	case isUsedBy(s.Assignment.ClusterID):
 		c, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
-		if err != nil || !isUsedBy(c.ID) {
-			return refused.WithHint("%s", remedy)
-		}
-		owner = []string{"--cluster", c.Name}
+		return fleet.Command("extension remove --cluster", c.Name, e.Name), true, err
 	}
-	return refused.WithHint("%s. Or remove it: %s", remedy, fleet.Command("extension remove", e.Name, owner...))
+	return remove, false, err
 }
 
 // configsForInstaller returns the machine config with which the server fetches and runs an installer, and the config of its next boot.
@@ -140,8 +154,30 @@ func (r *Runner) checkUnsigned(ctx context.Context, s fleet.Server, boot *talos.
 	default:
 		return nil
 	}
-	return r.extensionError(ctx, s, e, "build an installer with Talos' imager and your own keys, and give it to `server upgrade` with --image",
-		"%s cannot get extension %s: %s, and an added extension would break the signature of the image factory", s.Name, e.Name, why)
+
+	const build = "build an installer with Talos' imager and your own keys, and give it to `server upgrade` with --image"
+	refused := fleet.Errorf(fleet.Refused, "%s cannot get extension %s: %s, and an added extension would break the signature of the image factory", s.Name, e.Name, why).
+		WithCause(fleet.Cause{Code: fleet.CodeImage})
+	switch remove, inSettings, err := r.removeExtensionCommand(ctx, s, e); {
+	case err != nil:
+		return err
+	case inSettings: // the manager would add it to that installer, too
+		return refused.WithHint("remove it first: %s. Then %s", remove, build)
+	}
+	return refused.WithHint("%s", build)
+}
+
+// checkNoConfigExtensions refuses machine.install.extensions. The installer of Talos before 1.10 appends them to the initramfs with
+// a new extensions.yaml, which replaces ours (talos pkg/imager/extensions). Later installers ignore the field.
+func (r *Runner) checkNoConfigExtensions(ctx context.Context, s fleet.Server, talosVersion string, config []byte, e fleet.Extension) error {
+	if !machineconfig.IsNewerMinor("v1.10.0", talosVersion) {
+		return nil
+	}
+	if has, err := machineconfig.HasInstallExtensions(config); err != nil || !has {
+		return err
+	}
+	return r.extensionError(ctx, s, e, "move them from its patches into its schematic, as `patch modernise` lists them, and apply the machine config",
+		"the installer of Talos %s would drop extension %s, because the machine config of %s has machine.install.extensions", talosVersion, e.Name, s.Name)
 }
 
 // room is the space that a server has for an image.

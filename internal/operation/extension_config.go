@@ -21,6 +21,32 @@ func (r *Runner) checkServiceConfigs(ctx context.Context, s fleet.Server, config
 	return nil
 }
 
+// CheckServiceConfigsKept refuses a new machine config that drops an ExtensionServiceConfig while an own extension of the node
+// waits for it at every boot.
+func (r *Runner) CheckServiceConfigsKept(ctx context.Context, s fleet.Server, previous, next []byte) error {
+	dropped := slices.DeleteFunc(machineconfig.ReadExtensionSupport(previous).Services, func(name string) bool { return hasServiceConfig(next, name) })
+	if len(dropped) == 0 {
+		return nil
+	}
+	boot, err := r.BootInfo(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, id := range boot.OwnExtensions {
+		e, err := r.Store.Extension(ctx, id)
+		if err != nil && fleet.KindOf(err) != fleet.NotFound { // another manager may have installed it
+			return err
+		}
+		for _, name := range e.RequiredConfigs {
+			if slices.Contains(dropped, name) {
+				return r.extensionError(ctx, s, e, "keep that document while the node runs the extension",
+					"%s would never finish its next boot: the new machine config lacks the ExtensionServiceConfig %s, and extension %s waits for it", s.Name, name, e.Name)
+			}
+		}
+	}
+	return nil
+}
+
 func hasServiceConfig(config []byte, name string) bool {
 	return slices.Contains(machineconfig.ReadExtensionSupport(config).Services, name)
 }

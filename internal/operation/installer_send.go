@@ -67,7 +67,7 @@ func (r *Runner) SendInstaller(ctx context.Context, run *workflow.Run, s fleet.S
 	return r.pollTransfer(ctx, run, s, t)
 }
 
-// InstallerID returns a text that is equal for two specs if they describe the same image.
+// InstallerID returns a text that is equal for two specs if they describe the same image. It ignores BaseDigest.
 func InstallerID(spec installer.Spec) string {
 	return strings.Join(slices.Concat([]string{spec.Base, string(spec.Architecture)}, fleet.ExtensionIDs(spec.Extensions)), " ")
 }
@@ -88,8 +88,9 @@ func (r *Runner) hasInstaller(ctx context.Context, s fleet.Server, name string) 
 // pollBuild returns a pause until the installer is built. It then saves t.
 func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Server, t *installerTransfer) error {
 	spec := t.Spec
-	token, done, err := r.Background.StartOrPoll(ctx, "build "+AttemptKey(run)+InstallerID(spec), func(ctx context.Context) (string, error) {
-		return r.buildForNode(ctx, s, spec)
+	result, done, err := r.Background.StartOrPoll(ctx, "build "+AttemptKey(run)+InstallerID(spec), func(ctx context.Context) (string, error) {
+		baseDigest, token, err := r.buildForNode(ctx, s, spec)
+		return baseDigest + " " + token, err
 	})
 	switch {
 	case err != nil:
@@ -99,28 +100,29 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	}
 
 	run.Log(ctx, "built an installer from %s with %s", spec.Base, strings.Join(fleet.ExtensionIDs(spec.Extensions), ", "))
-	t.Built, t.Token = true, token
+	t.Built = true
+	t.Spec.BaseDigest, t.Token, _ = strings.Cut(result, " ") // the node asks for this image, even if the base's tag moves
 	return run.Set(ctx, InstallerKey, t)
 }
 
 // buildForNode builds an installer, and refuses one that does not fit the node. It returns a new token if the node must pull it.
-func (r *Runner) buildForNode(ctx context.Context, s fleet.Server, spec installer.Spec) (token string, err error) {
+func (r *Runner) buildForNode(ctx context.Context, s fleet.Server, spec installer.Spec) (baseDigest, token string, err error) {
 	image, err := r.Installers.Build(ctx, spec)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	boot, err := r.BootInfo(ctx, s)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	room, err := r.roomOf(ctx, s, &boot)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	if UpgradesInOneCall(boot.Tag, boot.ConfigKernelArgs) {
 		token = strings.ToLower(rand.Text())
 	}
-	return token, r.checkRoom(ctx, s, spec.Extensions, room, imageSize{"the installer with it is", image.Size, image.BootSize})
+	return image.BaseDigest, token, r.checkRoom(ctx, s, spec.Extensions, room, imageSize{"the installer with it is", image.Size, image.BootSize})
 }
 
 // pollTransfer returns a pause until the node has the installer. It then saves and returns the image's name.
@@ -163,15 +165,17 @@ func (r *Runner) transferInstaller(ctx context.Context, operationID string, s fl
 	return name, node.ImportInstaller(ctx, func(w io.Writer) error { return image.WriteArchive(w, name) })
 }
 
-// transferError adds a cause to err and, unless err has a hint, the requirement that was probably not met. It also counts the
-// step's failures and makes the last one permanent, because the engine resets its own count at every pause.
+// transferError adds a cause to err and, unless err has a hint, the requirement that was probably not met. It also counts the failure.
 func transferError(ctx context.Context, run *workflow.Run, err error, code fleet.Code, requirement string) error {
 	advice := fleet.AdviceOf(err)
 	if advice.Text == "" {
 		advice = fleet.Advicef("%s. Then: %s", requirement, RetryCommand(run))
 	}
-	err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: code}).WithHint("%s", advice)
+	return CountTransferFailure(ctx, run, fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: code}).WithHint("%s", advice))
+}
 
+// CountTransferFailure returns err, and makes it permanent at the step's last attempt. The engine resets its own count at every pause.
+func CountTransferFailure(ctx context.Context, run *workflow.Run, err error) error {
 	key, failures := "installer failures "+AttemptKey(run), 0
 	if _, err := run.Get(key, &failures); err != nil {
 		return err

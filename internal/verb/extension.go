@@ -32,8 +32,8 @@ var RemoveClusterExtension = Verb{
 		"A server that has its own extension of this name keeps it.",
 	},
 	Loses:         extensionLoses,
-	Guards:        append([]string{restoreGuard}, rolloutGuards...),
-	CancelEffects: clusterExtensionCancelEffects,
+	Guards:        append([]string{removalGuard}, rolloutGuards...),
+	CancelEffects: []CancelEffect{{nil, "the extension stays out of the settings, and the remaining nodes lose it at their next upgrade."}},
 	RetryHelp:     "The extension is removed from the settings again. Nodes that no longer run it are left alone.",
 	Duration:      Upgrade.Duration,
 	Page: Page{
@@ -71,11 +71,14 @@ var RemoveServerExtension = Verb{
 		"The extension is removed from the server's settings. Then the node installs its Talos without it, and reboots.",
 		"If its cluster has an extension of this name, the node gets that instead.",
 	},
-	Loses:         extensionLoses,
-	Guards:        append([]string{restoreGuard}, downtimeGuards...),
-	CancelEffects: serverExtensionCancelEffects,
-	RetryHelp:     "The extension is removed from the settings again. If the node no longer runs it, it is only waited for. Otherwise it starts over.",
-	Duration:      Upgrade.Duration,
+	Loses:  extensionLoses,
+	Guards: append([]string{removalGuard}, downtimeGuards...),
+	CancelEffects: []CancelEffect{
+		{nil, "the extension stays out of the settings, and the node loses it at its next upgrade."},
+		{[]string{"install Talos"}, "the extension stays out of the settings, and the new image may be installed. Then the node runs it from its next reboot on."},
+	},
+	RetryHelp: "The extension is removed from the settings again. If the node no longer runs it, it is only waited for. Otherwise it starts over.",
+	Duration:  Upgrade.Duration,
 	Page: Page{
 		Heading: "Remove an extension from %s", Keywords: "own system service uninstall",
 		Summary: "Its pods move to other nodes, and it reboots without the extension. No data is lost.",
@@ -86,6 +89,7 @@ const (
 	extensionLoses = "nothing on the disks except the Talos that a rollback would return to. Pods that move lose what they keep outside of volumes."
 	firstNodeGuard = "One node gets each new image alone. If it does not come back, no other node gets that image."
 	restoreGuard   = "If it fails or is cancelled before a node is done, the previous setting is restored."
+	removalGuard   = "A node that does not answer, or cannot get its other extensions, keeps its image until its next upgrade. The setting changes anyway."
 )
 
 var (

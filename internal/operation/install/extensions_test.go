@@ -103,7 +103,7 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 
 		setExtension(t, l, fleet.ScopeCluster, c.ID, "hello", managetest.ForTalos(t, "< v1.14.0"))
 		_, err := l.Ops.Install(ctx, "test", "worker-1", install.Options{})
-		operationtest.WantError(t, "an extension for an older Talos", err, "with extension hello", "extension remove hello --cluster prod")
+		operationtest.WantError(t, "an extension for an older Talos", err, "with extension hello", "extension remove --cluster prod hello")
 		if p, err := l.Ops.PlanInstalls(ctx, []string{"worker-1"}, install.Options{}); err != nil || len(p.Servers[0].Problems) != 1 {
 			t.Errorf("the plan is %+v, %v", p.Servers, err)
 		}

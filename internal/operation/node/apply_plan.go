@@ -89,6 +89,9 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
 		return plan, err
 	}
+	if err := o.CheckServiceConfigsKept(ctx, req.Server, persistent, plan.Wanted); err != nil {
+		return plan, err
+	}
 	if err := plan.checkOnNode(ctx, node, running, version.Tag); err != nil || plan.bootsWanted || plan.mode == talos.ApplyTry {
 		return plan, err
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -46,10 +47,7 @@ func (o *Operations) extensionRollout() rollout.Spec {
 func (o *Operations) serverExtensionDefinition(v verb.Verb) operation.Definition {
 	upgrade := o.upgradeDefinition()
 	cleanUp := func(ctx context.Context, run *workflow.Run) error {
-		if err := o.restoreExtension(ctx, run); err != nil {
-			return err
-		}
-		return o.cleanUpUpgrade(ctx, run)
+		return errors.Join(o.restoreExtension(ctx, run), o.cleanUpUpgrade(ctx, run))
 	}
 	return operation.Definition{
 		Verb: v, Precheck: o.checkServerExtension, Confirmation: o.serverExtensionQuestion, RetryPoint: upgrade.RetryPoint, OnFail: cleanUp, OnCancel: cleanUp,
@@ -74,7 +72,11 @@ func (o *Operations) recordExtensionUpgrade(ctx context.Context, run *workflow.R
 	if !change.UpToDate {
 		return o.recordUpgradePlan(ctx, run)
 	}
-	run.Log(ctx, "%s", describeUnchanged(req))
+	if change.Summary != "" {
+		run.Warn(ctx, "%s", change.Summary)
+	} else {
+		run.Log(ctx, "%s", describeUnchanged(req))
+	}
 	return run.Set(ctx, upgradeKey, upgradePlan{UpToDate: true})
 }
 
@@ -94,20 +96,10 @@ func (o *Operations) withSavedExtension(check func(context.Context, operation.Re
 	return slices.Insert(steps, 0, workflow.Step{Name: "save the setting", Do: save})
 }
 
-// savedExtension is the stored state of an operation's change to the settings.
-type savedExtension struct {
-	Name     string `json:"name"`
-	From     string `json:"from,omitempty"` // IDs; "" for none
-	To       string `json:"to,omitempty"`
-	Complete bool   `json:"saved,omitempty"`
-}
-
-const savedExtensionKey = "extension"
-
 // saveExtension checks the change once more and saves it. It records the previous setting first, for restoreExtension.
 func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check func(context.Context, operation.Request) error) error {
-	var saved savedExtension
-	begun, err := run.Get(savedExtensionKey, &saved)
+	var saved operation.SavedExtension
+	begun, err := run.Get(operation.SavedExtensionKey, &saved)
 	if err != nil || saved.Complete {
 		return err
 	}
@@ -132,8 +124,8 @@ func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check
 		if err := check(ctx, req); err != nil {
 			return err
 		}
-		saved = savedExtension{Name: c.name, From: extensionID(c.from), To: extensionID(c.to)}
-		if err := run.Set(ctx, savedExtensionKey, saved); err != nil {
+		saved = operation.SavedExtension{Name: c.name, From: extensionID(c.from), To: extensionID(c.to)}
+		if err := run.Set(ctx, operation.SavedExtensionKey, saved); err != nil {
 			return err
 		}
 	}
@@ -141,17 +133,21 @@ func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check
 		return err
 	}
 	saved.Complete = true
-	return run.Set(ctx, savedExtensionKey, saved)
+	return run.Set(ctx, operation.SavedExtensionKey, saved)
 }
 
-// restoreExtension undoes saveExtension unless a node has become Ready with the change. Otherwise new nodes and automatic upgrades
-// would get an extension that may be faulty.
+// restoreExtension undoes saveExtension unless a node has finished booting with the change. Otherwise new nodes and automatic
+// upgrades would get an extension that may be faulty. For the same reason it never undoes a removal.
 func (o *Operations) restoreExtension(ctx context.Context, run *workflow.Run) error {
-	var saved savedExtension
-	if begun, err := run.Get(savedExtensionKey, &saved); err != nil || !begun {
+	var saved operation.SavedExtension
+	if begun, err := run.Get(operation.SavedExtensionKey, &saved); err != nil || !begun {
 		return err
 	}
-	proven, err := o.hasReadyNode(ctx, run)
+	if saved.To == "" {
+		saved.Complete = false // a retry saves it again, without the check that the extension is still there
+		return run.Set(ctx, operation.SavedExtensionKey, saved)
+	}
+	proven, err := o.HasProvenImage(ctx, run.ID())
 	if err != nil {
 		return err
 	}
@@ -161,10 +157,10 @@ func (o *Operations) restoreExtension(ctx context.Context, run *workflow.Run) er
 			return err
 		}
 	}
-	return run.Set(ctx, savedExtensionKey, nil)
+	return run.Set(ctx, operation.SavedExtensionKey, nil)
 }
 
-func (o *Operations) revertExtension(ctx context.Context, run *workflow.Run, saved savedExtension) error {
+func (o *Operations) revertExtension(ctx context.Context, run *workflow.Run, saved operation.SavedExtension) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || req.Cluster.ID != run.Operation().ClusterID {
 		return err
@@ -173,27 +169,6 @@ func (o *Operations) revertExtension(ctx context.Context, run *workflow.Run, sav
 	if err != nil || extensionID(c.from) != saved.To {
 		return err
 	}
-	run.Warn(ctx, "no node became Ready with the change: the previous setting is restored")
+	run.Warn(ctx, "no node finished booting with the change: the previous setting is restored")
 	return o.writeExtensionChange(ctx, run, c)
-}
-
-// hasReadyNode reports whether the operation, or an upgrade of its roll-out, has seen a node Ready after its reboot.
-func (o *Operations) hasReadyNode(ctx context.Context, run *workflow.Run) (bool, error) {
-	state, err := o.rollouts.State(ctx, run.ID())
-	if err != nil {
-		return false, err
-	}
-	ids := []string{run.ID()}
-	for _, n := range state.Nodes {
-		if n.OperationID != "" {
-			ids = append(ids, n.OperationID)
-		}
-	}
-	for _, id := range ids {
-		op, err := o.Store.Operation(ctx, id)
-		if err != nil || operation.HasReachedStep(op, "wait for etcd") {
-			return err == nil, err
-		}
-	}
-	return false, nil
 }

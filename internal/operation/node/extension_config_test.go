@@ -27,5 +27,15 @@ func TestAnExtensionIsRefusedUntilTheNodeWouldBootWithItsServiceConfig(t *testin
 
 		l.WaitSuccess(t, l.Start(t, verb.Apply, node, `{"mode": "staged", "yes": true}`).ID)
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.InstallServerExtension, node, options).ID), "agent.")
+
+		l.SetPatch(t, "agent-config", "machine: {}")
+		_, err := l.TryStart(t, verb.Apply.Kind, node, `{"yes": true}`)
+		operationtest.WantError(t, "a config that drops the document", err, "would never finish its next boot", "extension remove --server worker-1 agent")
+
+		// Another extension that does not fit keeps the node's image, but not the setting.
+		unfit := useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.14.0"))
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, node, options).ID), "stays as it is until its next upgrade, because worker-1 cannot run Talos")
+		wantSettings(t, l, node, unfit)
+		wantQuestionWith(t, l, verb.RemoveClusterExtension, "prod", options, "The image of worker-1 stays as it is")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -14,8 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// previewExtension describes what an extension's roll-out does to the node of req. A node that the change does not affect is left
-// alone, even if its image differs from the settings in another way.
+// previewExtension describes what an extension's roll-out does to the node of req.
 func (o *Operations) previewExtension(ctx context.Context, options any, req operation.Request) (rollout.Change, error) {
 	c, err := o.loadExtensionChange(ctx, operation.Request{Cluster: req.Cluster, Options: options})
 	if err != nil || c.isOverriddenBy(req.Server) {
@@ -32,18 +32,66 @@ func (o *Operations) previewServerExtension(ctx context.Context, req operation.R
 	return o.previewExtensionChange(ctx, c, req)
 }
 
+// previewExtensionChange leaves a node alone that the change does not affect, even if its image differs from the settings in another
+// way. It also leaves a node alone that cannot follow a removal now: the change is then UpToDate, and its Summary says why.
 func (o *Operations) previewExtensionChange(ctx context.Context, c extensionChange, req operation.Request) (rollout.Change, error) {
 	extensions := fleet.ExtensionsOf(req.Server, c.uses)
 	req.Extensions = &extensions
 	u, err := o.planUpgrade(ctx, req)
-	if err != nil || c.findID(u.PreviousOwn) == c.findID(u.ownIDs()) {
-		return rollout.Change{UpToDate: true}, err
+	if err != nil && u.BootID != "" { // the node answers, but the plan may have ended before it noted the extensions
+		b, err := o.BootInfo(ctx, req.Server)
+		if err != nil {
+			return rollout.Change{}, err
+		}
+		u.PreviousOwn = b.OwnExtensions
+	}
+
+	code := fleet.CauseOf(err).Code
+	unaffected := u.BootID != "" && c.findID(u.PreviousOwn) == c.findID(fleet.ExtensionIDs(extensions))
+	othersUnfit := len(extensions) > 0 && fleet.KindOf(err) == fleet.Refused && (code == fleet.CodeImage || code == fleet.CodeImageUnreachable)
+	switch {
+	case unaffected && code != fleet.CodeOtherTalos: // an image that waits for the reboot may have the extension
+		return rollout.Change{UpToDate: true}, nil
+	case c.isRemoval() && othersUnfit:
+		return postponedRemoval(req.Server, err.Error()), nil
+	case c.isRemoval() && c.scope == fleet.ScopeServer && code == fleet.CodeTalosUnreachable:
+		return postponedRemoval(req.Server, "it does not answer"), nil
+	case err != nil:
+		return rollout.Change{}, err
 	}
 	change := u.rolloutChange()
 	if u.otherSchematic {
 		change.Summary += " It also gets the schematic of its settings, which it does not run yet."
 	}
 	return change, nil
+}
+
+func postponedRemoval(s fleet.Server, why string) rollout.Change {
+	return rollout.Change{UpToDate: true, Summary: fmt.Sprintf("The image of %s stays as it is until its next upgrade, because %s.", s.Name, why)}
+}
+
+// collectPostponed returns the spec of an extension's roll-out, and a function that returns the summaries of the postponed removals
+// that its previews have found.
+func (o *Operations) collectPostponed() (spec rollout.Spec, postponed func() []string) {
+	var mu sync.Mutex
+	var found []string
+	spec = o.extensionRollout()
+	spec.Preview = func(ctx context.Context, options any, req operation.Request) (rollout.Change, error) {
+		change, err := o.previewExtension(ctx, options, req)
+		if change.UpToDate && change.Summary != "" {
+			mu.Lock()
+			defer mu.Unlock()
+			found = append(found, change.Summary)
+		}
+		return change, err
+	}
+	return spec, func() []string {
+		slices.Sort(found)
+		if more := len(found) - 1; more > 0 {
+			return []string{found[0], fmt.Sprintf("That holds for %s more.", rollout.FormatNodeCount(more))}
+		}
+		return found
+	}
 }
 
 // checkClusterExtension refuses a change that a server of the cluster cannot take, whether or not the roll-out includes it.
@@ -94,8 +142,9 @@ func (o *Operations) checkClusterHasExtension(ctx context.Context, req operation
 	if c.changesSetting() {
 		return nil
 	}
-	planned, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.extensionRollout())
-	if err != nil || len(planned)+len(unreachable) > 0 {
+	spec, postponed := o.collectPostponed()
+	planned, unreachable, err := o.rollouts.PlanNodes(ctx, req, spec)
+	if err != nil || len(planned)+len(unreachable)+len(postponed()) > 0 {
 		return err
 	}
 	missing := fleet.Errorf(fleet.NotFound, "cluster %s has no extension %s", req.Cluster.Name, c.name)
@@ -115,7 +164,8 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 		return q, err
 	}
 	title := strings.ReplaceAll(c.describe(), "%", "%%") + " %s of " + req.Cluster.Name + "?"
-	if q, err = o.rollouts.ConfirmationQuestion(ctx, req, o.extensionRollout(), title, o.addPodPreviews); err != nil {
+	spec, postponed := o.collectPostponed()
+	if q, err = o.rollouts.ConfirmationQuestion(ctx, req, spec, title, o.addPodPreviews); err != nil {
 		return q, err
 	}
 
@@ -123,7 +173,7 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 	switch {
 	case q.Text == "" && c.changesSetting():
 		notes = append(notes, "Only the setting changes, for servers that are installed later.")
-		if slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.IsNode() }) {
+		if len(postponed()) == 0 && slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.IsNode() }) {
 			notes = append(notes, q.Title)
 		}
 		q = fleet.Question{Title: c.describe() + " cluster " + req.Cluster.Name + "?", Answers: []string{req.Cluster.Name}}
@@ -131,6 +181,7 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 	case q.Text != "" && req.Options.(interface{ NodeSelector() string }).NodeSelector() != "":
 		notes = append(notes, "The setting is saved for the whole cluster: its other nodes follow it at their next upgrade.")
 	}
+	notes = append(notes, postponed()...)
 	var overriding []string
 	for _, s := range servers {
 		if c.isOverriddenBy(s) {
@@ -173,7 +224,7 @@ func (o *Operations) checkServerExtension(ctx context.Context, req operation.Req
 	switch {
 	case err != nil:
 		return err
-	case change.UpToDate && c.isRemoval() && !c.changesSetting():
+	case change.UpToDate && change.Summary == "" && c.isRemoval() && !c.changesSetting():
 		return fleet.Errorf(fleet.NotFound, "server %s has no extension %s", s.Name, c.name).WithHint("%s", listExtensionsHint())
 	case !s.IsNode() && !c.isRemoval():
 		return o.checkServerFits(ctx, req.Cluster, s, c, false)
@@ -190,7 +241,7 @@ func (o *Operations) serverExtensionQuestion(ctx context.Context, req operation.
 	}
 	change, err := o.previewServerExtension(ctx, req)
 	if err != nil || change.UpToDate && !c.changesSetting() {
-		return fleet.Question{Title: describeUnchanged(req)}, err
+		return fleet.Question{Title: cmp.Or(change.Summary, describeUnchanged(req))}, err
 	}
 
 	q = fleet.Question{Title: c.describe() + " server " + req.Server.Name + "?", Answers: []string{req.Server.Name}}
@@ -201,6 +252,10 @@ func (o *Operations) serverExtensionQuestion(ctx context.Context, req operation.
 			format = " It gets version %s of cluster %s instead."
 		}
 		q.Text += fmt.Sprintf(format, c.uses[i].Extension.Version, req.Cluster.Name)
+	}
+	if change.UpToDate && change.Summary != "" {
+		q.Text += " Only the setting changes." + req.Warn(change.Summary)
+		return q, nil
 	}
 	if change.UpToDate {
 		q.Text += " Only the setting changes: " + describeUnchanged(req) + "."

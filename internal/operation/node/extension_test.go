@@ -119,6 +119,8 @@ func TestAFaultyExtensionReachesOneNodeOnly(t *testing.T) {
 		}
 		wantRefusal(t, l, verb.InstallServerExtension, "worker-2", extensionOptions("hello"), "is busy with operation "+op.ID, "operation cancel")
 		wantRefusal(t, l, verb.InstallClusterExtension, "prod", extensionOptions("hello"), "", "")
+		wantRefusal(t, l, verb.Upgrade, "worker-2", keepVersion, "has not yet seen work on any node", "operation cancel "+op.ID)
+		operationtest.WantError(t, "an install", l.Ops.CheckExtensions(t.Context(), l.Server(t, "worker-2"), nil, "v1.14.1", []fleet.Extension{hello}), "has not yet seen work", "")
 
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "stop"); err != nil {
 			t.Fatal(err)
@@ -128,7 +130,12 @@ func TestAFaultyExtensionReachesOneNodeOnly(t *testing.T) {
 		operationtest.WantError(t, "a retry", l.Ops.Retry(t.Context(), "test", op.ID), "worker-1 got a new image first, and does not answer", "operation show")
 
 		first.SetFaults(func(f *world.Faults) { f.OwnExtensionsBreakBoot = false })
-		operationtest.Eventually(t, "the retry to be accepted", func() error { return l.Ops.Retry(t.Context(), "test", op.ID) })
+		wantWorkerImage(t, l, "v1.14.1", hello)
+		child := l.Children(t, op.ID)[0]
+		operationtest.WantError(t, "a retry while the node runs the image", l.Ops.Retry(t.Context(), "test", op.ID), "its upgrade has not succeeded", "operation retry "+child.ID)
+		l.Retry(t, child.ID)
+		l.WaitSuccess(t, child.ID)
+		l.Retry(t, op.ID)
 		l.WaitSuccess(t, op.ID)
 		wantInstalled(t, l, "worker-1", hello)
 		wantInstalled(t, l, "worker-2", hello)
@@ -172,6 +179,14 @@ func TestAStoppedOperationRestoresTheSettingUnlessANodeIsDone(t *testing.T) {
 		l.Retry(t, op.ID)
 		l.WaitSuccess(t, op.ID)
 		wantInstalled(t, l, "worker-1", v2)
+
+		// A removal is never undone. The server then follows its cluster.
+		op = l.Wait(t, l.StartAs(t, operationtest.CancelActor, verb.RemoveServerExtension, "worker-1", extensionOptions("hello")).ID, time.Minute)
+		l.WantLog(t, op, "extension "+v1.ID(), "server rollback worker-1")
+		wantSettings(t, l, "worker-1", v1)
+		l.Retry(t, op.ID)
+		l.WaitSuccess(t, op.ID)
+		wantInstalled(t, l, "worker-1", v1)
 	})
 }
 

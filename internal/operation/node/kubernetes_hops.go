@@ -110,6 +110,9 @@ func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Re
 
 // checkKubernetesBeforeTalos refuses a Talos target that needs a Kubernetes which the cluster's current Talos does not support.
 func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req operation.Request, needed string) error {
+	if err := o.checkExtensionsFitTarget(ctx, req); err != nil { // Kubernetes never goes back
+		return err
+	}
 	c := req.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).

@@ -115,7 +115,7 @@ func (o *Operations) checkSuccessorExtensions(ctx context.Context, c fleet.Clust
 		uses = append(uses, fleet.ExtensionUse{Scope: fleet.ScopeServer, OwnerID: s.ID, Extension: e})
 	}
 	err = o.CheckExtensions(ctx, s, nil, c.NextTalos(), fleet.ExtensionsOf(s, uses))
-	if fleet.CauseOf(err).Code != fleet.CodeImage { // other problems may be due to patches that it has yet to inherit
+	if code := fleet.CauseOf(err).Code; code != fleet.CodeImage && code != fleet.CodeBusy { // other problems may be due to patches that it has yet to inherit
 		return nil
 	}
 	return err

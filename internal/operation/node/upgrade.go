@@ -26,7 +26,7 @@ func (o *Operations) upgradeDefinition() operation.Definition {
 			bootStep := stepIndex(steps, "wait for Talos")
 			steps[bootStep].Do = o.waitForUpgradedBoot
 			steps = slices.Insert(steps, bootStep+1, workflow.Step{Name: "check the new Talos", Do: o.verifyUpgrade})
-			steps = slices.Insert(steps, stepIndex(steps, "wait for etcd")+1, workflow.Step{Name: "wait until it is kept", Do: o.waitForFallbackRemoval})
+			steps = slices.Insert(steps, stepIndex(steps, "wait for etcd")+1, workflow.Step{Name: operation.UpgradeKeptStep, Do: o.waitForFallbackRemoval})
 			if !options.MovesPods() {
 				steps[len(steps)-1].Do = o.waitForFallbackRemovalAndUncordon
 			}
@@ -63,7 +63,10 @@ func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.
 // checkUpgradeRequest refuses an upgrade that the node would reject or not survive.
 func (o *Operations) checkUpgradeRequest(ctx context.Context, req operation.Request) error {
 	u, err := o.planUpgrade(ctx, req)
-	if err != nil || u.UpToDate || req.Options.(verb.UpgradeOptions).LoseQuorum {
+	if err != nil || u.UpToDate {
+		return err
+	}
+	if err := o.CheckExtensionsProven(ctx, req.Server, u.Own); err != nil || req.Options.(verb.UpgradeOptions).LoseQuorum {
 		return err
 	}
 	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
@@ -137,6 +140,11 @@ func (o *Operations) recordUpgradePlan(ctx context.Context, run *workflow.Run) e
 		run.Log(ctx, "%s", u.upToDateMessage(req))
 		return run.Set(ctx, upgradeKey, u)
 	}
+	if run.Operation().ParentID == "" { // a roll-out may have begun while it waited for its confirmation
+		if err := o.CheckExtensionsProven(ctx, req.Server, u.Own); err != nil {
+			return err
+		}
+	}
 	if u.Schematic != "" && u.schematicYAML != "" {
 		if _, err := o.Factory.CreateSchematic(ctx, u.schematicYAML); err != nil {
 			return err
@@ -155,8 +163,8 @@ func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, 
 	if err != nil {
 		return "", nil, err
 	}
-	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", "wait until it is kept", "uncordon the node"}, op.Step) {
-		if b, err := o.BootInfo(ctx, s); err == nil && b.BootID != u.BootID && b.Tag == u.To && slices.Equal(b.OwnExtensions, u.ownIDs()) {
+	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", operation.UpgradeKeptStep, "uncordon the node"}, op.Step) {
+		if b, err := o.BootInfo(ctx, s); err == nil && u.isBooted(b) {
 			return "", nil, nil
 		}
 	}
@@ -176,9 +184,14 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	if err != nil || installer.OperationID != run.ID() || installer.hasEnded() && installer.WroteNothing {
 		return err
 	}
-	boot, err := o.BootID(ctx, s)
+	b, err := o.BootInfo(ctx, s)
+	added := strings.Join(subtract(installer.Own, b.OwnExtensions), ", ")
 	switch {
-	case err != nil || boot != installer.BootID:
+	case err != nil || b.BootID != installer.BootID:
+	case added != "" && !installer.hasEnded():
+		run.Warn(ctx, "the installer still runs, and cannot be stopped. %s runs extension %s from its next reboot on. To give that up when the installer has ended: %s", s.Name, added, fleet.Command("server rollback", s.Ref()))
+	case added != "":
+		run.Warn(ctx, "an image with extension %s is installed on %s, and runs from its next reboot on. To give that up: %s", added, s.Name, fleet.Command("server rollback", s.Ref()))
 	case !installer.hasEnded():
 		run.Warn(ctx, "the installer of Talos %s still runs, and cannot be stopped. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	default:

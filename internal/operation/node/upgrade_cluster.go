@@ -88,7 +88,8 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 func (o *Operations) upgradeRollout() rollout.Spec {
 	return rollout.Spec{
 		Verb: verb.Upgrade, CompareStep: "choose the nodes", InstallStep: "install Talos", UpToDateText: "run that Talos already", RecompareOnRetry: true, Preview: o.previewUpgrade,
-		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
+		RunsNewImage: o.runsNewImage,
+		Options:      func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
 	}
 }
 

@@ -8,8 +8,10 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/installer"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -33,8 +35,8 @@ func (o *Operations) chooseOwnExtensions(ctx context.Context, req operation.Requ
 func (o *Operations) checkOwnExtensions(ctx context.Context, req operation.Request, b *talos.BootInfo, u *upgradePlan) error {
 	s := req.Server
 	if removed := u.ownChanges.removed; len(removed) > 0 && req.Actor == fleet.PolicyActor {
-		return fleet.Errorf(fleet.Refused, "%s runs extension %s, which its settings lack, and a policy removes no extension: install or remove it first", s.Name, strings.Join(removed, ", ")).
-			WithCause(fleet.Cause{Code: fleet.CodeImage})
+		return fleet.Errorf(fleet.Refused, "%s runs extension %s, which its settings lack, and a policy removes no extension", s.Name, strings.Join(removed, ", ")).
+			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("install it again, or take it off the node: %s", fleet.Command("server upgrade", s.Ref(), "--to", verb.Current))
 	}
 	if u.FinalVersion != "" {
 		if err := o.CheckExtensionVersions(ctx, s, u.FinalVersion, u.Own); err != nil {
@@ -42,6 +44,42 @@ func (o *Operations) checkOwnExtensions(ctx context.Context, req operation.Reque
 		}
 	}
 	return o.CheckExtensions(ctx, s, b, u.To, u.Own)
+}
+
+// checkExtensionsFitTarget refuses the cluster's wanted Talos if an own extension of a selected node does not fit it.
+func (o *Operations) checkExtensionsFitTarget(ctx context.Context, req operation.Request) error {
+	servers, err := o.rollouts.SelectServers(ctx, req)
+	if err != nil {
+		return err
+	}
+	uses, err := o.Store.ExtensionUses(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range servers {
+		if machineconfig.IsOlder(req.Cluster.WantedTalos, s.TalosVersion) { // it is left alone
+			continue
+		}
+		if err := o.CheckExtensionVersions(ctx, s, req.Cluster.WantedTalos, fleet.ExtensionsOf(s, uses)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runsNewImage reports whether a node has booted the image of an upgrade.
+func (o *Operations) runsNewImage(ctx context.Context, upgrade fleet.Operation, s fleet.Server) (bool, error) {
+	u, err := o.upgradePlanOf(ctx, upgrade.ID)
+	if err != nil {
+		return false, err
+	}
+	b, err := o.BootInfo(ctx, s)
+	return err == nil && u.isBooted(b) && (u.Schematic == "" || b.Schematic == u.Schematic), err
+}
+
+// isBooted reports whether the node has rebooted into the planned version and own extensions.
+func (u *upgradePlan) isBooted(b talos.BootInfo) bool {
+	return b.BootID != u.BootID && b.Tag == u.To && slices.Equal(b.OwnExtensions, u.ownIDs())
 }
 
 func (u *upgradePlan) ownIDs() []string { return fleet.ExtensionIDs(u.Own) }

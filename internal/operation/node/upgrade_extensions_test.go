@@ -146,7 +146,7 @@ func checkRemoval(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 	dropExtension(t, l)
 	const wholeCluster = `{"talos": "current", "yes": true, "pods": "leave"}`
 	_, err := l.Ops.Start(t.Context(), fleet.PolicyActor, verb.UpgradeCluster.Kind, "prod", []byte(wholeCluster))
-	operationtest.WantError(t, "a policy", err, "a policy removes no extension", "")
+	operationtest.WantError(t, "a policy", err, "a policy removes no extension", "server upgrade worker-1 --to current")
 	if w := wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion); !strings.Contains(w, "Extension hello v1.0.0 is removed") {
 		t.Errorf("it warns: %q", w)
 	}
@@ -181,7 +181,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "is not of Talos v1.12.4", "leave out --to")
 		useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.6.0 < v1.14.0"))
 		refused("the last of two hops", verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "loseQuorum": true}`,
-			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove hello --server worker-1")
+			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove --server worker-1 hello")
 		status, err := l.Ops.PolicyStatus(t.Context(), l.ClusterRecord(t), fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}})
 		if err != nil || status.Talos != "v1.13.9" || !strings.Contains(status.Summary, "Talos v1.14.1 is held back: extension hello is for Talos") {
 			t.Errorf("a policy goes to %q: %s; %v", status.Talos, status.Summary, err)
@@ -230,6 +230,8 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 		operationtest.WantError(t, "kernel arguments need the call that pulls", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.13.9", big), "must pull the installer", "into its schematic")
 		l.SetPatch(t, "tpm", "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, tpm: {}}]}}}")
 		operationtest.WantError(t, "a key in the TPM", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.12.4", big), "disk keys in its TPM", "imager")
+		inSettings := []fleet.Extension{useExtension(t, l, "v1.0.0")}
+		operationtest.WantError(t, "the settings would add it to any image", l.Ops.CheckExtensions(t.Context(), s, nil, "v1.12.4", inSettings), "TPM", "remove it first: talos-manager extension remove --server worker-1 hello. Then build")
 	})
 }
 
@@ -268,10 +270,19 @@ func TestAnOlderTalosPullsItsOwnInstallerFromTheManager(t *testing.T) {
 			t.Error("the log has the secret name")
 		}
 
+		useExtension(t, l, "v1.0.1", managetest.ForTalos(t, ">= v1.6.0 < v1.13.0"))
+		wantRefusal(t, l, verb.UpgradeCluster, "prod", `{"talos": "v1.13.9", "kubernetes": "newest"}`, "cannot run Talos v1.13.9 with extension hello", "")
+		l.SetPatch(t, "old", "machine: {install: {extensions: [{image: example.com/old:v1}]}}")
+		operationtest.WantError(t, "extensions in the config", l.Ops.CheckExtensions(t.Context(), l.Server(t, "worker-1"), nil, "v1.7.7", []fleet.Extension{hello}), "machine.install.extensions", "schematic")
+		l.SetPatch(t, "old", "machine: {}")
+
 		useExtension(t, l, "v1.1.0")
 		wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion, "Extension hello v1.0.0 becomes v1.1.0.")
 		m.SetFaults(func(f *world.Faults) { f.OwnExtensionsBreakBoot = true })
 		l.WantFailure(t, l.Start(t, verb.Upgrade, "worker-1", keepVersion).ID, "to answer after its reboot", "the other Talos entry in the boot menu")
+
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.RemoveServerExtension, "worker-1", extensionOptions("hello")).ID), "stays as it is until its next upgrade, because it does not answer")
+		wantSettings(t, l, "worker-1")
 
 		l.ConfigServer.Close()
 		checkManagerUnreachable(t, l)

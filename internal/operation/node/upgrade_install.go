@@ -39,8 +39,8 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	name, done, err := o.pollInstallerPull(ctx, run, req, u)
 	switch {
 	case err != nil:
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run))
+		return operation.CountTransferFailure(ctx, run, fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
+			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run)))
 	case !done:
 		return workflow.Wait(req.Server.Name+" to fetch the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}

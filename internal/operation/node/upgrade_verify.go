@@ -35,6 +35,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 	if len(u.Own) > 0 { // Talos fails before it could roll back
 		return pause.WithHint("look at the server's screen. If it restarts again and again, it cannot start the image with your extensions, and the previous Talos is still on its disk. "+
 			"Choose the other Talos entry in the boot menu, never the one that resets it. When it is up, make that entry the default: %s. "+
+			"Do that before any retry or upgrade, which would overwrite the good entry. "+
 			"Without a screen, use the rescue system: see \"A node does not come back\" in docs/extensions.md. Both ways follow Talos' source, and are untested on real servers",
 			fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}

@@ -16,7 +16,7 @@ const (
 	firstNodeFailedNote = "It is the first node with a new image, so no other node follows until it works."
 )
 
-// isFirstWithImage reports whether n gets a new image that no node of the roll-out is done with.
+// isFirstWithImage reports whether n gets a new image that has not worked on any node yet.
 func (s *State) isFirstWithImage(n Node) bool {
 	return n.NewImage != "" && !slices.ContainsFunc(s.Nodes, func(o Node) bool { return o.NewImage == n.NewImage && o.Status == NodeDone })
 }
@@ -29,9 +29,9 @@ func (spec Spec) mayHaveNewImage(n Node, op fleet.Operation) bool {
 	return n.ImageFailed || n.NewImage != "" && operation.HasReachedStep(op, spec.InstallStep)
 }
 
-// checkFirstNodesAnswer refuses to retry a roll-out while a node that got a new image first is silent. The retry would leave it
-// out, and give the image to the next node.
-func (c *Controller) checkFirstNodesAnswer(ctx context.Context, rollout fleet.Operation, spec Spec, state State) error {
+// checkFirstNodes refuses to retry a roll-out while a node has failed with a new image, and is silent or still runs it. The retry
+// would leave that node out, and give the image to the next one.
+func (c *Controller) checkFirstNodes(ctx context.Context, rollout fleet.Operation, spec Spec, state State) error {
 	for _, n := range state.Nodes {
 		if n.OperationID == "" || !state.isFirstWithImage(n) {
 			continue
@@ -44,12 +44,20 @@ func (c *Controller) checkFirstNodesAnswer(ctx context.Context, rollout fleet.Op
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return err
 		}
-		if !spec.mayHaveNewImage(n, op) || !s.IsNode() || s.Assignment.ClusterID != rollout.ClusterID {
+		if op.State == fleet.Succeeded || !spec.mayHaveNewImage(n, op) || !s.IsNode() || s.Assignment.ClusterID != rollout.ClusterID {
 			continue
 		}
 		if _, err := c.ops.BootID(ctx, s); err != nil {
 			return fleet.Errorf(fleet.Refused, "%s got a new image first, and does not answer: other nodes could fail in the same way", s.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("bring it back first. See what stopped it: %s", fleet.Command("operation show", op.ID))
+		}
+		switch runs, err := spec.RunsNewImage(ctx, op, s); {
+		case err != nil:
+			return err
+		case runs:
+			return fleet.Errorf(fleet.Refused, "%s got a new image first, and its %s has not succeeded: other nodes could fail in the same way", s.Name, spec.Verb.Noun).
+				WithCause(fleet.Cause{Code: fleet.CodeImage}).
+				WithHint("finish that node first: %s. Or take it back to its previous image: %s", fleet.Command("operation retry", op.ID), fleet.Command("server rollback", s.Ref()))
 		}
 	}
 	return nil

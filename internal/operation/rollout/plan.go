@@ -321,7 +321,12 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 		return err
 	}
 	if len(unreachable) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name))
+		var args []string
+		if options, ok := req.Options.(verb.ExtensionOptions); ok {
+			ref, _ := options.Change()
+			args = append(args, ref)
+		}
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {

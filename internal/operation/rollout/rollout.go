@@ -30,6 +30,8 @@ type Spec struct {
 	UpToDateText     string // ends the sentence "The nodes of prod …" if no node needs anything
 	InstallStep      string // the step from which a node may have its Change.NewImage on the disk
 	RecompareOnRetry bool   // all nodes are compared again, because finished nodes then need nothing
+	// RunsNewImage reports whether a node has booted the Change.NewImage of its operation. It is required with InstallStep.
+	RunsNewImage func(ctx context.Context, child fleet.Operation, s fleet.Server) (bool, error)
 }
 
 // Steps returns a roll-out's two steps: the first chooses the nodes, and the second, named advanceStep, works through them.
@@ -50,7 +52,7 @@ func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Opera
 		if err != nil {
 			return "", nil, err
 		}
-		if err := c.checkFirstNodesAnswer(ctx, op, spec, state); err != nil {
+		if err := c.checkFirstNodes(ctx, op, spec, state); err != nil {
 			return "", nil, err
 		}
 		if err := c.ClearPauseAndStop(ctx, op.ID); err != nil {
