@@ -12,6 +12,7 @@ type Cluster struct {
 	Name                    string       `json:"name"`
 	Endpoint                string       `json:"endpoint" doc:"https://HOST:PORT of the Kubernetes API"`
 	EndpointNote            string       `json:"endpointNote,omitempty" doc:"a possible mistake in the endpoint; not in lists"`
+	SchematicNote           string       `json:"schematicNote,omitempty" doc:"names the upgrade for nodes whose images are unknown; only in the answer to a change of its schematic"`
 	TalosVersion            string       `json:"talosVersion" doc:"Talos version that its nodes run, or will run if the cluster is new"`
 	KubernetesVersion       string       `json:"kubernetesVersion" doc:"Kubernetes version that its nodes run, or will run if the cluster is new"`
 	WantedTalosVersion      string       `json:"wantedTalosVersion,omitempty" doc:"target Talos version, if it differs from the running one; new nodes get it"`

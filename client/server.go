@@ -99,7 +99,7 @@ type Assignment struct {
 	HostnameNote  string `json:"hostnameNote,omitempty" doc:"consequences of a node name that differs from the server's name at Hetzner"`
 	Config        *Ref   `json:"config,omitempty" doc:"absent: the cluster's"`
 	Schematic     *Ref   `json:"schematic,omitempty" doc:"absent: the cluster's"`
-	SchematicNote string `json:"schematicNote,omitempty" doc:"says that its node keeps extensions although the settings name no schematic; not in lists"`
+	SchematicNote string `json:"schematicNote,omitempty" doc:"why its node may not run the schematic of its settings, if upgrade does not say so; not in lists"`
 	PrivateIP     string `json:"privateIP,omitempty"`
 	InstallDisk   string `json:"installDisk,omitempty" doc:"WWID (eui.…, naa.…), serial:… or rule:…; absent: the only disk of 10 GB or more"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; absent: the policy of the cluster"`

@@ -59,7 +59,11 @@ func (a *api) updateCluster(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return a.clusterResponse(ctx, c)
+	out, err := a.clusterResponse(ctx, c)
+	if err == nil && in.Body.Schematic != nil {
+		out.Body.SchematicNote, err = a.Manager.Renderer.ClusterSchematicNote(ctx, c)
+	}
+	return out, err
 }
 
 func (a *api) replaceSecrets(ctx context.Context, in *struct {

@@ -126,7 +126,9 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 			return out, err
 		}
 		_, out.WantedTalosVersion = c.NodeTalosVersions(&s)
-		out.Assignment.SchematicNote = s.KeptSchematicNote(c)
+		if out.Assignment.SchematicNote, err = a.Manager.Renderer.SchematicNote(ctx, s); err != nil {
+			return out, err
+		}
 	}
 
 	if trial, active, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {

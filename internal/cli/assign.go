@@ -29,8 +29,9 @@ func (p *program) serverAssign() *cobra.Command {
 		Use: "assign SERVER...", Short: "Assign servers to a cluster, with their role, disk and config",
 		Long: `Assign servers to a cluster, with their role, disk and config. The machines do not change until you install them.
 
-A node that runs can get another schematic, config, patch, private address, EPHEMERAL disk or disk policy. The answer
-names the upgrade or the apply that brings the change to it.
+A node that runs can get another schematic, config or patch. The answer names the upgrade or the apply that brings the
+change to it. Its disk policy counts only for its next install. A worker can get its first private address, or one that
+it has already.
 
 A flag that you leave out changes nothing; an empty one clears the value. An empty --cluster takes servers out of their
 cluster; at a terminal, you confirm it for a running node by its name, or with --yes. Several servers can get the same

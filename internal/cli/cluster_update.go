@@ -46,6 +46,9 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
 			p.notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
+		if v.SchematicNote != "" {
+			p.notef("note: %s", v.SchematicNote)
+		}
 		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})

@@ -17,19 +17,52 @@ type NodeImage struct {
 	OwnExtensions  []string `json:"own,omitempty"`      // IDs, sorted
 	// Installer is the image that our last upgrade installed, without own extensions. No node reports it, so it may be "".
 	Installer string `json:"installer,omitempty"`
+	// Custom is set if the image is not from a factory, yet has extensions or is signed for secure boot.
+	Custom bool `json:"custom,omitempty"`
 }
 
-// ComesFrom reports whether the image may come from an installer, of whichever version. Unless we installed it, only the
-// schematic tells: an image that was built without the factory has none.
-func (i *NodeImage) ComesFrom(installer string) bool {
-	name := imageName(installer)
-	switch id := path.Base(name); {
-	case len(id) == len(VanillaSchematic):
-		return id == i.Schematic || id == i.PlainSchematic || i.Schematic != "" && i.PlainSchematic == ""
-	case i.Installer != "":
-		return name == imageName(i.Installer)
+// officialInstaller is the installer of Talos' releases. It has the content of VanillaSchematic.
+const officialInstaller = "ghcr.io/siderolabs/installer"
+
+// IsCustom reports whether a user may have built the image, so that no schematic describes it.
+func (i *NodeImage) IsCustom() bool {
+	return i.Custom || i.Installer != "" && installerSchematic(i.Installer) == ""
+}
+
+// KnownSchematic returns the plain schematic of the image, or "" if that is unknown. An image that was never seen is nil.
+func (i *NodeImage) KnownSchematic() string {
+	switch {
+	case i == nil || i.IsCustom():
+		return ""
+	case i.Schematic == "":
+		return VanillaSchematic
 	}
-	return i.Schematic == ""
+	return i.PlainSchematic
+}
+
+// ComesFrom reports whether the image comes from an installer, of whichever version, and whether that is known.
+func (i *NodeImage) ComesFrom(installer string) (same, known bool) {
+	id, running := installerSchematic(installer), i.KnownSchematic()
+	switch {
+	case id != "" && id == i.Schematic:
+		return true, true
+	case id != "" && running != "":
+		return id == running, true
+	case i.Installer != "":
+		return imageName(installer) == imageName(i.Installer), true
+	}
+	return false, false
+}
+
+// installerSchematic returns the ID of the schematic that an installer's name stands for, or "".
+func installerSchematic(installer string) string {
+	switch name := imageName(installer); {
+	case name == officialInstaller:
+		return VanillaSchematic
+	case len(path.Base(name)) == len(VanillaSchematic):
+		return path.Base(name)
+	}
+	return ""
 }
 
 // imageName returns an image reference without its tag and digest.
@@ -71,16 +104,13 @@ func CompareImage(seen *NodeImage, wanted WantedImage) (d ImageDrift) {
 	d.MissingOwn, d.ExtraOwn = difference(wanted.OwnExtensions, seen.OwnExtensions), difference(seen.OwnExtensions, wanted.OwnExtensions)
 
 	if wanted.Installer != "" {
-		if !seen.ComesFrom(wanted.Installer) {
+		if same, known := seen.ComesFrom(wanted.Installer); known && !same {
 			d.Installer = imageName(wanted.Installer)
 		}
 		return d
 	}
 
-	running := seen.PlainSchematic
-	if seen.Schematic == "" { // as far as we know, nothing was added to Talos
-		running = VanillaSchematic
-	}
+	running := seen.KnownSchematic()
 	if wanted.PlainSchematic != "" && running != "" && running != wanted.PlainSchematic {
 		d.Schematic, d.Missing = wanted.SchematicName, difference(wanted.Extensions, seen.Extensions)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // PendingUpgrade is the upgrade that gives nodes of one cluster the image of their settings. They keep their Talos versions.
@@ -12,12 +13,22 @@ type PendingUpgrade struct {
 	Nodes   []Server // each with an ImageDrift
 }
 
-// Command returns the command that starts the upgrade. A roll-out skips the nodes that have their image.
+// Command returns the command that starts the upgrade. It names the nodes, because others may differ from their settings too.
+// If they are too many for that, the roll-out's question lists them.
 func (u PendingUpgrade) Command() Remedy {
-	if len(u.Nodes) == 1 {
+	const maxRefs = 20
+	switch {
+	case len(u.Nodes) == 1:
 		return Command("server upgrade", u.Nodes[0].Ref(), "--to", "current")
+	case len(u.Nodes) > maxRefs:
+		return Command("cluster upgrade", u.Cluster, "--talos", "current")
 	}
-	return Command("cluster upgrade", u.Cluster, "--talos", "current")
+	var refs []string
+	for _, s := range u.Nodes {
+		refs = append(refs, s.Ref())
+	}
+	slices.SortFunc(refs, CompareNames)
+	return Command("cluster upgrade", u.Cluster, "--talos", "current", "--nodes", strings.Join(refs, ","))
 }
 
 // Text says what the nodes lack, without a full stop: "db-1, db-2 lack extension hello".
@@ -44,6 +55,7 @@ func (s *Server) KeptSchematicNote(c Cluster) string {
 	if s.Assignment.SchematicID != "" || c.SchematicID != "" || s.Image == nil || len(s.Image.Extensions) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("cluster %s has no schematic, so upgrades of %s keep the extensions that it runs (%s). To remove them, assign it an empty one: %s",
-		c.Name, s.Name, shortExtensionNames(s.Image.Extensions), Command("schematic create", "plain", "--yaml", "'customization: {}'").Command)
+	return fmt.Sprintf("cluster %s has no schematic, so upgrades of %s keep the extensions that it runs (%s). To remove them, assign it an empty one: %s. Then: %s",
+		c.Name, s.Name, shortExtensionNames(s.Image.Extensions), Command("schematic create", "plain", "--yaml", "'customization: {}'").Command,
+		Command("server assign", s.Ref(), "--schematic", "plain").Command)
 }

@@ -81,7 +81,9 @@ type Server struct {
 	DriftedFields int
 	DriftedSince  time.Time
 	// ConfigHash is the hash of the rendered machine config that the node was last seen to run. It is "" if it was never seen to run one.
-	ConfigHash    string
+	ConfigHash             string
+	ConfigHashWithoutImage string // of the same config without its installer image
+
 	PendingReboot PendingReboot
 	Observed      *Observed  // nil unless it is a node that has been queried
 	Image         *NodeImage // nil unless it is a node that has been queried

@@ -300,7 +300,7 @@ func (ac *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) err
 		if err != nil {
 			return err
 		}
-		if err := ac.m.Store.SetConfigDrift(ctx, n.ID, fields, rendered.Hash()); err != nil {
+		if err := ac.m.Store.SetConfigDrift(ctx, n.ID, fields, rendered.Hash(), rendered.HashWithoutImage()); err != nil {
 			return err
 		}
 	}

@@ -31,10 +31,22 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 		return reinstall("Kubernetes cannot rename node " + before.Hostname())
 	case to.InstallDisk != from.InstallDisk:
 		return reinstall("Talos cannot move to another disk")
+	case to.EphemeralDisk != from.EphemeralDisk:
+		return reinstall("Talos cannot move EPHEMERAL to another disk")
 	case to.Draft && !from.Draft:
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of cluster %s: with a draft, it would get no applies and no upgrades", before.Name, c.Name).
 			WithHint("save it without a draft. That changes nothing on the node yet")
-	case to.PrivateIP != from.PrivateIP && endpoint != nil && fleet.CanonicalAddress(from.PrivateIP) != "" && fleet.CanonicalAddress(endpoint.Hostname()) == fleet.CanonicalAddress(from.PrivateIP):
+	case fleet.CanonicalAddress(to.PrivateIP) == fleet.CanonicalAddress(from.PrivateIP):
+		return nil
+	case from.Role == fleet.ControlPlane && !c.BootstrappedAt.IsZero():
+		return fleet.Errorf(fleet.Refused, "server %s runs as a control plane of cluster %s: with another private address, the members of etcd could lose it", before.Name, c.Name).
+			WithHint("assign the address to another server, and replace this one with it: %s", fleet.Command("server replace", before.Ref(), "--with", "SERVER"))
+	case from.PrivateIP == "":
+		return nil
+	case before.Observed == nil || !slices.Contains(before.Observed.Addresses, to.PrivateIP):
+		// The key service and the approval of certificates trust the record at once, and the old address becomes free.
+		return reinstall("the manager knows it by its private address " + from.PrivateIP)
+	case endpoint != nil && fleet.CanonicalAddress(endpoint.Hostname()) == fleet.CanonicalAddress(from.PrivateIP):
 		return fleet.Errorf(fleet.Refused, "the private address %s of server %s is the endpoint of cluster %s: its nodes would lose the Kubernetes API", from.PrivateIP, before.Name, c.Name).
 			WithHint("move the endpoint first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
 	}
@@ -45,7 +57,7 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 func changedNodeFields(from, to fleet.Assignment) string {
 	changed := map[string]bool{
 		"config": from.ConfigID != to.ConfigID, "schematic": from.SchematicID != to.SchematicID, "private address": from.PrivateIP != to.PrivateIP,
-		"disk policy": from.DiskPolicy != to.DiskPolicy, "EPHEMERAL disk": from.EphemeralDisk != to.EphemeralDisk,
+		"disk policy": from.DiskPolicy != to.DiskPolicy,
 	}
 	maps.DeleteFunc(changed, func(_ string, differs bool) bool { return !differs })
 	return strings.Join(slices.Sorted(maps.Keys(changed)), ", ")

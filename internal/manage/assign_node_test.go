@@ -10,11 +10,14 @@ import (
 func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 	t.Parallel()
 	l, ctx := newLab(t), t.Context()
-	l.RentServers(t, "control-plane-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
 	l.AddCluster(t, "other")
 	ok(l.CreateCluster(ctx, "ada", client.NewCluster{Name: "prod", Endpoint: "https://10.0.1.1:6443"}))(t)
-	ok(l.Assign(ctx, "ada", "control-plane-1", client.AssignmentChange{Cluster: new("prod"), PrivateIP: new("10.0.1.1")}))(t)
+	plane := ok(l.Assign(ctx, "ada", "control-plane-1", client.AssignmentChange{Cluster: new("prod"), PrivateIP: new("10.0.1.1")}))(t)
 	l.SetServerState(t, "control-plane-1", fleet.Ready)
+	if err := l.Store.SetObserved(ctx, plane.ID, fleet.Observed{Addresses: []string{"10.0.1.2"}}); err != nil {
+		t.Fatal(err)
+	}
 
 	const leave = "talos-manager server leave control-plane-1"
 	for _, tc := range []struct {
@@ -26,6 +29,9 @@ func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 		{"another role", client.AssignmentChange{Role: new(client.Worker)}, "keeps the role", leave},
 		{"another name", client.AssignmentChange{Hostname: new("plane")}, "cannot rename", leave},
 		{"another disk", client.AssignmentChange{InstallDisk: new("serial:A")}, "another disk", leave},
+		{"another EPHEMERAL disk", client.AssignmentChange{EphemeralDisk: new("wwid:eui.2")}, "cannot move EPHEMERAL", leave},
+		{"an address that it does not have", client.AssignmentChange{PrivateIP: new("10.0.1.3")}, "knows it by its private address", leave},
+		{"no address", client.AssignmentChange{PrivateIP: new("")}, "knows it by its private address", leave},
 		{"a draft", client.AssignmentChange{DiskPolicy: new("wipe-all"), Draft: true}, "no applies", "without a draft"},
 		{"the endpoint's address", client.AssignmentChange{PrivateIP: new("10.0.1.2")}, "is the endpoint", "talos-manager cluster endpoint prod"},
 	} {
@@ -46,4 +52,18 @@ func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 	if got := l.LastEvent(t, "server.assign"); s.State != fleet.Ready || s.Assignment.DiskPolicy != fleet.WipeAll || got != "ada: node control-plane-1: disk policy saved" {
 		t.Errorf("it is %s with %+v; the event is %q", s.State, s.Assignment, got)
 	}
+
+	encrypt := client.AssignmentChange{Patch: new("{apiVersion: v1alpha1, kind: VolumeConfig, name: EPHEMERAL, encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}}")}
+	_, err = l.Assign(ctx, "ada", "control-plane-1", encrypt)
+	assertRefused(t, "a patch that the node would not survive", err, fleet.Invalid, "would not find its data", "--next-install")
+	encrypt.NextInstall = true
+	ok(l.Assign(ctx, "ada", "control-plane-1", encrypt))(t)
+
+	ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{Cluster: new("prod")}))(t)
+	l.SetServerState(t, "worker-1", fleet.Ready)
+	worker := ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{PrivateIP: new("10.0.1.4")}))(t) // its first
+	if err := l.Store.SetObserved(ctx, worker.ID, fleet.Observed{Addresses: []string{"10.0.1.5"}}); err != nil {
+		t.Fatal(err)
+	}
+	ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{PrivateIP: new("10.0.1.5")}))(t)
 }

@@ -202,7 +202,7 @@ func TestRecordsThatAreTiedToThisComputerAreFound(t *testing.T) {
 	const key = "keys: [{slot: 0, kms: {endpoint: 'https://keys.example.com'}}]"
 	check(kms, "", "KMS_LISTEN is set")
 	must(nil, s.SetState(ctx, server, fleet.Known, fleet.Ready))
-	must(nil, s.SetConfigDrift(ctx, server, 1, "hash"))
+	must(nil, s.SetConfigDrift(ctx, server, 1, "hash", "other hash"))
 	check(kms, "unapplied changes")
 	must(nil, s.SetVolumeConfig(ctx, server, []byte(key)))
 	check(kms, "kms keys in node tools")

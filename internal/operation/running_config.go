@@ -23,7 +23,7 @@ func (r *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, rendered
 	if err != nil {
 		return err
 	}
-	if err := r.Store.SetConfigDrift(ctx, s.ID, fields, rendered.Hash()); err != nil {
+	if err := r.Store.SetConfigDrift(ctx, s.ID, fields, rendered.Hash(), rendered.HashWithoutImage()); err != nil {
 		return err
 	}
 	volumes, err := patches.StableVolumeSettings(configs.running, configs.persistent)

@@ -10,11 +10,15 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// schematicLookupTimeout keeps a silent image factory from delaying the check of a node.
-const schematicLookupTimeout = 3 * time.Second
+// A silent image factory must not delay the checks of nodes.
+const (
+	schematicLookupTimeout = 3 * time.Second
+	schematicLookupPause   = time.Minute // after a failure
+)
 
 // RecordImage stores the image that a node reports, and its drift. If the image names no installer, the recorded one stays as
 // long as the schematic does.
@@ -55,18 +59,24 @@ func (r *Renderer) lookUpSchematic(ctx context.Context, id string) (imagefactory
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, schematicLookupTimeout)
+	if next := r.nextSchematicLookup.Load(); next != nil && time.Now().Before(*next) {
+		return imagefactory.PlainSchematic{}, nil
+	}
+	lookupCtx, cancel := context.WithTimeout(ctx, schematicLookupTimeout)
 	defer cancel()
-	plain, err := r.Factory.FetchPlain(ctx, id)
-	if fleet.KindOf(err) == fleet.NotFound { // the image is from another factory
+	plain, err := r.Factory.FetchPlain(lookupCtx, id)
+	switch {
+	case fleet.KindOf(err) == fleet.NotFound: // the image is from another factory
 		plain.ID = id
+	case ctx.Err() == nil && (lookupCtx.Err() != nil || fleet.KindOf(err) == fleet.Unavailable):
+		r.nextSchematicLookup.Store(new(time.Now().Add(schematicLookupPause)))
 	}
 	return plain, nil
 }
 
 // RecordImageDrift compares the recorded images of nodes with the settings, and stores the results that have changed.
 func (r *Renderer) RecordImageDrift(ctx context.Context, nodes []fleet.Server) error {
-	compare, err := r.newImageComparer(ctx)
+	compare, err := r.newImageComparer(ctx, nodes)
 	if err != nil {
 		return err
 	}
@@ -85,7 +95,7 @@ func (r *Renderer) RecordImageDrift(ctx context.Context, nodes []fleet.Server) e
 
 // PendingUpgrades compares the recorded images of nodes with the settings, and returns an upgrade for each cluster that needs one.
 func (r *Renderer) PendingUpgrades(ctx context.Context, nodes []fleet.Server) ([]fleet.PendingUpgrade, error) {
-	compare, err := r.newImageComparer(ctx)
+	compare, err := r.newImageComparer(ctx, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -94,18 +104,28 @@ func (r *Renderer) PendingUpgrades(ctx context.Context, nodes []fleet.Server) ([
 
 // imageComparer holds the settings that decide the images of all nodes.
 type imageComparer struct {
-	snap        *snapshot
-	usesByOwner map[string][]fleet.ExtensionUse
+	snap         *snapshot
+	extensionsOf func(fleet.Server) []fleet.Extension
 }
 
-func (r *Renderer) newImageComparer(ctx context.Context) (c imageComparer, err error) {
+// newImageComparer reads the own extensions of all nodes, unless nodes holds only one.
+func (r *Renderer) newImageComparer(ctx context.Context, nodes []fleet.Server) (c imageComparer, err error) {
 	if c.snap, _, err = r.currentSnapshot(ctx); err != nil {
 		return c, err
 	}
+	if len(nodes) == 1 {
+		own, err := r.Store.ExtensionsOf(ctx, nodes[0])
+		c.extensionsOf = func(fleet.Server) []fleet.Extension { return own }
+		return c, err
+	}
+
 	uses, err := r.Store.ExtensionUses(ctx)
-	c.usesByOwner = map[string][]fleet.ExtensionUse{}
+	byOwner := map[string][]fleet.ExtensionUse{}
 	for _, u := range uses {
-		c.usesByOwner[u.OwnerID] = append(c.usesByOwner[u.OwnerID], u)
+		byOwner[u.OwnerID] = append(byOwner[u.OwnerID], u)
+	}
+	c.extensionsOf = func(s fleet.Server) []fleet.Extension {
+		return fleet.ExtensionsOf(s, slices.Concat(byOwner[s.Assignment.ClusterID], byOwner[s.ID]))
 	}
 	return c, err
 }
@@ -116,12 +136,12 @@ func (c imageComparer) drift(s fleet.Server) fleet.ImageDrift {
 		return fleet.ImageDrift{}
 	}
 
-	var wanted fleet.WantedImage
-	for _, e := range fleet.ExtensionsOf(s, slices.Concat(c.usesByOwner[cluster.ID], c.usesByOwner[s.ID])) {
-		wanted.OwnExtensions = append(wanted.OwnExtensions, e.ID())
-	}
-	wanted.Installer = c.snap.contents(fleet.ScopeConfig, cmp.Or(s.Assignment.ConfigID, cluster.ConfigID)).InstallImage
-	if id := cmp.Or(s.Assignment.SchematicID, cluster.SchematicID); id != "" {
+	wanted := fleet.WantedImage{OwnExtensions: fleet.ExtensionIDs(c.extensionsOf(s))}
+	if installer := c.snap.configOf(s, cluster).InstallImage; installer != "" {
+		if _, version := machineconfig.SplitImageVersion(installer); version != "" { // an upgrade refuses it otherwise
+			wanted.Installer = installer
+		}
+	} else if id := cmp.Or(s.Assignment.SchematicID, cluster.SchematicID); id != "" {
 		plain := c.snap.schematicIDs[id].plain
 		wanted.SchematicName, wanted.PlainSchematic, wanted.Extensions = c.snap.Schematics[id].Name, plain.ID, plain.Extensions
 	}
@@ -145,11 +165,11 @@ func (c imageComparer) pendingUpgrades(nodes []fleet.Server) (all []fleet.Pendin
 // pendingUpgrades returns the upgrades that the trial's nodes need after the change. If the nodes were queried, it reads their
 // images again, and includes the upgrades that they needed before.
 func (t *Trial) pendingUpgrades(ctx context.Context, queried bool) ([]fleet.PendingUpgrade, error) {
-	before, err := t.owner.Renderer.newImageComparer(ctx)
+	before, err := t.owner.Renderer.newImageComparer(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	after := imageComparer{t.after, before.usesByOwner}
+	after := imageComparer{t.after, before.extensionsOf}
 
 	var nodes []fleet.Server
 	for _, s := range t.servers {

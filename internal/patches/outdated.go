@@ -9,13 +9,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Hash returns the hex SHA-256 of the config's text without its installer image, which an apply never changes.
-func (c ServerConfig) Hash() string {
+// Hash returns the hex SHA-256 of the config's text.
+func (c ServerConfig) Hash() string { return hashText(c.YAML) }
+
+// HashWithoutImage is like Hash, but leaves out the installer image, which an apply never changes.
+func (c ServerConfig) HashWithoutImage() string {
 	return hashText(bytes.ReplaceAll(c.YAML, []byte(c.Input.InstallImage), nil))
 }
 
-// hasHash also accepts the hash of the whole text, which earlier releases stored.
-func (c ServerConfig) hasHash(hash string) bool { return hash == c.Hash() || hash == hashText(c.YAML) }
+// runsOn reports whether a node was last seen to run the config. Earlier releases record only its Hash.
+func (c ServerConfig) runsOn(s fleet.Server) bool {
+	return s.ConfigHash == c.Hash() || s.ConfigHashWithoutImage == c.HashWithoutImage()
+}
 
 func hashText(text []byte) string {
 	sum := sha256.Sum256(text)
@@ -53,7 +58,7 @@ func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) (out Outdated
 	}
 	for i, outcome := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
 		s := nodes[i]
-		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.hasHash(s.ConfigHash) {
+		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.runsOn(s) {
 			out.Configs = append(out.Configs, s)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
@@ -29,6 +31,8 @@ type Renderer struct {
 
 	// fingerprintKey is the key for the fingerprints of secrets in plans, which reveal only whether two secrets are equal.
 	fingerprintKey []byte
+
+	nextSchematicLookup atomic.Pointer[time.Time] // set when the image factory has not answered
 
 	mu     sync.Mutex
 	cached *snapshot

@@ -37,16 +37,18 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	return errors.Join(r.Operations.Renderer.RecordImageDrift(ctx, servers), r.compareConfigs(ctx, servers, r.claimComparisonIfDue))
 }
 
-// compareDriftedConfigs compares the nodes of a cluster that are recorded as drifted or as waiting for a reboot.
+// compareDriftedConfigs compares the nodes of a cluster that are recorded as drifted or as waiting for a reboot. Nodes that only
+// lack their image come last, because a round compares a limited number.
 func (r *Reconciler) compareDriftedConfigs(ctx context.Context, clusterID string) error {
 	var servers []fleet.Server
-	for _, problem := range []fleet.ServerProblem{fleet.ProblemConfig, fleet.ProblemReboot} {
-		found, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, Problem: problem, Limit: maxComparesPerRound})
+	for _, filter := range []store.ServerFilter{{ConfigDiffers: true}, {Problem: fleet.ProblemReboot}, {Problem: fleet.ProblemConfig}} {
+		filter.ClusterID, filter.Limit = clusterID, maxComparesPerRound
+		found, err := r.Store.Servers(ctx, filter)
 		if err != nil {
 			return err
 		}
 		servers = append(servers, slices.DeleteFunc(found, func(s fleet.Server) bool {
-			return problem == fleet.ProblemReboot && (s.DriftedFields > 0 || !s.ImageDrift.IsZero())
+			return slices.ContainsFunc(servers, func(earlier fleet.Server) bool { return earlier.ID == s.ID })
 		})...)
 	}
 	return r.compareConfigs(ctx, servers, func(fleet.Server, patches.ServerConfig) bool { return true })

@@ -39,7 +39,7 @@ func TestLookingRefreshesTheCausesOnce(t *testing.T) {
 		}
 
 		worker := l.server(t, "worker-1")
-		must(t, l.Store.SetConfigDrift(t.Context(), worker.ID, 3, ""))
+		must(t, l.Store.SetConfigDrift(t.Context(), worker.ID, 3, "", ""))
 		must(t, l.Store.SetStateWithReason(t.Context(), l.server(t, "control-plane-2").ID, fleet.Ready, fleet.Unhealthy, "it is outdated"))
 		must(t, l.Store.UpdateFaults(t.Context(), l.cluster.ID, []fleet.Fault{{Check: fleet.FaultEndpoint, Since: time.Now()}}, nil, nil))
 		if all := l.causes(); len(all) != 3 {

@@ -56,6 +56,7 @@ func serverColumns(v *fleet.Server) columns {
 		{"talos_version", &v.TalosVersion},
 		{"kubernetes_version", &v.KubernetesVersion},
 		{"runs", &v.ConfigHash},
+		{"runs_without_image", &v.ConfigHashWithoutImage},
 		{stateSinceSQL, timeAdapter{&v.StateSince}},
 		{stateReasonSQL, &v.StateReason},
 		{ifNodeSQL("differs", "0"), &v.DriftedFields},
@@ -95,6 +96,7 @@ type ServerFilter struct {
 	Location       string
 	Architecture   fleet.Architecture
 	Problem        fleet.ServerProblem
+	ConfigDiffers  bool // only nodes whose machine config differs; fleet.ProblemConfig includes their images
 	States         []fleet.State
 	Condition      *ConditionFilter
 	Search         string // substring of name, hostname, address, product, location or provider ID; case is ignored
@@ -141,6 +143,9 @@ func (o ServerFilter) filter() filter {
 	}
 	if o.Problem != "" {
 		f.and(problemSQL(o.Problem))
+	}
+	if o.ConfigDiffers {
+		f.and(`differs > 0 AND ` + isNodeSQL)
 	}
 	if o.Search != "" {
 		f.and(searchTextSQL+` LIKE $? ESCAPE '!'`, containsPattern(o.Search))
@@ -254,7 +259,7 @@ func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes strin
 // SetInstalled records what an install wrote on a server, and clears what was known about its previous node.
 func (s *Store) SetInstalled(ctx context.Context, id string, install fleet.InstallRecord) error {
 	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '', image = '', image_drift = '' WHERE id = $1`, id, mustJSON(install)))
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', runs_without_image = '', waits = '', config_form = '', volumes = NULL, observed = '', image = '', image_drift = '' WHERE id = $1`, id, mustJSON(install)))
 		t.markChanged("servers", id) // the config of a self-installing server names the disk
 		if err := requireRow(n, err, "server", id); err != nil {
 			return err

@@ -19,7 +19,7 @@ import (
 
 const (
 	upgradeWorker  = "talos-manager server upgrade worker-1 --to current"
-	upgradeCluster = "talos-manager cluster upgrade prod --talos current"
+	upgradeCluster = "talos-manager cluster upgrade prod --talos current --nodes control-plane-1,worker-1"
 )
 
 // The nodes are installed, so that their schematics have the talos.config argument.
@@ -45,9 +45,13 @@ func TestNodesThatLackTheirImageAreShownUntilTheUpgrade(t *testing.T) {
 		}
 		wantPendingUpgrade(t, l, "", "")
 
+		_, err := l.Manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{PrivateIP: new("10.0.1.2")})
+		operationtest.WantError(t, "a control plane's address", err, "members of etcd", "server replace control-plane-1")
+
 		checkOwnSchematic(t, l)
 		checkClusterSchematic(t, l)
 		checkConfigInstaller(t, l)
+		checkUnknownInstaller(t, l)
 
 		hello := managetest.AddExtension(t, l.Manager, "hello", "v1.0.0")
 		if err := l.Store.SetExtension(t.Context(), fleet.ScopeServer, l.ServerID(t, "worker-1"), hello.Digest); err != nil {
@@ -90,6 +94,49 @@ func checkConfigInstaller(t *testing.T, l *operationtest.Lab) {
 
 	upgradeWorkerImage(t, l)
 	wantPendingUpgrade(t, l, "", "")
+}
+
+func checkUnknownInstaller(t *testing.T, l *operationtest.Lab) {
+	version := l.TalosVersion(t, "worker-1")
+	useInstaller := func(name, tag string) {
+		config := fleet.Config{Name: name, Contents: fleet.Contents{InstallImage: "registry.example.com/" + name + "/installer:" + tag}}
+		managetest.OK(l.Manager.SaveConfig(t.Context(), "test", config))(t)
+		assignWorker(t, l, client.AssignmentChange{Config: &name, Schematic: new("gpu")})
+	}
+	useInstaller("unversioned", "latest")
+	wantPendingUpgrade(t, l, "", "")
+
+	l.WaitSuccess(t, l.Start(t, verb.Rollback, "worker-1", `{"yes": true}`).ID) // forgets the installer
+	useInstaller("mirror", version)
+	wantPendingUpgrade(t, l, "", "")
+	wantSchematicNote(t, l, "config mirror names an installer, which replaces the schematic")
+	for _, c := range []struct {
+		to      string
+		reboots bool
+	}{{version, false}, {verb.Current, true}, {verb.Current, false}} {
+		before := managetest.OK(l.Ops.BootInfo(t.Context(), l.Server(t, "worker-1")))(t)
+		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "to": "`+c.to+`"}`).ID)
+		if after := managetest.OK(l.Ops.BootInfo(t.Context(), l.Server(t, "worker-1")))(t); (after.BootID != before.BootID) != c.reboots {
+			t.Errorf("upgrade to %s: want a reboot: %t", c.to, c.reboots)
+		}
+	}
+
+	assignWorker(t, l, client.AssignmentChange{Config: new("")})
+	wantPendingUpgrade(t, l, "", "")
+	wantSchematicNote(t, l, upgradeWorker)
+	assignWorker(t, l, client.AssignmentChange{Schematic: new("")})
+	c := managetest.OK(l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: new("gpu")}))(t)
+	if note := managetest.OK(l.Manager.Renderer.ClusterSchematicNote(t.Context(), c))(t); !strings.HasSuffix(note, upgradeWorker) {
+		t.Errorf("the cluster's note is %q", note)
+	}
+	managetest.OK(l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: new("")}))(t)
+}
+
+func wantSchematicNote(t *testing.T, l *operationtest.Lab, suffix string) {
+	t.Helper()
+	if note := managetest.OK(l.Manager.Renderer.SchematicNote(t.Context(), l.Server(t, "worker-1")))(t); !strings.HasSuffix(note, suffix) {
+		t.Errorf("the note is %q, want %q", note, suffix)
+	}
 }
 
 func assignWorker(t *testing.T, l *operationtest.Lab, change client.AssignmentChange) {

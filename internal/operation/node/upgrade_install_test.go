@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -105,6 +108,13 @@ func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "image": "`+own+`"}`).ID), "with "+own, "it runs Talos v1.14.1")
 	m := l.Machine(t, "worker-1")
 	m.SetFaults(func(f *world.Faults) { f.SecureBoot = true })
+	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true, "pods": "leave"}`) // the node reports secure boot from now on
+	gpu := manage.SchematicEdit{Name: "gpu", Parts: &fleet.Customization{Extensions: []string{"i915"}}}
+	managetest.OK(l.Manager.CreateSchematic(t.Context(), "test", gpu))(t)
+	assignWorker(t, l, client.AssignmentChange{Schematic: &gpu.Name})
+	_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "current"}`))
+	operationtest.WantError(t, "the factory's image in place of a self-signed one", err, "may reject the factory's signature", "--image IMAGE")
+	assignWorker(t, l, client.AssignmentChange{Schematic: new("")})
 	downgradeWorker(t, l)
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID), "metal-installer-secureboot/", "it runs Talos v1.14.1")
 	downgradeWorker(t, l)

@@ -44,6 +44,7 @@ type upgradePlan struct {
 	PreviousOwn  []string           `json:"ownBefore,omitempty"` // IDs
 
 	otherSchematic bool // the node does not run the schematic of Base, or that is unknown
+	mustBeSure     bool // the user asked for the image of the settings, so an unknown installer does not count as that
 	ownChanges     ownExtensionChanges
 	warnings       []error // about its machine config under the new Talos
 	schematicYAML  string  // in the form that the factory accepts
@@ -70,7 +71,8 @@ func (u *upgradePlan) upToDateMessage(req operation.Request) string {
 
 // planUpgrade decides what a node is upgraded to, and refuses what it would reject or not survive. It changes nothing.
 func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u upgradePlan, err error) {
-	if options, ok := req.Options.(verb.ExtensionOptions); ok {
+	options, forExtension := req.Options.(verb.ExtensionOptions)
+	if forExtension {
 		req.Kind, req.Options = verb.Upgrade.Kind, options.NodeOptions()
 	}
 	s := req.Server
@@ -83,6 +85,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 	}
 
 	u = upgradePlan{BootID: b.BootID, From: b.Tag, Extensions: b.Extensions, KernelArgs: b.ConfigKernelArgs}
+	u.mustBeSure = req.Options.(verb.UpgradeOptions).To == verb.Current && !forExtension && req.Extensions == nil
 	if err := o.chooseVersion(ctx, req, &u); err != nil {
 		return u, err
 	}
@@ -140,7 +143,7 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 // chooseVersion picks the Talos to install: the requested one, else the next on the way to the cluster's target, else the newest.
 func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u *upgradePlan) error {
 	options := req.Options.(verb.UpgradeOptions)
-	_, tag := splitImageVersion(options.Image)
+	_, tag := machineconfig.SplitImageVersion(options.Image)
 	if options.To == verb.Current {
 		if u.To = u.From; tag != "" && machineconfig.NormalizeVersion(tag) != machineconfig.NormalizeVersion(u.From) {
 			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --to, or name an image of that version")
@@ -192,23 +195,10 @@ func normalizeRelease(version, flag string) (string, error) {
 	return version, nil
 }
 
-// splitImageVersion splits an image reference into its name and its tag. The tag is "" unless it is a version.
-func splitImageVersion(image string) (name, version string) {
-	name, _, _ = strings.Cut(image, "@")
-	i := strings.LastIndex(name, ":")
-	if i <= strings.LastIndex(name, "/") { // no colon, or only the one before a port
-		return name, ""
-	}
-	if name, version = name[:i], name[i+1:]; !machineconfig.IsOlder("v0.0.1", version) {
-		version = ""
-	}
-	return name, version
-}
-
 // chooseImage picks the installer image. It uses the schematic of the settings or, if they have none, the node's current schematic.
 func (o *Operations) chooseImage(ctx context.Context, req operation.Request, bootInfo *talos.BootInfo, u *upgradePlan) error {
 	if u.Image = req.Options.(verb.UpgradeOptions).Image; u.Image != "" {
-		if name, _ := splitImageVersion(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // the name is an image factory schematic ID
+		if name, _ := machineconfig.SplitImageVersion(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // the name is an image factory schematic ID
 			u.Schematic = path.Base(name)
 		}
 		u.UpToDate = u.Schematic != "" && u.Schematic == bootInfo.Schematic
@@ -221,16 +211,14 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 		return err
 	}
 	if configured := cfg.Config.InstallImage; configured != "" {
-		name, tag := splitImageVersion(configured)
+		name, tag := machineconfig.SplitImageVersion(configured)
 		if tag == "" {
 			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
 				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"))
 		}
-		running := bootInfo.Image()
-		if s.Image != nil && s.Image.Schematic == running.Schematic { // the record also knows which installer we used
-			running = *s.Image
-		}
-		u.Image, u.UpToDate = name+":"+u.To, running.ComesFrom(configured)
+		running := runningImage(s, bootInfo)
+		same, _ := running.ComesFrom(configured)
+		u.Image, u.UpToDate = name+":"+u.To, same || running.Installer == "" && !u.mustBeSure
 		return nil
 	}
 
@@ -266,8 +254,27 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 	u.Image = o.Factory.InstallerImage(u.Schematic, u.To, cmp.Or(bootInfo.Platform, "metal"))
 	if bootInfo.SecureBoot {
 		u.Image = strings.Replace(u.Image, "installer/", "installer-secureboot/", 1)
+		return checkFactoryKeysFit(s, runningImage(s, bootInfo), u)
 	}
 	return nil
+}
+
+// runningImage returns the image of a node's boot. The record of it also knows which installer we used.
+func runningImage(s fleet.Server, bootInfo *talos.BootInfo) *fleet.NodeImage {
+	if s.Image != nil && s.Image.Schematic == bootInfo.Schematic && s.Image.Custom == bootInfo.Image().Custom {
+		return s.Image
+	}
+	return new(bootInfo.Image())
+}
+
+// checkFactoryKeysFit refuses to install the factory's image on a secure-boot node whose firmware may trust other keys only.
+func checkFactoryKeysFit(s fleet.Server, running *fleet.NodeImage, u *upgradePlan) error {
+	if !running.IsCustom() || u.UpToDate && u.From == u.To {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "%s uses secure boot with an image that is not the image factory's: its firmware may reject the factory's signature", s.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).
+		WithHint("name an installer that is signed with its keys: %s. The factory's is %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"), u.Image)
 }
 
 // runningCustomization returns the customization of the node's running image, without its talos.config argument. If that is

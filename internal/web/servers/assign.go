@@ -44,10 +44,10 @@ func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
 	}
 	switch {
 	case f.IsNode():
-		d.Summary = "Only its record changes. The node gets a schematic by an upgrade, and everything else when you apply the settings."
+		d.Summary = "Only its record changes. The node gets a schematic by an upgrade, and a config or patch when you apply the settings."
 		d.Fields = configAndSchematicFields(f)
 		d.Steps[1] = "Its page then offers the upgrade or the apply."
-		d.Refusals = []string{"A node keeps its cluster, role, name and install disk. Only a new install changes them."}
+		d.Refusals = []string{"A node keeps its cluster, role, name and disks. Only a new install changes them.", "A control plane keeps its private address. A worker can get its first, or one that it has already."}
 	case len(f.Clusters) == 0:
 		d.Problem = "There is no cluster yet. Install Talos to create the first one."
 	}
@@ -187,12 +187,12 @@ func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 
 // redirectAssignedNode leads to the page with the buttons that bring a new assignment to a running node.
 func (s *Site) redirectAssignedNode(w http.ResponseWriter, r *http.Request, v fleet.Server) error {
-	c, err := s.Store.Cluster(r.Context(), v.Assignment.ClusterID)
+	note, err := s.Manager.Renderer.SchematicNote(r.Context(), v)
 	if err != nil {
 		return err
 	}
 	text := "Saved the assignment of " + v.Name + ". The node has not changed"
-	if note := v.KeptSchematicNote(c); note != "" {
+	if note != "" {
 		text += ". " + page.Capitalize(note)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID+"/config", text)

@@ -396,12 +396,10 @@ func moreAssignFields(f assignForm) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if len(f.Facts.Disks) == 0 {
-			if !f.IsNode() {
-				templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave this empty to choose when you install."}).Render(ctx, templ_7745c5c3_Buffer)
-				if templ_7745c5c3_Err != nil {
-					return templ_7745c5c3_Err
-				}
+		if !f.IsNode() && len(f.Facts.Disks) == 0 {
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "assign", Name: "installDisk", Label: "Install disk", Value: f.Assignment.InstallDisk, Placeholder: "eui.…, naa.…, serial:… or rule:…", Hint: "Leave this empty to choose when you install."}).Render(ctx, templ_7745c5c3_Buffer)
+			if templ_7745c5c3_Err != nil {
+				return templ_7745c5c3_Err
 			}
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, " ")
 			if templ_7745c5c3_Err != nil {
@@ -411,7 +409,7 @@ func moreAssignFields(f assignForm) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else {
+		} else if !f.IsNode() {
 			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "assign", Name: "ephemeralDisk", Label: "EPHEMERAL disk", Value: f.Assignment.EphemeralDisk, Options: ephemeralOptions(f.Server), Hint: "Disk for the data of containers. Partitions with the labels of Talos on another disk are kept and used."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

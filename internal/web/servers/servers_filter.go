@@ -55,7 +55,7 @@ func problemOptions() []page.Option {
 		{Value: string(fleet.ProblemUUID), Name: "Bad UUID"},
 		{Value: string(fleet.ProblemGone), Name: "Missing or cancelled"},
 		{Value: string(fleet.ProblemDraft), Name: "Draft"},
-		{Value: string(fleet.ProblemConfig), Name: "Runs another config"},
+		{Value: string(fleet.ProblemConfig), Name: "Runs another config or image"},
 		{Value: string(fleet.ProblemReboot), Name: "Settings wait for a reboot"},
 	}
 }
