@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,8 @@ import (
 type waitFlags struct {
 	wait    bool
 	timeout time.Duration
-	single  bool // JSON output is one operation instead of a list
+	since   time.Time // the start of the timeout, if the command has waited before its operations began
+	single  bool      // JSON output is one operation instead of a list
 }
 
 func (w *waitFlags) addFlags(cmd *cobra.Command) {
@@ -202,7 +204,7 @@ func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watc
 	}
 	if w.timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, w.timeout, &waitTimeoutError{w.timeout, ops})
+		ctx, cancel = context.WithDeadlineCause(ctx, cmp.Or(w.since, time.Now()).Add(w.timeout), &waitTimeoutError{w.timeout, ops})
 		defer cancel()
 	}
 	problems := []error{p.watchOperations(ctx, c, ops)}

@@ -110,19 +110,19 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 	if err := p.confirmOperations(ctx, c, v, refs, options); err != nil {
 		return err
 	}
+	w.since = time.Now()
 	return p.startOperations(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
 		start := func() (client.Operation, error) { return c.StartOperation(ctx, v.Kind, ref, options) }
 		if w.wait && v.ReadOnly {
-			return p.retryWhileBusy(ctx, w.timeout, start)
+			return p.retryWhileBusy(ctx, w, start)
 		}
 		return start()
 	})
 }
 
-// retryWhileBusy repeats start while another operation is in its way, for at most timeout unless that is 0. A scheduled backup
+// retryWhileBusy repeats start while another operation is in its way, until the timeout if there is one. A scheduled backup
 // may start at any moment. It must not fail a script's backup, and cannot replace it, because its snapshot is older.
-func (p *program) retryWhileBusy(ctx context.Context, timeout time.Duration, start func() (client.Operation, error)) (client.Operation, error) {
-	begin := time.Now()
+func (p *program) retryWhileBusy(ctx context.Context, w waitFlags, start func() (client.Operation, error)) (client.Operation, error) {
 	op, err := start()
 	if !hasKind(err, client.Conflict) {
 		return op, err
@@ -131,7 +131,7 @@ func (p *program) retryWhileBusy(ctx context.Context, timeout time.Duration, sta
 	p.notef("%v: waiting for its end", err)
 	canceled := wait.Until(ctx, "the other operation to end", time.Second, func(context.Context) (bool, error) {
 		op, err = start()
-		return !hasKind(err, client.Conflict) || timeout > 0 && time.Since(begin) > timeout, nil
+		return !hasKind(err, client.Conflict) || w.timeout > 0 && time.Since(w.since) > w.timeout, nil
 	})
 	return op, cmp.Or(canceled, err)
 }

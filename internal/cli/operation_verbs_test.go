@@ -21,7 +21,7 @@ func TestABackupWaitsForTheOneBeingMade(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, begin, started := &program{err: io.Discard}, time.Now(), 0
-			_, err := p.retryWhileBusy(t.Context(), c.timeout, func() (client.Operation, error) {
+			_, err := p.retryWhileBusy(t.Context(), waitFlags{timeout: c.timeout, since: begin}, func() (client.Operation, error) {
 				switch {
 				case time.Since(begin) < c.busyFor:
 					return client.Operation{}, &client.Error{Kind: client.Conflict}
