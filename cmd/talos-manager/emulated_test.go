@@ -54,10 +54,6 @@ func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
 		why string
 		emulatedCase
 	}{
-		{"an image of a schematic by BIOS, without DHCP", emulatedCase{
-			firmware: emulated.BIOS, disks: []emulated.Disk{nvme}, wwid: eui,
-			options: client.InstallOptions{StaticNetwork: true},
-		}},
 		{"an image of a schematic by UEFI, though another disk has a boot loader, and a config that is pushed", emulatedCase{
 			firmware: emulated.UEFI, disks: []emulated.Disk{{Bus: emulated.NVMe, Serial: "STALE", Size: 1 << 30}, sata}, wwid: naa,
 			existingLayouts: map[int]emulated.Layout{0: emulated.ESP}, answer: "STALE", options: client.InstallOptions{Delivery: "push"},
@@ -66,9 +62,9 @@ func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
 			firmware: emulated.BIOS, disks: []emulated.Disk{sata}, wwid: naa, plainImage: true, uuid: placeholderUUID, existingLayouts: map[int]emulated.Layout{0: emulated.Talos},
 			options: client.InstallOptions{OverrideUUID: true, Wipe: true},
 		}},
-		{"a plain image by UEFI, from the manager", emulatedCase{
+		{"a plain image by UEFI, from the manager, without DHCP", emulatedCase{
 			firmware: emulated.UEFI, disks: []emulated.Disk{nvme}, wwid: eui, plainImage: true,
-			options: client.InstallOptions{ViaManager: true},
+			options: client.InstallOptions{ViaManager: true, StaticNetwork: true},
 		}},
 		{"kernel and initramfs by kexec", emulatedCase{
 			firmware: emulated.UEFI, disks: []emulated.Disk{nvme}, wwid: eui, memoryMB: 2304,
