@@ -1,13 +1,13 @@
 package httpd
 
 import (
-"io"
-"net"
-"net/http"
-"net/http/httptest"
-"strings"
-"testing"
-"time"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
 )
 
 func TestAHandlerMayTakeLongerThanItsBody(t *testing.T) {
@@ -47,4 +47,3 @@ func TestAHandlerMayTakeLongerThanItsBody(t *testing.T) {
 		t.Error("a body that does not come is waited for")
 	}
 }
-
