@@ -108,7 +108,7 @@ func TestEveryFieldOfAServerIsStored(t *testing.T) {
 	n := newFilledRequest[client.NewServer](l)
 	_, err := l.AddServer(t.Context(), n)
 	l.must(err)
-	change := newFilledRequest[client.AssignmentChange](l, "modernise", "force")
+	change := newFilledRequest[client.AssignmentChange](l, "modernise", "force", "nextInstall")
 	_, err = l.AssignServer(t.Context(), n.Name, change)
 	l.must(err)
 

@@ -163,7 +163,7 @@ func describeImage(b talos.BootInfo) string {
 }
 
 func notUpgradedError(run *workflow.Run, n newNode) error {
-	return fleet.Errorf(fleet.Refused, "%s runs %s after its upgrade: the new image was not installed, or did not start", n.server.Name, describeImage(n.boot)).
+	return fleet.Errorf(fleet.Refused, "%s runs %s and schematic %q after its upgrade: the new image was not installed, or did not start", n.server.Name, describeImage(n.boot), n.boot.Schematic).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 		WithHint("it has not joined its cluster. Look at the server's screen while it tries again: %s", operation.RetryCommand(run))
 }
