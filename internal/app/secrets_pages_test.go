@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 )
 
 // parameter is a route's parameter in the OpenAPI description.
@@ -79,6 +80,10 @@ func (l *lab) recordNames(path, collection string) (all []string) {
 		return []string{"base", "nothing"}
 	case "schematics":
 		return []string{"nothing"}
+	case "extensions":
+		added, err := l.AddExtension(l.Context(), managetest.ExtensionArchive(l.T, "hello", "v1.0.0"))
+		l.must(err)
+		return []string{added.Name, "nothing"}
 	case "recipes":
 		recipes, err := l.Recipes(l.Context())
 		l.must(err)
