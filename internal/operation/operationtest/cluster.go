@@ -113,10 +113,13 @@ func NewWithClusterVersions(t *testing.T, talos, kubernetes string, names ...str
 	t.Helper()
 	l := New(t)
 	crash := CrashAfterSteps()
+	var cancelled sync.Map // by operation ID, so that a retry runs to its end
 	l.StartEngine(t, workflow.Options{Lease: 6 * time.Second, AfterStep: func(op fleet.Operation, step string) error {
 		done := slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == "install Talos" && s.State == fleet.Succeeded })
 		if op.Actor == CancelActor && step == "install Talos" && done {
-			return l.Ops.Cancel(t.Context(), CancelActor, op.ID)
+			if _, again := cancelled.LoadOrStore(op.ID, true); !again {
+				return l.Ops.Cancel(t.Context(), CancelActor, op.ID)
+			}
 		}
 		return crash(op, step)
 	}})
