@@ -40,7 +40,7 @@ func (i *NodeImage) KnownSchematic() string {
 	return i.PlainSchematic
 }
 
-// ComesFrom reports whether the image comes from an installer, of whichever version, and whether that is known.
+// ComesFrom reports whether the image was installed by installer, ignoring versions. known is false if the records do not say.
 func (i *NodeImage) ComesFrom(installer string) (same, known bool) {
 	id, running := installerSchematic(installer), i.KnownSchematic()
 	switch {

@@ -46,7 +46,7 @@ func (s *Site) ExtensionOwners(ctx context.Context) (map[string]bool, error) {
 	return owners, err
 }
 
-// ClusterExtensionsPart returns the card with the extensions of a cluster, followed by those that only some of its servers have.
+// ClusterExtensionsPart returns the card of a cluster's extensions. Extensions of single servers come last.
 func (s *Site) ClusterExtensionsPart(ctx context.Context, c fleet.Cluster) (page.Part, error) {
 	uses, err := s.Store.ExtensionUses(ctx)
 	uses = slices.DeleteFunc(uses, func(u fleet.ExtensionUse) bool { return u.Scope == fleet.ScopeCluster && u.OwnerID != c.ID })
