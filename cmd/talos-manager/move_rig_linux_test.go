@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
@@ -86,7 +87,7 @@ func newMoveRig(t *testing.T, settings ...string) *moveRig {
 	if _, statErr := os.Stat("/usr/sbin/sshd"); err != nil || statErr != nil || exec.Command("unshare", "-mpf", "true").Run() != nil {
 		skip.UnlessCI(t, "a move needs root with namespaces, openssh-client and openssh-server")
 	}
-	r := &moveRig{t: t, dir: t.TempDir(), listen: freeAddress(t)}
+	r := &moveRig{t: t, dir: t.TempDir(), listen: freeport.Address(t)}
 	r.dataDir = filepath.Join(r.dir, "it's here")
 
 	nowhere := httptest.NewServer(http.NotFoundHandler())
@@ -116,7 +117,7 @@ func (r *moveRig) startServer() {
 			r.t.Fatalf("%v: %s", err, out)
 		}
 	}
-	address := freeAddress(r.t)
+	address := freeport.Address(r.t)
 	_, port, _ := net.SplitHostPort(address)
 	r.write(r.dir+"/sshd_config", fmt.Sprintf("ListenAddress %s\nHostKey %s/host_key\nAuthorizedKeysFile /run/authorized_keys\n"+
 		"PermitRootLogin prohibit-password\nStrictModes no\nUsePAM no\nPidFile none\nKexAlgorithms curve25519-sha256\nSetEnv HOME=/run\n", address, r.dir))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/freeport"
 )
 
 const password = "correct horse battery"
@@ -105,7 +105,7 @@ func newSimulatedManager(t *testing.T, l *lab, env ...string) *managerProcess {
 // newManagerProcess prepares `talos-manager serve` with an empty database, without starting it.
 func newManagerProcess(t *testing.T, env ...string) *managerProcess {
 	t.Helper()
-	addr := freeAddress(t)
+	addr := freeport.Address(t)
 	p := &managerProcess{t: t, args: []string{"serve"}, url: "http://" + addr, env: append(os.Environ(), append([]string{
 		"LISTEN=" + addr, "HOST=http://" + addr, "DATA_DIR=" + filepath.Join(t.TempDir(), "data"), "BASIC_AUTH_PASSWORD=" + password,
 	}, env...)...)}
@@ -121,16 +121,6 @@ func newManagerProcess(t *testing.T, env ...string) *managerProcess {
 		}
 	})
 	return p
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // launch starts the process without waiting for it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
@@ -147,12 +147,7 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 		"65532:65532": {"--read-only", "--tmpfs", "/tmp", "-v", "data:/data"},
 		"1000:1000":   nil, // Heroku and others pick a user and mount nothing
 	} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		address := l.Addr().String()
-		l.Close()
+		address := freeport.Address(t)
 		start := with("podman", "run", append([]string{"--rm", "--network", "host", "--cap-drop", "all", "--user", user, "-e", "LISTEN=" + address}, more...)...)
 		start = append(start, "talos-manager")
 		if !contained {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -132,7 +133,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 
 func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 	t.Parallel()
-	taken := freeAddress(t)
+	taken := freeport.Address(t)
 	u := startNewUser(t, "HOST=laptop", "PORT=1", "LISTEN="+taken, "KMS_LISTEN="+taken, "DATABASE_URL=mysql://other-program")
 	plane := u.lab.sim.AddCloud(u.lab.token, "a")
 	u.lab.sim.AddCloud(u.lab.token, "b")

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/wait"
@@ -88,7 +88,7 @@ func TestACertificateComesFromAnACMECA(t *testing.T) {
 func TestACAWithAccountBindingGetsNoNeedlessRequests(t *testing.T) {
 	t.Parallel()
 	const key = "c2l4dGVlbi1ieXRlcy0_Pz8-Pj4tYW5kLXNvbWUtbW9yZQ"
-	public, err := net.ResolveTCPAddr("tcp", freeAddr(t)) // port 443 of the host
+	public, err := net.ResolveTCPAddr("tcp", freeport.Address(t)) // port 443 of the host
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func startPebble(t *testing.T, target net.Addr, keys map[string]string) (directo
 		skip.UnlessCI(t, "tools/pebble/build.sh was not run: %v", err)
 	}
 	cert, key, client := writeLocalhostCert(t, dir)
-	listen, admin, dns := freeAddr(t), freeAddr(t), freeAddr(t)
+	listen, admin, dns := freeport.Address(t), freeport.Address(t), freeport.Address(t)
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": listen, "managementListenAddress": admin, "certificate": cert, "privateKey": key,
 		"httpPort": 1, "tlsPort": target.(*net.TCPAddr).Port,
@@ -208,7 +208,7 @@ func startPebble(t *testing.T, target net.Addr, keys map[string]string) (directo
 	for _, args := range [][]string{
 		{
 			"pebble-challtestsrv", "-dnsserver", dns, "-defaultIPv4", "127.0.0.1", "-defaultIPv6", "",
-			"-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "", "-management", freeAddr(t),
+			"-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "", "-management", freeport.Address(t),
 		},
 		{"pebble", "-config", filepath.Join(dir, "pebble.json"), "-dnsserver", dns},
 	} {
@@ -256,17 +256,4 @@ func writeLocalhostCert(t *testing.T, dir string) (cert, key string, client *htt
 	trusted := x509.NewCertPool()
 	trusted.AddCert(s.Certificate())
 	return cert, key, &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
-}
-
-// freeAddr returns an unused address below the ephemeral ports, so that no other socket gets it before the test listens there.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		if l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 20000+rand.N(12000))); err == nil {
-			l.Close()
-			return l.Addr().String()
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
 }

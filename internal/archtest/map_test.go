@@ -19,6 +19,7 @@ var allowedImports = map[string][]string{
 	"internal/verdict":       {"fleet"},
 	"internal/field":         {"/client", "fleet"},
 	"internal/verb":          {"field", "fleet"},
+	"internal/fleetfile":     {"/client", "field", "fleet", "machineconfig/incoming"},
 	"internal/expression":    {"fleet"},
 	"internal/condition":     {"fleet", "verb"},
 	"internal/wait":          {},
@@ -66,7 +67,7 @@ var allowedImports = map[string][]string{
 	"internal/extension/squashfs":    {},
 	"internal/snapshot":              {"fleet"},
 	"internal/store":                 {"fleet", "seal", "wait", "workflow"},
-	"internal/store/storetest":       {"fleet", "seal", "skip", "store", "wait"},
+	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
 	"internal/access":            {"fleet", "store"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "store"},
@@ -138,7 +139,8 @@ var allowedImports = map[string][]string{
 	"internal/simulator/emulated/image/init":        {"simulator/emulated/image/console"},
 	"internal/simulator/emulated/image/maintenance": {"simulator/emulated/image/console", "simulator/talosnode/apid", "simulator/talosnode/resources", "simulator/world"},
 	// ends a test whose prerequisite is missing
-	"internal/skip": {},
+	"internal/skip":     {},
+	"internal/freeport": {},
 }
 
 // Components that several areas share belong in packages below the areas.

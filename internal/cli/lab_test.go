@@ -20,6 +20,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -301,10 +302,10 @@ func simulateStep(a *app.App, action, operation string, words ...string) error {
 
 // cmdFreePort implements "port NAME", which sets a variable to a free port.
 func cmdFreePort(ts *testscript.TestScript, _ bool, args []string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, release, err := freeport.Reserve()
 	ts.Check(err)
-	defer l.Close()
-	_, p, err := net.SplitHostPort(l.Addr().String())
+	ts.Defer(release)
+	_, p, err := net.SplitHostPort(address)
 	ts.Check(err)
 	ts.Setenv(args[0], p)
 }

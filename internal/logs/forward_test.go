@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/freeport"
 )
 
 // startForwarder runs a forwarder until the test ends.
@@ -189,7 +191,7 @@ func TestLinesAreForwardedInTalosFormat(t *testing.T) {
 // The target restarts between two lines, as for an update. The second line must not be lost in the old connection.
 func TestLinesArriveAfterTheTargetRestarts(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", freeport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

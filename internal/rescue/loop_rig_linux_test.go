@@ -7,7 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/pem"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/rescue"
 	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/wait"
@@ -129,12 +130,7 @@ func keyPair(t testing.TB) (ssh.Signer, []byte) {
 
 func freePort(t testing.TB) int {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return int(netip.MustParseAddrPort(freeport.Address(t)).Port())
 }
 
 func waitFor(t testing.TB, what string, check func(context.Context) (bool, error)) {

@@ -3,7 +3,7 @@ package storetest
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
@@ -28,12 +29,7 @@ func StartPooler(t testing.TB, server *Server, poolSize int) string {
 	if _, err := os.Stat(program); err != nil {
 		skip.UnlessCI(t, "no PgBouncer: install it (apt-get install pgbouncer)")
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	l.Close()
+	port := netip.MustParseAddrPort(freeport.Address(t)).Port()
 
 	name := newDatabaseName()
 	execSQL(t, server.Address("postgres"), "CREATE DATABASE "+name)
