@@ -1,0 +1,73 @@
+package client
+
+// File is a YAML file with documents of the fleet.
+type File struct {
+	Name string `json:"name" doc:"its path, for messages"`
+	Text string `json:"text"`
+}
+
+// FleetFiles is the input of a plan or an apply.
+type FleetFiles struct {
+	Files       []File `json:"files" doc:"YAML files, already decrypted; how documents are spread over them does not matter"`
+	Prune       bool   `json:"prune,omitempty" doc:"remove the records that earlier files had and these lack"`
+	NextInstall bool   `json:"nextInstall,omitempty" doc:"if a change would break a running node, save it for the node's next install"`
+	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the plan that was approved; the apply fails with a conflict if the plan is now another"`
+}
+
+// FleetPlan describes what applying files does. It contains no secrets.
+type FleetPlan struct {
+	Changes     []RecordChange `json:"changes" nullable:"false"`
+	Unchanged   int            `json:"unchanged" doc:"number of documents that equal their records"`
+	NotInFiles  []KeptRecord   `json:"notInFiles,omitempty" doc:"what the manager has and the files lack; it stays"`
+	Refusals    []FileProblem  `json:"refusals,omitempty" doc:"why an apply would save nothing"`
+	Warnings    []FileProblem  `json:"warnings,omitempty"`
+	Configs     Plan           `json:"configs" doc:"the effect on machine configs and running nodes"`
+	Fingerprint string         `json:"fingerprint" doc:"identifies this plan"`
+}
+
+// RecordChange is the difference between a document and its record.
+type RecordChange struct {
+	Op     string        `json:"op" enum:"create,change,remove"`
+	Kind   string        `json:"kind" doc:"kind of the document: Cluster, Server, …"`
+	Name   string        `json:"name"`
+	File   string        `json:"file,omitempty"`
+	Line   int           `json:"line,omitempty"`
+	Fields []FieldChange `json:"fields,omitempty" doc:"the fields that differ; absent if the record is removed"`
+}
+
+// FieldChange is the difference in one field of a document.
+type FieldChange struct {
+	Path   string `json:"path" doc:"like endpoint, policy.channel or workers.patches.sysctls"`
+	Old    string `json:"old,omitempty" doc:"as YAML; absent: it was not set"`
+	New    string `json:"new,omitempty" doc:"as YAML; absent: it is no longer set"`
+	Secret bool   `json:"secret,omitempty" doc:"a secret changes, and is left out"`
+}
+
+// KeptRecord is a record, or a part of one, that is in none of the files.
+type KeptRecord struct {
+	Kind     string `json:"kind"`
+	Name     string `json:"name"`
+	Part     string `json:"part,omitempty" doc:"like policy or patches.sysctls; absent: the whole record"`
+	Prunable bool   `json:"prunable,omitempty" doc:"an earlier file had it, so prune would remove it"`
+}
+
+// FileProblem is a refusal or a warning about a document.
+type FileProblem struct {
+	Kind    string `json:"kind,omitempty" doc:"kind of the error: invalid, conflict, refused, …"`
+	File    string `json:"file,omitempty"`
+	Line    int    `json:"line,omitempty"`
+	Message string `json:"message"`
+	Hint    string `json:"hint,omitempty"`
+}
+
+// ExportRequest asks for the fleet as files.
+type ExportRequest struct {
+	Recipients []string `json:"recipients,omitempty" doc:"age or SSH public keys to encrypt the secrets to; absent: the export has no secrets"`
+}
+
+// Export is the fleet as files.
+type Export struct {
+	Fleet   string   `json:"fleet" doc:"the documents; they refer to secrets by name"`
+	Secrets string   `json:"secrets,omitempty" doc:"the secrets as a SOPS file, if recipients were given"`
+	Notes   []string `json:"notes,omitempty" doc:"what this fleet has and files cannot hold"`
+}

@@ -1,0 +1,188 @@
+// Package fleetfile reads and writes the fleet as YAML: one document for each account, schematic, config, cluster, rule, server
+// and alert channel.
+//
+// It knows the format and nothing else: package manage looks up names and validates values. It does no I/O, and its errors never
+// quote a value that may be secret.
+package fleetfile
+
+import (
+	"fmt"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+// Fleet holds the documents of any number of files.
+type Fleet struct {
+	Accounts   []Account
+	Schematics []Schematic
+	Configs    []Config
+	Clusters   []Cluster
+	Rules      []Rule
+	Servers    []Server
+	Notifiers  []Notifier
+	Secrets    []Secrets
+}
+
+// Header is what every document has, beside its kind.
+type Header struct {
+	Name   string `json:"name"`
+	Source Source `json:"-"`
+}
+
+// Source tells where a document was read.
+type Source struct {
+	File string
+	Line int
+	// Lines holds the line of each field, by path: "endpoint", "policy.channel", "gates.shop", "workers.patches.sysctls". The path
+	// of a patch with ".patch" appended gives the first line of its text.
+	Lines map[string]int
+}
+
+// At returns the position of a field, or that of the document if the field was left out.
+func (s Source) At(path string) Position {
+	if line, ok := s.Lines[path]; ok {
+		return Position{s.File, line}
+	}
+	return Position{s.File, s.Line}
+}
+
+// Position is a line of a file.
+type Position struct {
+	File string
+	Line int
+}
+
+func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+
+// Value is a text that may be secret. A file has either the text, or {secret: NAME}.
+type Value struct {
+	Text   string
+	Secret string // a key of Secrets.Values
+}
+
+// YAML is a text that a file has as the YAML it is, or as a string if it is several documents or no valid YAML.
+type YAML string
+
+// Account is a login at a provider.
+type Account struct {
+	Header
+	Provider string `json:"provider"`
+	Token    Value  `json:"token,omitempty"`
+	User     string `json:"user,omitempty"`
+	Password Value  `json:"password,omitempty"`
+}
+
+// Schematic describes an image.
+type Schematic struct {
+	Header
+	// YAML is the image factory's schematic. Its fields, such as customization and overlay, stand beside kind and name.
+	YAML YAML `json:"-"`
+}
+
+// Layer holds patches and variables.
+type Layer struct {
+	Variables map[string]Value `json:"variables,omitempty"`
+	Patches   []Patch          `json:"patches,omitempty"`
+}
+
+// Patch is a named patch of a layer.
+type Patch struct {
+	Name         string `json:"name"`
+	Role         string `json:"role,omitempty"`
+	Architecture string `json:"architecture,omitempty"`
+	Provider     string `json:"provider,omitempty"`
+	Off          bool   `json:"off,omitempty"`
+	Secret       string `json:"secret,omitempty" doc:"the secret that holds this patch with the values that are redacted here"`
+	Patch        YAML   `json:"patch"`
+}
+
+// Config is a named layer.
+type Config struct {
+	Header
+	Was               string `json:"was,omitempty" doc:"its former name, to rename it"`
+	InstallImage      string `json:"installImage,omitempty"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty"`
+	KubeSpan          bool   `json:"kubeSpan,omitempty"`
+	Layer
+}
+
+// Cluster is a cluster with its layers, policy, gates and backup plan.
+type Cluster struct {
+	Header
+	Endpoint          string `json:"endpoint" doc:"https://HOST:6443 of the Kubernetes API"`
+	Issuer            string `json:"issuer,omitempty" doc:"issuer of service account tokens, if the endpoint has changed since the cluster was created"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 is met by any of its releases. With a policy that upgrades, it is the least version"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 is met by any of its releases"`
+	ConfigForm        string `json:"configForm,omitempty"`
+	Config            string `json:"config,omitempty" doc:"config of its servers"`
+	Schematic         string `json:"schematic,omitempty" doc:"schematic of its servers"`
+	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME"`
+	PrivateNetwork    string `json:"privateNetwork,omitempty"`
+	PrivateMTU        int    `json:"privateMTU,omitempty"`
+	DiskPolicy        string `json:"diskPolicy,omitempty"`
+	Secrets           Value  `json:"secrets,omitempty" doc:"its Talos secrets bundle. Without this field, a new cluster gets new secrets"`
+	Layer
+	ControlPlanes Layer                     `json:"controlPlanes,omitempty" doc:"patches and variables of its control planes"`
+	Workers       Layer                     `json:"workers,omitempty" doc:"patches and variables of its workers"`
+	Policy        *client.Policy            `json:"policy,omitempty" doc:"what it does by itself in maintenance windows"`
+	Gates         map[string]client.NewGate `json:"gates,omitempty" doc:"conditions that a roll-out waits for before each node, by name"`
+	Backups       *Backups                  `json:"backups,omitempty" doc:"where and how often it is backed up"`
+}
+
+// Backups is the backup plan of a cluster.
+type Backups struct {
+	To        string `json:"to"`
+	Region    string `json:"region,omitempty"`
+	KeyID     string `json:"keyId,omitempty"`
+	Secret    Value  `json:"secret,omitempty"`
+	Recipient string `json:"recipient,omitempty"`
+	Every     string `json:"every,omitempty"`
+	Keep      int    `json:"keep,omitempty"`
+	KeepFor   string `json:"keepFor,omitempty"`
+}
+
+// Rule puts labels and taints on nodes.
+type Rule struct {
+	Header
+	Cluster string            `json:"cluster,omitempty" doc:"the cluster whose nodes it is for; absent: every cluster"`
+	Match   string            `json:"match"`
+	Labels  map[string]string `json:"labels,omitempty" doc:"labels for the nodes that match"`
+	Taints  []string          `json:"taints,omitempty" doc:"taints for the nodes that match, like dedicated=db:NoSchedule"`
+	After   []string          `json:"after,omitempty" doc:"rules that this one overrides, where both set the same label or taint"`
+}
+
+// Server is the assignment of a server. A server that no account lists also has its address.
+type Server struct {
+	Header
+	Account       string `json:"account,omitempty" doc:"account of a server that was added by address; absent: manual"`
+	Address       string `json:"address,omitempty" doc:"its IP address, with the port of SSH unless it is 22. If no account lists a server with it, one is added"`
+	HostKey       string `json:"hostKey,omitempty"`
+	Architecture  string `json:"architecture,omitempty"`
+	Cluster       string `json:"cluster,omitempty" doc:"its cluster; absent: none"`
+	Role          string `json:"role,omitempty"`
+	Hostname      string `json:"hostname,omitempty"`
+	Config        string `json:"config,omitempty" doc:"config of this server; absent: the cluster's"`
+	Schematic     string `json:"schematic,omitempty" doc:"schematic of this server; absent: the cluster's"`
+	PrivateIP     string `json:"privateIP,omitempty"`
+	InstallDisk   string `json:"installDisk,omitempty"`
+	EphemeralDisk string `json:"ephemeralDisk,omitempty"`
+	DiskPolicy    string `json:"diskPolicy,omitempty"`
+	Draft         bool   `json:"draft,omitempty"`
+	Layer
+}
+
+// Notifier is an alert channel.
+type Notifier struct {
+	Header
+	Via        string   `json:"via"` // the record's Kind
+	Address    Value    `json:"address,omitempty"`
+	Quiet      []string `json:"quiet,omitempty"`
+	TimeZone   string   `json:"timeZone,omitempty"`
+	UrgentOnly bool     `json:"urgentOnly,omitempty"`
+}
+
+// Secrets holds the values that other documents refer to. It is the document to encrypt.
+type Secrets struct {
+	Header
+	Values map[string]string `json:"values" doc:"the secrets by name"`
+}
