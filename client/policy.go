@@ -11,6 +11,7 @@ type Policy struct {
 	Windows       []string `json:"windows,omitempty" flag:"window" label:"maintenance windows" row:"windows" placeholder:"Sat 02:00-06:00" doc:"when nodes may begin: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00; a node in progress at the end still finishes"`
 	TimeZone      string   `json:"timeZone,omitempty" form:"zone" label:"time zone" placeholder:"Europe/Berlin" empty:"UTC" doc:"time zone of the windows, like Europe/Berlin"`
 	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
+	Apply         bool     `json:"apply,omitempty" label:"apply saved settings in the windows" row:"applies settings" doc:"nodes whose machine config differs from the saved settings get them in the windows, with a reboot if they need one; works with any channel, or none"`
 	Approve       bool     `json:"approve,omitempty" label:"ask before each version" row:"asks first" doc:"a person approves each version; the policy asks as soon as there is one"`
 	Nodes         int      `json:"nodes,omitempty" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
 	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or a selector such as role=worker,location=fsn1; empty for none"`

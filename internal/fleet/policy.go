@@ -16,6 +16,7 @@ type Policy struct {
 	Windows  []string `json:"windows,omitempty"` // see ParseWindow
 	TimeZone string   `json:"timeZone,omitempty"`
 	Freeze   []string `json:"freeze,omitempty"` // see ParseFreeze
+	Apply    bool     `json:"apply,omitempty"`  // also apply saved settings to the nodes
 	Approve  bool     `json:"approve,omitempty"`
 	Nodes    int      `json:"nodes,omitempty"` // nodes started in one window; 0: all
 	// Canary selects the nodes that are upgraded first. CanaryCluster is the ID of a cluster that must run a version first. The
