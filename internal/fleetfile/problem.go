@@ -1,0 +1,46 @@
+package fleetfile
+
+import (
+	"fmt"
+	"strings"
+)
+
+// maxProblemsShown limits the lines of Problems.Error.
+const maxProblemsShown = 20
+
+// Problem is a mistake in a file.
+type Problem struct {
+	At  Position // zero if the mistake is in no one place
+	Err error    // a *fleet.Error; its text lacks the position
+}
+
+func (p Problem) String() string {
+	switch {
+	case p.At.File == "":
+		return p.Err.Error()
+	case p.At.Line == 0:
+		return fmt.Sprintf("%s: %v", p.At.File, p.Err)
+	}
+	return fmt.Sprintf("%s: %v", p.At, p.Err)
+}
+
+// Problems is an error with one line for each mistake. It has the kind and the hint of the first.
+type Problems []Problem
+
+func (ps Problems) Error() string {
+	var lines []string
+	for _, p := range ps[:min(len(ps), maxProblemsShown)] {
+		lines = append(lines, p.String())
+	}
+	if len(ps) > maxProblemsShown {
+		lines = append(lines, fmt.Sprintf("and %d more", len(ps)-maxProblemsShown))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (ps Problems) Unwrap() error {
+	if len(ps) == 0 {
+		return nil
+	}
+	return ps[0].Err
+}
