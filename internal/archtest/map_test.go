@@ -66,6 +66,7 @@ var allowedImports = map[string][]string{
 	"internal/extension":             {"diskspace", "extension/squashfs", "fleet", "redirect"},
 	"internal/extension/squashfs":    {},
 	"internal/snapshot":              {"fleet"},
+	"internal/sops":                  {"fleet"},
 	"internal/store":                 {"fleet", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
