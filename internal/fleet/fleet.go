@@ -162,7 +162,8 @@ type Rule struct {
 	Match     string            // substring of the server's name, or a selector; see parseMatch
 	Labels    map[string]string // key -> value
 	Taints    []Taint
-	CreatedAt time.Time
+	CreatedAt time.Time // orders the rules; later ones win
+	Name      string    // a unique DNS label; the store derives a missing one, see NameRules
 }
 
 // Taint is a taint of a Kubernetes node.

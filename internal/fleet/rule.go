@@ -185,8 +185,11 @@ func LabelsAndTaintsFor(s *Server, nodeLabels map[string]string, rules []Rule) (
 	return labels, UniqueTaints(taints)
 }
 
-// Validate checks that the rule has a valid match, and at least one valid label or taint.
+// Validate checks that the rule has a valid match, and at least one valid label or taint. The name may be empty.
 func (r *Rule) Validate() error {
+	if err := CheckName("rule", r.Name); err != nil && r.Name != "" {
+		return err
+	}
 	if r.Match == "" {
 		return Errorf(Invalid, "a rule needs a part of server names to match").WithHint("--match worker")
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// AddRule validates and stores a label and taint rule.
+// AddRule validates and stores a label and taint rule. Without a name, it gets one from its match.
 func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (fleet.Rule, error) {
 	if err := m.normalizeRule(ctx, &r); err != nil {
 		return r, err
@@ -16,33 +16,40 @@ func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (flee
 	if err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, "for "+r.Match)
+	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, "created "+r.Name+", for "+r.Match)
 }
 
 // RuleChange is a partial update of a rule. Nil fields stay unchanged.
 type RuleChange struct {
-	Match, Cluster *string
-	Labels         *map[string]string
-	Taints         *[]fleet.Taint
+	Name, Match, Cluster *string
+	Labels               *map[string]string
+	Taints               *[]fleet.Taint
 }
 
 // ChangeRule updates a rule and keeps its position. Running nodes get the new labels and taints, and lose any that no rule sets any more.
-func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleChange) (fleet.Rule, error) {
-	r, err := m.Store.Rule(ctx, id)
+func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change RuleChange) (fleet.Rule, error) {
+	r, err := m.Store.Rule(ctx, ref)
 	if err != nil {
 		return r, err
 	}
+	text := "changed " + r.Name
+	if change.Name != nil && *change.Name != r.Name {
+		if err := fleet.CheckName("rule", *change.Name); err != nil {
+			return r, err
+		}
+		text = "renamed " + r.Name + " to " + *change.Name
+		r.Name = *change.Name
+	}
+
 	if change.Match != nil {
 		r.Match = *change.Match
 	}
-
 	if change.Cluster != nil {
 		r.ClusterID = *change.Cluster
 	}
 	if change.Labels != nil {
 		r.Labels = *change.Labels
 	}
-
 	if change.Taints != nil {
 		r.Taints = *change.Taints
 	}
@@ -53,7 +60,7 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleC
 	if err := m.Store.UpdateRule(ctx, r); err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, "for "+r.Match)
+	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, text+", for "+r.Match)
 }
 
 // normalizeRule validates r and resolves its cluster reference to an ID.
@@ -67,9 +74,13 @@ func (m *Manager) normalizeRule(ctx context.Context, r *fleet.Rule) error {
 }
 
 // DeleteRule deletes a rule. Nodes lose the labels and taints that it set.
-func (m *Manager) DeleteRule(ctx context.Context, actor, id string) error {
-	if err := m.Store.RemoveRule(ctx, id); err != nil {
+func (m *Manager) DeleteRule(ctx context.Context, actor, ref string) error {
+	r, err := m.Store.Rule(ctx, ref)
+	if err != nil {
 		return err
 	}
-	return m.Store.Audit(ctx, actor, "rule.delete", "rule", id, "deleted")
+	if err := m.Store.RemoveRule(ctx, r.ID); err != nil {
+		return err
+	}
+	return m.Store.Audit(ctx, actor, "rule.delete", "rule", r.ID, "deleted "+r.Name)
 }

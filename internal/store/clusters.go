@@ -131,6 +131,9 @@ func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 		if len(busy) > 0 {
 			return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", displayName(ctx, t, "clusters", id), joinFewNames(busy)).WithHint("wait for it, or cancel it")
 		}
+		if _, err := t.storeRuleNames(ctx); err != nil {
+			return err
+		}
 		if _, err := t.ExecContext(ctx, `DELETE FROM rules WHERE cluster_id = $1`, id); err != nil {
 			return err
 		}

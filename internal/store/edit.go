@@ -43,10 +43,15 @@ func (s *Store) Edit(ctx context.Context, action string, base *Version, fn func(
 	})
 }
 
+// lockCounter locks a counter until the commit.
+func (t *tx) lockCounter(ctx context.Context, name string) error {
+	_, err := t.ExecContext(ctx, `INSERT INTO counters (name, n) VALUES ($1, 0) ON CONFLICT (name) DO UPDATE SET n = counters.n`, name)
+	return err
+}
+
 // lockCounterAt locks a counter until the commit, and returns ErrStale unless its value is n.
 func (t *tx) lockCounterAt(ctx context.Context, name string, n int64) error {
-	_, err := t.ExecContext(ctx, `INSERT INTO counters (name, n) VALUES ($1, 0) ON CONFLICT (name) DO UPDATE SET n = counters.n`, name)
-	if err != nil {
+	if err := t.lockCounter(ctx, name); err != nil {
 		return err
 	}
 	var current int64

@@ -136,6 +136,7 @@ var nameQueries = map[string]string{
 	"cluster":   `SELECT name FROM clusters`,
 	"config":    `SELECT name FROM configs`,
 	"schematic": `SELECT name FROM schematics`,
+	"rule":      `SELECT name FROM rules WHERE name <> ''`,
 	"extension": `SELECT DISTINCT name FROM extensions WHERE digest IS NOT NULL`,
 }
 

@@ -47,6 +47,10 @@ func wrapNameTaken(err error, kind, name string) error {
 	if !isUniqueViolation(err) {
 		return err
 	}
+	return nameTakenError(kind, name)
+}
+
+func nameTakenError(kind, name string) error {
 	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", kind, name).WithHint("choose another name")
 }
 

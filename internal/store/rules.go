@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -9,36 +10,68 @@ import (
 // ruleUpdateColumns lists the columns that UpdateRule writes.
 func ruleUpdateColumns(r *fleet.Rule) columns {
 	return columns{
+		{"name", &r.Name},
 		{"cluster_id", nullStringAdapter{&r.ClusterID}},
 		{"pattern", &r.Match},
 		{"labels", jsonAdapter{&r.Labels}},
 		{"taints", jsonAdapter{&r.Taints}},
+		{"created_at", timeAdapter{&r.CreatedAt}},
 	}
 }
 
 func ruleColumns(r *fleet.Rule) columns {
-	return append(ruleUpdateColumns(r), column{"id", &r.ID}, column{"created_at", timeAdapter{&r.CreatedAt}})
+	return append(ruleUpdateColumns(r), column{"id", &r.ID})
 }
 
-// CreateRule inserts a rule. The error is fleet.NotFound if its cluster does not exist.
-func (s *Store) CreateRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error) {
-	s.fillIDAndTime(&r.ID, &r.CreatedAt)
-	err := s.write(ctx, "create a rule", func(t *tx) error {
-		err := t.insert(ctx, "rules", ruleColumns(&r))
-		t.markChanged("rules", r.ID)
+// CreateRule is Edit.CreateRule in a transaction of its own.
+func (s *Store) CreateRule(ctx context.Context, r fleet.Rule) (created fleet.Rule, err error) {
+	err = s.Edit(ctx, "create a rule", nil, func(e *Edit) (err error) {
+		created, err = e.CreateRule(ctx, r)
 		return err
 	})
-	return r, ruleError(err, r)
+	return created, err
 }
 
-// UpdateRule writes every field except CreatedAt.
+// CreateRule inserts a rule, filling in ID, Name and CreatedAt if they are empty. The error is fleet.NotFound if its cluster does
+// not exist, and fleet.Conflict if its name is taken.
+func (e *Edit) CreateRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error) {
+	all, err := e.t.storeRuleNames(ctx)
+	if err != nil {
+		return r, err
+	}
+	e.s.fillIDAndTime(&r.ID, &r.CreatedAt)
+	if err := checkRuleName(r, all); err != nil {
+		return r, err
+	}
+	r = fleet.NameRules(append(all, r))[len(all)]
+	e.t.markChanged("rules", r.ID)
+	return r, ruleError(e.t.insert(ctx, "rules", ruleColumns(&r)), r)
+}
+
+// UpdateRule is Edit.UpdateRule in a transaction of its own.
 func (s *Store) UpdateRule(ctx context.Context, r fleet.Rule) error {
-	err := s.write(ctx, "change rule "+r.ID, func(t *tx) error {
-		n, err := t.update(ctx, "rules", r.ID, ruleUpdateColumns(&r))
-		t.markChanged("rules", r.ID)
-		return requireRow(n, err, "rule", r.ID)
-	})
-	return ruleError(err, r)
+	return s.Edit(ctx, "change rule "+r.Name, nil, func(e *Edit) error { return e.UpdateRule(ctx, r) })
+}
+
+// UpdateRule writes every field. A different CreatedAt moves the rule in the order.
+func (e *Edit) UpdateRule(ctx context.Context, r fleet.Rule) error {
+	all, err := e.t.storeRuleNames(ctx)
+	if err != nil {
+		return err
+	}
+	if err := checkRuleName(r, all); err != nil {
+		return err
+	}
+	n, err := e.t.update(ctx, "rules", r.ID, ruleUpdateColumns(&r))
+	e.t.markChanged("rules", r.ID)
+	return requireRow(n, ruleError(err, r), "rule", r.ID)
+}
+
+func checkRuleName(r fleet.Rule, all []fleet.Rule) error {
+	if slices.ContainsFunc(all, func(other fleet.Rule) bool { return other.Name == r.Name && other.ID != r.ID }) {
+		return nameTakenError("rule", r.Name)
+	}
+	return nil
 }
 
 func ruleError(err error, r fleet.Rule) error {
@@ -48,25 +81,69 @@ func ruleError(err error, r fleet.Rule) error {
 	return err
 }
 
-func (s *Store) Rule(ctx context.Context, id string) (fleet.Rule, error) {
-	return getByRef(ctx, s, "rule", id, ruleColumns, `rules WHERE id = $1`)
+// Rule returns the rule with the given ID or name.
+func (s *Store) Rule(ctx context.Context, ref string) (fleet.Rule, error) {
+	all, err := s.Rules(ctx, "")
+	if err != nil {
+		return fleet.Rule{}, err
+	}
+	i := slices.IndexFunc(all, func(r fleet.Rule) bool { return r.ID == ref })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(r fleet.Rule) bool { return r.Name == ref })
+	}
+	if i < 0 {
+		return fleet.Rule{}, s.suggestSimilarNames(ctx, notFoundError("rule", ref), "rule", ref)
+	}
+	return all[i], nil
 }
 
 // Rules lists the rules that apply to a cluster, its own and the global ones, oldest first. An empty clusterID lists all rules.
 func (s *Store) Rules(ctx context.Context, clusterID string) ([]fleet.Rule, error) {
-	f := filter{}
-	if clusterID != "" {
-		f.and("(cluster_id = $? OR cluster_id IS NULL)", clusterID)
-	}
-	all, err := selectAll(ctx, s.reader, ruleColumns, `rules`+f.where()+` ORDER BY created_at, id`, f.args...)
+	stored, err := selectRules(ctx, s.reader)
+	all := slices.DeleteFunc(fleet.NameRules(stored), func(r fleet.Rule) bool {
+		return clusterID != "" && r.ClusterID != "" && r.ClusterID != clusterID
+	})
 	return all, s.wrapError("list rules", err)
 }
 
-// RemoveRule deletes a rule. The reconciler removes its labels and taints from nodes in its next round.
+// selectRules returns the rules as stored, so some may lack a name. It has no filter, because a derived name depends on all rules.
+func selectRules(ctx context.Context, q queryer) ([]fleet.Rule, error) {
+	return selectAll(ctx, q, ruleColumns, `rules ORDER BY created_at, id`)
+}
+
+// RemoveRule is Edit.RemoveRule in a transaction of its own.
 func (s *Store) RemoveRule(ctx context.Context, id string) error {
-	return s.write(ctx, "remove rule "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM rules WHERE id = $1`, id))
-		t.markChanged("rules", id)
-		return requireRow(n, err, "rule", id)
-	})
+	return s.Edit(ctx, "remove rule "+id, nil, func(e *Edit) error { return e.RemoveRule(ctx, id) })
+}
+
+// RemoveRule deletes a rule. The reconciler removes its labels and taints from nodes in its next round.
+func (e *Edit) RemoveRule(ctx context.Context, id string) error {
+	if _, err := e.t.storeRuleNames(ctx); err != nil {
+		return err
+	}
+	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM rules WHERE id = $1`, id))
+	e.t.markChanged("rules", id)
+	return requireRow(n, err, "rule", id)
+}
+
+// storeRuleNames stores the derived names and returns all rules. Every write to rules calls it first, because the write could
+// change which names are derived. It holds a lock until the commit, so that two writers never take the same name.
+func (t *tx) storeRuleNames(ctx context.Context) ([]fleet.Rule, error) {
+	if err := t.lockCounter(ctx, "rules"); err != nil {
+		return nil, err
+	}
+	stored, err := selectRules(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	named := fleet.NameRules(stored)
+	for i, r := range named {
+		if stored[i].Name != "" {
+			continue
+		}
+		if _, err := t.ExecContext(ctx, `UPDATE rules SET name = $2 WHERE id = $1`, r.ID, r.Name); err != nil {
+			return nil, err
+		}
+	}
+	return named, nil
 }
