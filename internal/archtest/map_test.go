@@ -34,6 +34,8 @@ var allowedImports = map[string][]string{
 	"internal/machineconfig/modernise":  {"fleet", "machineconfig", "machineconfig/schema"},
 	"internal/machineconfig/recipe":     {"fleet"},
 	"internal/machineconfig/takeover":   {"fleet", "machineconfig", "machineconfig/diff", "machineconfig/schema"},
+	// converts the files of other tools
+	"internal/fleetfile/foreign": {"fleet", "fleetfile", "machineconfig/diff", "redact"},
 	// engine
 	"internal/workflow":              {"fleet"},
 	"internal/workflow/workflowtest": {"fleet", "workflow"},

@@ -1,0 +1,175 @@
+package foreign
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+)
+
+// node is a YAML value with its aliases and merge keys resolved. A nil node stands for a field that is absent, and has every
+// method but skip. Once get has looked into a mapping, the importer reports its fields that nobody gets.
+type node struct {
+	im       *importer
+	at       fleetfile.Position
+	key      string // if it is a field
+	yaml     *yaml.Node
+	children []*node // fields or items
+}
+
+// parse returns the documents of a YAML or JSON text that are not empty.
+func (im *importer) parse(file, text string) (docs []*node, err error) {
+	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var doc yaml.Node
+		if err = dec.Decode(&doc); err == nil {
+			err = doc.Decode(new(any)) // refuses repeated keys, and aliases that are circular or expand too far
+		}
+		if errors.Is(err, io.EOF) {
+			return docs, nil
+		}
+		if e, ok := errors.AsType[*yaml.LoadError](err); ok {
+			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "no YAML: %s", e.Message)
+		}
+		if err != nil {
+			return nil, errorAt(fleetfile.Position{File: file, Line: 1}, "no YAML: %v", err)
+		}
+		if root := doc.Content[0]; root.Tag != "!!null" {
+			docs = append(docs, im.newNode(file, root))
+		}
+	}
+}
+
+func (im *importer) newNode(file string, y *yaml.Node) *node {
+	if y.Kind == yaml.AliasNode {
+		return im.newNode(file, y.Alias)
+	}
+	n := &node{im: im, at: fleetfile.Position{File: file, Line: y.Line}, yaml: y}
+	var merged []*node
+	for i, content := range y.Content {
+		if y.Kind == yaml.MappingNode && i%2 == 0 {
+			continue
+		}
+		child := im.newNode(file, content)
+		if y.Kind == yaml.MappingNode {
+			child.key, child.at.Line = im.newNode(file, y.Content[i-1]).yaml.Value, y.Content[i-1].Line
+		}
+		if child.key != "<<" {
+			n.children = append(n.children, child)
+			continue
+		}
+		for _, source := range child.items() {
+			merged = append(merged, source.children...)
+		}
+	}
+	for _, field := range merged {
+		if n.find(field.key) == nil {
+			n.children = append(n.children, field)
+		}
+	}
+	return n
+}
+
+func (n *node) is(kind yaml.Kind) bool { return n != nil && n.yaml.Kind == kind }
+
+// find returns a field without marking it as read.
+func (n *node) find(key string) *node {
+	if !n.is(yaml.MappingNode) {
+		return nil
+	}
+	if i := slices.IndexFunc(n.children, func(field *node) bool { return field.key == key }); i >= 0 {
+		return n.children[i]
+	}
+	return nil
+}
+
+// get returns a field and marks it as read. It returns nil if the field is absent or null.
+func (n *node) get(key string) *node {
+	if !n.is(yaml.MappingNode) {
+		if n != nil {
+			n.skip("%s: expected fields here", n.name())
+		}
+		return nil
+	}
+	for _, field := range n.children {
+		n.im.fields[field] = n.im.fields[field] || field.key == key
+	}
+	if field := n.find(key); field != nil && field.yaml.Tag != "!!null" {
+		return field
+	}
+	return nil
+}
+
+// text returns a scalar as it was typed.
+func (n *node) text() string {
+	if n == nil {
+		return ""
+	}
+	if !n.is(yaml.ScalarNode) {
+		n.skip("%s: expected a single value here", n.name())
+	}
+	return n.yaml.Value
+}
+
+func (n *node) isTrue() bool {
+	return slices.Contains([]string{"true", "yes", "on"}, strings.ToLower(n.text()))
+}
+
+// items returns the items of a list. Any other value counts as a list of one.
+func (n *node) items() []*node {
+	switch {
+	case n == nil:
+		return nil
+	case n.is(yaml.SequenceNode):
+		return n.children
+	}
+	return []*node{n}
+}
+
+func (n *node) name() string {
+	if n.key == "" {
+		return "entry"
+	}
+	return n.key
+}
+
+// skip reports that n is not carried over.
+func (n *node) skip(format string, args ...any) { n.im.skip(n.at, format, args...) }
+
+// skipFields reports the fields of n that reasons names.
+func (n *node) skipFields(reasons map[string]string) {
+	for key, reason := range reasons {
+		if field := n.get(key); field != nil {
+			field.skip("%s: %s", key, reason)
+		}
+	}
+}
+
+// MarshalYAML returns n in block style, without anchors and comments. Scalars keep their quotes.
+func (n *node) MarshalYAML() (any, error) {
+	out := &yaml.Node{Kind: n.yaml.Kind, Tag: n.yaml.Tag, Value: n.yaml.Value, Style: n.yaml.Style &^ yaml.FlowStyle}
+	for _, child := range n.children {
+		if n.is(yaml.MappingNode) {
+			out.Content = append(out.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: child.key})
+		}
+		value, _ := child.MarshalYAML()
+		out.Content = append(out.Content, value.(*yaml.Node))
+	}
+	return out, nil
+}
+
+// encode returns documents as YAML. They consist of nodes, maps, lists and scalars.
+func encode[T any](docs ...T) string {
+	texts := make([]string, len(docs))
+	for i, doc := range docs {
+		text, err := yaml.Dump(doc, yaml.WithIndent(2), yaml.WithCompactSeqIndent(false), yaml.WithLineWidth(-1))
+		if err != nil {
+			panic(err) // such values always encode
+		}
+		texts[i] = string(text)
+	}
+	return strings.Join(texts, "---\n")
+}
