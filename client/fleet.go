@@ -1,5 +1,13 @@
 package client
 
+import (
+	"context"
+	"net/http"
+)
+
+// MaxFleetBytes limits the request of PlanFiles and ApplyFiles, as JSON. It is enough for 10,000 servers.
+const MaxFleetBytes = 32 << 20
+
 // File is a YAML file with documents of the fleet.
 type File struct {
 	Name string `json:"name" doc:"its path, for messages"`
@@ -70,4 +78,19 @@ type Export struct {
 	Fleet   string   `json:"fleet" doc:"the documents; they refer to secrets by name"`
 	Secrets string   `json:"secrets,omitempty" doc:"the secrets as a SOPS file, if recipients were given"`
 	Notes   []string `json:"notes,omitempty" doc:"what this fleet has and files cannot hold"`
+}
+
+// Export returns the fleet as files.
+func (c *Client) Export(ctx context.Context, r ExportRequest) (e Export, err error) {
+	return e, c.call(ctx, http.MethodPost, apiPath("/fleet/export"), nil, r, &e)
+}
+
+// PlanFiles previews an apply. Mistakes in the files are refusals of the plan, not errors.
+func (c *Client) PlanFiles(ctx context.Context, r FleetFiles) (p FleetPlan, err error) {
+	return p, c.call(ctx, http.MethodPost, apiPath("/fleet/plan"), nil, r, &p)
+}
+
+// ApplyFiles saves all that the files define, or nothing. If they are refused, the error has Refusals.
+func (c *Client) ApplyFiles(ctx context.Context, r FleetFiles) (p FleetPlan, err error) {
+	return p, c.call(ctx, http.MethodPost, apiPath("/fleet/apply"), nil, r, &p)
 }

@@ -261,10 +261,6 @@ func healthProblems(h client.ClusterHealth) []string {
 	return problems
 }
 
-func (u *upRun) noteWrapped(text string) {
-	u.notef("%s", wrapWords(stripControlChars(text), maxTextWidth, splitKeepingCommands))
-}
-
 func formatCount(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

@@ -1,0 +1,223 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/sops"
+)
+
+// The files that --to writes.
+const (
+	fleetFileName   = "fleet.yaml"
+	secretsFileName = "secrets.sops.yaml"
+)
+
+// fleetOutput holds the flags of the commands that write the fleet as files.
+type fleetOutput struct {
+	folder  string
+	seal    []string
+	replace bool // earlier files of the fleet may be overwritten
+}
+
+func (o *fleetOutput) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.folder, "to", "", "write "+fleetFileName+" into this folder, and with --seal "+secretsFileName)
+	cmd.Flags().StringArrayVar(&o.seal, "seal", nil, "add the secrets, encrypted for this age or SSH public key; @FILE has one key a line (repeatable)")
+	must(cmd.MarkFlagDirname("to"))
+}
+
+// readSealRecipients returns the public keys that --seal names.
+func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
+	for _, value := range o.seal {
+		text, err := p.readFlagText("seal", value)
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY") { // it must not reach the manager
+			return nil, &usageError{text: "--seal: this is a private key", hint: "give its public key: age-keygen -y FILE prints it, and SSH has it in a .pub file"}
+		}
+
+		before := len(all)
+		for line := range strings.Lines(text) {
+			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+				all = append(all, line)
+			}
+		}
+		if len(all) == before {
+			return nil, &usageError{text: fmt.Sprintf("--seal: %q has no public key", value), hint: "write age1…, ssh-ed25519 …, or @FILE"}
+		}
+	}
+	return all, nil
+}
+
+// writeFleet writes the documents and their sealed secrets to stdout or a folder, and the notes to stderr.
+func (p *program) writeFleet(o fleetOutput, e client.Export) (err error) {
+	switch {
+	case o.folder != "":
+		err = p.writeFleetFolder(o, e)
+	case p.output != "table":
+		err = p.show(e, nil)
+	case e.Secrets != "":
+		_, err = io.WriteString(p.out, e.Fleet+"---\n"+e.Secrets)
+	default:
+		_, err = io.WriteString(p.out, e.Fleet)
+	}
+	if err != nil {
+		return err
+	}
+	for _, note := range e.Notes {
+		p.noteWrapped("note: " + note)
+	}
+	return nil
+}
+
+func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
+	fleetPath, secretsPath := filepath.Join(o.folder, fleetFileName), filepath.Join(o.folder, secretsFileName)
+	oldFleet, err := readReplaceable(fleetPath, o.replace)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(o.folder, 0o755); err != nil {
+		return wrapWriteError(err)
+	}
+
+	if e.Secrets != "" { // first, so that the documents never refer to a missing secret
+		old, err := readReplaceable(secretsPath, o.replace)
+		if err != nil {
+			return err
+		}
+		if err := p.saveIfChanged(secretsPath, e.Secrets, !sameSealedSecrets(old, e.Secrets)); err != nil {
+			return err
+		}
+	} else if _, err := os.Stat(secretsPath); err == nil {
+		p.noteWrapped("warning: " + secretsPath + " is from an earlier export, and an apply would save its values. Add --seal to update it")
+	}
+	if err := p.saveIfChanged(fleetPath, e.Fleet, oldFleet != e.Fleet || oldFleet == ""); err != nil {
+		return err
+	}
+	p.warnOfRepeatedDocuments(o.folder, fleetPath, e.Fleet)
+	return nil
+}
+
+func (p *program) saveIfChanged(path, text string, changed bool) error {
+	if !changed {
+		p.notef("%s is up to date", path)
+		return nil
+	}
+	if err := savePrivateFile(path, []byte(text), true); err != nil {
+		return err
+	}
+	p.notef("wrote %s", path)
+	return nil
+}
+
+// readReplaceable returns the text of a file that is about to be replaced, or "" if there is none. Other programs have a
+// fleet.yaml, too, so it refuses a file that does not consist of our documents.
+func readReplaceable(path string, replace bool) (string, error) {
+	info, err := os.Lstat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", wrapWriteError(err)
+	}
+
+	const hint = "move it away, or name another folder with --to"
+	if !replace {
+		return "", fleet.Errorf(fleet.Conflict, "%s exists", path).WithHint(hint)
+	}
+	if info.Mode().IsRegular() {
+		if files, err := collectFiles(nil, path); err == nil && len(files) == 1 {
+			if _, ours := documentNames(files[0].Text); ours {
+				return files[0].Text, nil
+			}
+		}
+	}
+	return "", fleet.Errorf(fleet.Conflict, "%s is not a plain file of the fleet's documents, so it is not replaced", path).WithHint(hint)
+}
+
+// documentNames returns "KIND NAME" for the documents in text, and reports whether all of them look like ours.
+func documentNames(text string) (names []string, ours bool) {
+	decoder := yaml.NewDecoder(strings.NewReader(text))
+	for {
+		var doc *struct {
+			Kind, Name string
+			APIVersion string `yaml:"apiVersion"`
+		}
+		if err := decoder.Decode(&doc); err != nil {
+			return names, errors.Is(err, io.EOF)
+		}
+		if doc == nil {
+			continue
+		}
+		if doc.Kind == "" || doc.Name == "" || doc.APIVersion != "" {
+			return names, false
+		}
+		names = append(names, doc.Kind+" "+doc.Name)
+	}
+}
+
+// sameSealedSecrets reports whether the user's key opens both files, and they have the same values and recipients. Their texts
+// always differ, because each encryption has a new key.
+func sameSealedSecrets(a, b string) bool {
+	var recipients [2][]string
+	var values [2]map[string]string
+	for i, text := range []string{a, b} {
+		var doc struct {
+			Values map[string]string
+			Sops   struct{ Age []struct{ Recipient string } }
+		}
+		plain, err := sops.Decrypt(secretsFileName, []byte(text), sopsKeys)
+		if err != nil || yaml.Unmarshal([]byte(text), &doc) != nil || yaml.Unmarshal(plain, &doc) != nil {
+			return false
+		}
+		for _, key := range doc.Sops.Age {
+			recipients[i] = append(recipients[i], key.Recipient)
+		}
+		slices.Sort(recipients[i])
+		values[i] = doc.Values
+	}
+	return slices.Equal(recipients[0], recipients[1]) && maps.Equal(values[0], values[1])
+}
+
+// warnOfRepeatedDocuments names the folder's other files that define a document of text, because an apply would refuse them.
+func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
+	files, err := collectFiles(nil, folder)
+	if err != nil {
+		p.noteWrapped("warning: the folder cannot be applied as it is: " + err.Error())
+		return
+	}
+	written := map[string]bool{}
+	names, _ := documentNames(text)
+	for _, name := range names {
+		written[name] = true
+	}
+
+	var repeats []string
+	for _, f := range files {
+		names, _ := documentNames(f.Text)
+		if names = slices.DeleteFunc(names, func(name string) bool { return !written[name] }); len(names) > 0 && f.Name != path {
+			repeats = append(repeats, fmt.Sprintf("%s (%s)", f.Name, summarizeNames(names)))
+		}
+	}
+	if len(repeats) > 0 {
+		p.noteWrapped(fmt.Sprintf("warning: documents of %s are also in %s. An apply refuses that: keep each in one file", path, summarizeNames(repeats)))
+	}
+}
+
+// noteWrapped prints text to stderr in lines that fit a terminal.
+func (p *program) noteWrapped(text string) {
+	p.notef("%s", wrapWords(stripControlChars(text), maxTextWidth, splitKeepingCommands))
+}
