@@ -45,7 +45,7 @@ type AuditEvent struct {
 // EventFilter selects events. Zero fields match everything; the default page size is 100.
 type EventFilter struct {
 	Subject string `query:"subject" doc:"server, cluster, account, …"`
-	Target  string `query:"target" doc:"id of the subject; a server, cluster or account can also be given by name"`
+	Target  string `query:"target" doc:"id of the subject; a server, cluster or account can also be given by name, and so can a rule if subject is rule"`
 	Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 	Before  string `query:"before" doc:"id of the last event on the previous page"`
 }

@@ -116,6 +116,7 @@ type Rule struct {
 	Labels    map[string]string `json:"labels,omitempty"`
 	Taints    []Taint           `json:"taints,omitempty"`
 	CreatedAt time.Time         `json:"createdAt"`
+	Name      string            `json:"name"`
 }
 
 // Taint is a Kubernetes node taint.
@@ -131,6 +132,7 @@ type NewRule struct {
 	Match   string            `json:"match" doc:"part of the server's name, or a selector such as role=worker,location=fsn1. Keys other than role, location and product are Kubernetes labels"`
 	Labels  map[string]string `json:"labels,omitempty"`
 	Taints  []Taint           `json:"taints,omitempty"`
+	Name    string            `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'; absent: derived from the match"`
 }
 
 // Rules lists the rules, oldest first.
@@ -149,14 +151,15 @@ type RuleUpdate struct {
 	Match   *string            `json:"match,omitempty" doc:"part of the server's name, or a selector such as role=worker,location=fsn1. Keys other than role, location and product are Kubernetes labels"`
 	Labels  *map[string]string `json:"labels,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
 	Taints  *[]Taint           `json:"taints,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
+	Name    *string            `json:"name,omitempty" doc:"new name; absent: unchanged"`
 }
 
-// UpdateRule changes a rule and keeps its position. Nodes lose the labels and taints that no rule sets any more.
-func (c *Client) UpdateRule(ctx context.Context, id string, u RuleUpdate) (v Rule, err error) {
-	return v, c.call(ctx, http.MethodPatch, apiPath("/rules/%s", id), nil, u, &v)
+// UpdateRule changes a rule, given by name or ID, and keeps its position. Nodes lose the labels and taints that no rule sets any more.
+func (c *Client) UpdateRule(ctx context.Context, ref string, u RuleUpdate) (v Rule, err error) {
+	return v, c.call(ctx, http.MethodPatch, apiPath("/rules/%s", ref), nil, u, &v)
 }
 
-// DeleteRule deletes a rule. Nodes lose the labels and taints that it set.
-func (c *Client) DeleteRule(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/rules/%s", id), nil, nil, nil)
+// DeleteRule deletes a rule, given by name or ID. Nodes lose the labels and taints that it set.
+func (c *Client) DeleteRule(ctx context.Context, ref string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("/rules/%s", ref), nil, nil, nil)
 }

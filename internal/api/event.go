@@ -36,6 +36,14 @@ func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (stri
 	if ref == "" {
 		return "", nil
 	}
+	if subject == "rule" { // only on request, because rules are often named after a server
+		r, err := a.store.Rule(ctx, ref)
+		if fleet.KindOf(err) == fleet.NotFound {
+			return ref, nil
+		}
+		return r.ID, err
+	}
+
 	var ids, subjects []string
 	hint := "give the name of a server, cluster or account, or the id of anything else"
 	for _, candidate := range []struct {

@@ -323,7 +323,23 @@ func TestRules(t *testing.T) {
 	if all, err := l.Rules(t.Context()); err != nil || len(all.Items) != 1 {
 		t.Errorf("rules %+v %v", all, err)
 	}
-	l.must(l.DeleteRule(t.Context(), r.ID))
+
+	_, err = l.CreateRule(t.Context(), client.NewRule{Name: "No Good", Match: "cp", Labels: r.Labels})
+	l.assertError(err, client.Invalid, 422, "not a DNS label", "a-z")
+	_, err = l.UpdateRule(t.Context(), "cp", client.RuleUpdate{Name: new("")})
+	l.assertError(err, client.Invalid, 422, "not a DNS label", "a-z")
+	renamed, err := l.UpdateRule(t.Context(), "cp", client.RuleUpdate{Name: new("prod")})
+	if err != nil || renamed.ID != r.ID || renamed.Name != "prod" {
+		t.Errorf("renamed rule %+v %v", renamed, err)
+	}
+	events, err := l.Events(t.Context(), client.EventFilter{Subject: "rule", Target: "prod"})
+	if err != nil || len(events.Items) != 2 || events.Items[0].Text != "renamed cp to prod, for cp" {
+		t.Errorf("events of the rule %+v %v", events, err)
+	}
+	_, err = l.Events(t.Context(), client.EventFilter{Target: "prod"}) // still means the cluster
+	l.must(err)
+
+	l.must(l.DeleteRule(t.Context(), "prod"))
 	l.assertError(l.DeleteRule(t.Context(), r.ID), client.NotFound, 404, "rule", "")
 }
 

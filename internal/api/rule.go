@@ -19,7 +19,7 @@ func (a *api) listRules(ctx context.Context, _ *empty) (*body[client.List[client
 }
 
 func (a *api) createRule(ctx context.Context, in *body[client.NewRule]) (*body[client.Rule], error) {
-	r := fleet.Rule{ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: fromTaints(in.Body.Taints)}
+	r := fleet.Rule{Name: in.Body.Name, ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: fromTaints(in.Body.Taints)}
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
@@ -31,18 +31,22 @@ func (a *api) createRule(ctx context.Context, in *body[client.NewRule]) (*body[c
 	return respond(toRule(r, n), err)
 }
 
+type ByRule struct {
+	Ref string `path:"id" doc:"name or id"`
+}
+
 type UpdateRuleInput struct {
-	ByID
+	ByRule
 	body[client.RuleUpdate]
 }
 
 func (a *api) updateRule(ctx context.Context, in *UpdateRuleInput) (*body[client.Rule], error) {
-	change := manage.RuleChange{Match: in.Body.Match, Cluster: in.Body.Cluster, Labels: in.Body.Labels}
+	change := manage.RuleChange{Name: in.Body.Name, Match: in.Body.Match, Cluster: in.Body.Cluster, Labels: in.Body.Labels}
 	if in.Body.Taints != nil {
 		taints := fromTaints(*in.Body.Taints)
 		change.Taints = &taints
 	}
-	r, err := a.Manager.ChangeRule(ctx, access.Actor(ctx), in.ID, change)
+	r, err := a.Manager.ChangeRule(ctx, access.Actor(ctx), in.Ref, change)
 	if err != nil {
 		return nil, err
 	}
@@ -57,12 +61,12 @@ func fromTaints(all []client.Taint) (out []fleet.Taint) {
 	return out
 }
 
-func (a *api) deleteRule(ctx context.Context, in *ByID) (*empty, error) {
-	return nil, a.Manager.DeleteRule(ctx, access.Actor(ctx), in.ID)
+func (a *api) deleteRule(ctx context.Context, in *ByRule) (*empty, error) {
+	return nil, a.Manager.DeleteRule(ctx, access.Actor(ctx), in.Ref)
 }
 
 func toRule(r fleet.Rule, n names) client.Rule {
-	out := client.Rule{ID: r.ID, Cluster: n.optionalRef(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt}
+	out := client.Rule{ID: r.ID, Name: r.Name, Cluster: n.optionalRef(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt}
 	for _, t := range r.Taints {
 		out.Taints = append(out.Taints, client.Taint(t))
 	}

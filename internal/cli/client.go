@@ -159,9 +159,9 @@ func schematicNames(ctx context.Context, c *client.Client) ([]string, error) {
 	return mapSlice(l.Items, func(v client.Schematic) string { return v.Name }), err
 }
 
-func ruleIDs(ctx context.Context, c *client.Client) ([]string, error) {
+func ruleNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Rules(ctx)
-	return mapSlice(l.Items, func(v client.Rule) string { return v.ID + "\t" + v.Match }), err
+	return mapSlice(l.Items, func(v client.Rule) string { return ruleRef(v) + "\t" + v.Match }), err
 }
 
 func tokenNames(ctx context.Context, c *client.Client) ([]string, error) {

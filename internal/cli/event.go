@@ -47,7 +47,7 @@ func (p *program) eventCommand() *cobra.Command {
 	}
 	fs := list.Flags()
 	fs.StringVar(&f.Subject, "subject", "", "only about this: "+strings.Join(fleet.EventSubjects, ", "))
-	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name")
+	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name; with --subject rule, the rule")
 	fs.IntVar(&f.Limit, "limit", 50, "maximum number")
 	fs.StringVar(&f.Before, "before", "", "only entries before this id")
 	p.markServerFlag(list, "target", eventTarget)

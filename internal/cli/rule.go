@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ func (p *program) ruleCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create --match TEXT", Short: "Create a label and taint rule",
 		Example: `  talos-manager rule create --match worker --label node-role.kubernetes.io/worker=
-  talos-manager rule create --match db --cluster prod --label tier=db --taint dedicated=db:NoSchedule
+  talos-manager rule create --name databases --match db --cluster prod --taint dedicated=db:NoSchedule
   talos-manager rule create --match role=worker,location=fsn1 --label zone=a`, Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
@@ -40,6 +39,7 @@ func (p *program) ruleCreate() *cobra.Command {
 		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
 	})
 	f := cmd.Flags()
+	f.StringVar(&n.Name, "name", "", "its name; the default is derived from --match")
 	f.StringVar(&n.Match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
 	f.StringVar(&n.Cluster, "cluster", "", "only in this cluster; the default is every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE, may be given several times")
@@ -59,15 +59,15 @@ func parseLabelsAndTaints(labels, taints []string) (map[string]string, []client.
 }
 
 func (p *program) ruleUpdate() *cobra.Command {
-	var match, cluster string
+	var name, match, cluster string
 	var labels, taints, removeKeys []string
 	cmd := &cobra.Command{
 		Use: "update RULE", Short: "Change a rule; it keeps its place in the list",
 		Long: `Change a rule: add labels and taints, replace them by their key, or remove them. Running nodes get the new ones, and
 lose labels and taints that no rule sets any more.`,
-		Example: `  talos-manager rule update ID --label tier=db --remove gpu
-  talos-manager rule update ID --match worker --cluster ""`, Args: expectArgs("RULE"),
-		ValidArgsFunction: p.completeArgs(ruleIDs, false),
+		Example: `  talos-manager rule update databases --label tier=db --remove gpu
+  talos-manager rule update worker --name general --cluster ""`, Args: expectArgs("RULE"),
+		ValidArgsFunction: p.completeArgs(ruleNames, false),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		newLabels, newTaints, err := parseLabelsAndTaints(labels, taints)
@@ -75,6 +75,9 @@ lose labels and taints that no rule sets any more.`,
 			return err
 		}
 		var u client.RuleUpdate
+		if cmd.Flags().Changed("name") {
+			u.Name = &name
+		}
 		if cmd.Flags().Changed("match") {
 			u.Match = &match
 		}
@@ -96,6 +99,7 @@ lose labels and taints that no rule sets any more.`,
 		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
 	})
 	f := cmd.Flags()
+	f.StringVar(&name, "name", "", "its new name")
 	f.StringVar(&match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
 	f.StringVar(&cluster, "cluster", "", "only in this cluster; empty: every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
@@ -107,14 +111,17 @@ lose labels and taints that no rule sets any more.`,
 }
 
 // mergeLabelsAndTaints applies additions and removals to a rule's current labels and taints, and stores the result in u.
-func mergeLabelsAndTaints(ctx context.Context, c *client.Client, id string, u *client.RuleUpdate, labels map[string]string, taints []client.Taint, removeKeys []string) error {
+func mergeLabelsAndTaints(ctx context.Context, c *client.Client, ref string, u *client.RuleUpdate, labels map[string]string, taints []client.Taint, removeKeys []string) error {
 	all, err := c.Rules(ctx)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all.Items, func(r client.Rule) bool { return r.ID == id })
+	i := slices.IndexFunc(all.Items, func(r client.Rule) bool { return r.ID == ref })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "no rule %q", id).WithHint("talos-manager rule list shows all")
+		i = slices.IndexFunc(all.Items, func(r client.Rule) bool { return r.Name == ref })
+	}
+	if i < 0 {
+		return fleet.Errorf(fleet.NotFound, "no rule %q", ref).WithHint("talos-manager rule list shows all")
 	}
 
 	r := all.Items[i]
@@ -146,13 +153,16 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 	return p.show(v, func(t *table) {
 		for i, r := range l.Items {
 			if i == 0 {
-				t.row("ID", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
+				t.row("NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
 			}
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(r.ID, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
+			t.row(ruleRef(r), r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
 		}
 	})
 }
+
+// ruleRef returns the name of a rule, or its ID if the manager is too old to name rules.
+func ruleRef(r client.Rule) string { return cmp.Or(r.Name, r.ID) }
 
 func (p *program) ruleList() *cobra.Command {
 	var cluster string
@@ -180,13 +190,13 @@ func (p *program) ruleList() *cobra.Command {
 
 func (p *program) ruleDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose its labels and taints", Example: "  talos-manager rule delete ID", Args: expectArgs("RULE"),
-		ValidArgsFunction: p.completeArgs(ruleIDs, false),
+		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose its labels and taints", Example: "  talos-manager rule delete databases", Args: expectArgs("RULE"),
+		ValidArgsFunction: p.completeArgs(ruleNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteRule(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("rule %s deleted", fmt.Sprint(args[0]))
+			p.notef("rule %s deleted", args[0])
 			return nil
 		}),
 	}

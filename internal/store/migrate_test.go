@@ -19,20 +19,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+// openSQL opens the database without the store, to act as an earlier version.
+func openSQL(t *testing.T, d storetest.Database) *sql.DB {
+	t.Helper()
+	if d.Options.DataDir != "" {
+		return must(sql.Open("sqlite", filepath.Join(d.Options.DataDir, store.FileName)))(t)
+	}
+	u := must(url.Parse(d.Options.DatabaseURL))(t)
+	query := u.Query()
+	query.Del("pool_max_conns") // for pools only
+	u.RawQuery = query.Encode()
+	return stdlib.OpenDB(*must(pgx.ParseConfig(u.String()))(t))
+}
+
 // createOldSchema creates the tables of an earlier version and returns the open handle.
 func createOldSchema(t *testing.T, d storetest.Database, version int) *sql.DB {
 	t.Helper()
-	var db *sql.DB
-	if d.Options.DataDir != "" {
-		db = must(sql.Open("sqlite", filepath.Join(d.Options.DataDir, store.FileName)))(t)
-	} else {
-		u := must(url.Parse(d.Options.DatabaseURL))(t)
-		query := u.Query()
-		query.Del("pool_max_conns") // for pools only
-		u.RawQuery = query.Encode()
-		db = stdlib.OpenDB(*must(pgx.ParseConfig(u.String()))(t))
-	}
-
+	db := openSQL(t, d)
 	statements := []string{`CREATE TABLE schema_versions (version BIGINT PRIMARY KEY, name TEXT NOT NULL, applied_at BIGINT NOT NULL)`}
 	files := must(filepath.Glob("migrations/*.sql"))(t)
 	for i, file := range files[:version] {

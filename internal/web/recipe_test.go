@@ -189,6 +189,6 @@ func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	b.Type("#rule-labels", "tier=web")
 	b.WaitForText("They get: tier=web")
 	b.ClickText("Create the rule")
-	b.WaitForText("Created the rule for “worker”. It matches 2 servers")
+	b.WaitForText("Created the rule “worker”. It matches 2 servers")
 	b.CheckAccessibility()
 }

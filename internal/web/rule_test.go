@@ -23,7 +23,7 @@ func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
 		t.Fatalf("looking has made rules: %v, %v", all, err)
 	}
 	p = l.submit(t, p, "/rules", url.Values{"cluster": {c.ID}}, http.StatusOK)
-	p.assertText(t, "Created the rule for “db”. It matches 1 server", "db-1", "tier=database", "dedicated=db:NoSchedule", "prod")
+	p.assertText(t, "Created the rule “db”. It matches 1 server", "db-1", "tier=database", "dedicated=db:NoSchedule", "prod")
 	bad := l.submit(t, p, "/rules", url.Values{"match": {"web"}, "taints": {"a=b:Never"}}, http.StatusUnprocessableEntity)
 	bad.assertText(t, `unknown effect "Never"`)
 
@@ -37,7 +37,7 @@ func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
 	all, err := l.store.Rules(t.Context(), "")
 	must(t, err)
 	p = l.get(t, "/rules/"+all[0].ID, http.StatusOK)
-	l.submit(t, p, "/rules/"+all[0].ID+"/delete", nil, http.StatusOK).assertText(t, "Deleted the rule for “db”", "No rules yet")
+	l.submit(t, p, "/rules/"+all[0].ID+"/delete", nil, http.StatusOK).assertText(t, "Deleted the rule “db”", "No rules yet")
 }
 
 func TestTheServersOfARuleAreShownAsTheyChange(t *testing.T) {
@@ -68,7 +68,7 @@ func TestAnEditedRuleKeepsItsPosition(t *testing.T) {
 	must(t, err)
 	at := "/rules/" + before[0].ID
 	p := l.get(t, at, http.StatusOK)
-	p.assertText(t, "Rule for db", "It matches 1 server : db-1")
+	p.assertText(t, "Rule db", "It matches 1 server : db-1")
 
 	if is := defaultFormValues(p.form(t, at)); is.Get("labels") != "tier=db" || is.Get("taints") != "only=db:NoSchedule" {
 		t.Errorf("the form has %v", is)
@@ -78,11 +78,13 @@ func TestAnEditedRuleKeepsItsPosition(t *testing.T) {
 		t.Errorf("what was typed is gone: %v", is)
 	}
 
-	l.submit(t, p, at, url.Values{"match": {"1"}, "labels": {"tier=first"}, "taints": {""}}, http.StatusOK).assertText(t, "Saved the rule for “1”", "tier=first")
+	l.submit(t, p, at, oneValue("name", "web"), http.StatusConflict).assertText(t, `a rule "web" already`)
+	l.submit(t, p, at, url.Values{"name": {"first"}, "match": {"1"}, "labels": {"tier=first"}, "taints": {""}}, http.StatusOK).assertText(t, "Saved the rule “first”", "tier=first")
 	after, err := l.store.Rules(t.Context(), "")
 	must(t, err)
 	if len(after) != 2 || after[0].ID != before[0].ID || after[0].Labels["tier"] != "first" || len(after[0].Taints) != 0 || after[1].Match != "web" {
 		t.Errorf("the rules are %+v", after)
 	}
-	l.get(t, "/events", http.StatusOK).assertText(t, "Rule for 1")
+	l.get(t, "/rules/first", http.StatusOK).assertText(t, "Rule first", "rule delete first")
+	l.get(t, "/events", http.StatusOK).assertText(t, "Rule first", "renamed db to first")
 }

@@ -25,7 +25,7 @@ type rulesData struct {
 
 // ruleRow is a rule and the servers that it currently matches.
 type ruleRow struct {
-	ID, Match          string
+	ID, Name, Match    string
 	ClusterID, Cluster string
 	Labels             []string
 	Taints             []string
@@ -44,6 +44,7 @@ type ruleServers struct {
 // ruleDraft is a rule being edited, with a preview of the servers it would match.
 type ruleDraft struct {
 	ID                             string // "" for a new rule
+	Name                           string // "" to derive it, or to keep it
 	Match, Cluster, Labels, Taints string
 	Servers                        ruleServers
 	Effect                         string // the labels and taints it would set
@@ -75,8 +76,8 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 		Commands: []page.Command{
 			{Label: "List the rules", CLI: "rule list", API: "GET /api/v1/rules"},
 			d.Draft.command(),
-			{Label: "Change one", CLI: "rule update ID --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/ID {"labels":{"KEY":"VALUE"}}`},
-			{Label: "Delete one", CLI: "rule delete ID", API: "DELETE /api/v1/rules/ID"},
+			{Label: "Change one", CLI: "rule update NAME --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/NAME {"labels":{"KEY":"VALUE"}}`},
+			{Label: "Delete one", CLI: "rule delete NAME", API: "DELETE /api/v1/rules/NAME"},
 		},
 	}, nil
 }
@@ -114,7 +115,7 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 
 	form := formValues(r)
 	if !form.Has("match") {
-		form = url.Values{"match": {v.Match}, "cluster": {v.ClusterID}, "labels": {strings.Join(labelLines(v.Labels), "\n")}, "taints": {strings.Join(taintLines(v.Taints), "\n")}}
+		form = url.Values{"name": {v.Name}, "match": {v.Match}, "cluster": {v.ClusterID}, "labels": {strings.Join(labelLines(v.Labels), "\n")}, "taints": {strings.Join(taintLines(v.Taints), "\n")}}
 	}
 	d := ruleData{Draft: parseRuleDraft(form, servers)}
 	d.Draft.ID = v.ID
@@ -129,12 +130,12 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return page.View{
-		Title: "Rule for " + v.Match, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}}, Address: d.Draft.pageURL(),
+		Title: "Rule " + v.Name, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}}, Address: d.Draft.pageURL(),
 		Body:  func([]fleet.LogLine) templ.Component { return rulePage(d) },
 		Parts: []page.Part{page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
 		Commands: []page.Command{
-			{Label: "Change it", CLI: "rule update " + v.ID + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.ID + ` {"match":"TEXT"}`},
-			{Label: "Delete it", CLI: "rule delete " + v.ID, API: "DELETE /api/v1/rules/" + v.ID},
+			{Label: "Change it", CLI: "rule update " + v.Name + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.Name + ` {"match":"TEXT"}`},
+			{Label: "Delete it", CLI: "rule delete " + v.Name, API: "DELETE /api/v1/rules/" + v.Name},
 		},
 	}, nil
 }
@@ -148,7 +149,7 @@ func (s *Site) ruleRows(ctx context.Context, servers []fleet.Server) ([]ruleRow,
 	rows := make([]ruleRow, 0, len(all))
 	for _, v := range all {
 		rows = append(rows, ruleRow{
-			ID: v.ID, Match: v.Match, ClusterID: v.ClusterID, Cluster: clusters[v.ClusterID], Labels: labelLines(v.Labels), Taints: taintLines(v.Taints),
+			ID: v.ID, Name: v.Name, Match: v.Match, ClusterID: v.ClusterID, Cluster: clusters[v.ClusterID], Labels: labelLines(v.Labels), Taints: taintLines(v.Taints),
 			Servers: matchServers(v, servers), Created: v.CreatedAt,
 		})
 	}
@@ -184,15 +185,19 @@ func taintLines(taints []fleet.Taint) []string {
 }
 
 func rulesSheet(rows []ruleRow) page.Sheet {
-	out := page.Sheet{Name: "rules", Columns: []string{"id", "match", "cluster", "labels", "taints", "servers", "created"}}
+	out := page.Sheet{Name: "rules", Columns: []string{"id", "match", "cluster", "labels", "taints", "servers", "created", "name"}}
 	for _, v := range rows {
-		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.FormatTimestamp(v.Created)})
+		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.FormatTimestamp(v.Created), v.Name})
 	}
 	return out
 }
 
+func readRuleForm(q url.Values) ruleDraft {
+	return ruleDraft{Name: strings.TrimSpace(q.Get("name")), Match: strings.TrimSpace(q.Get("match")), Cluster: q.Get("cluster"), Labels: q.Get("labels"), Taints: q.Get("taints")}
+}
+
 func parseRuleDraft(q url.Values, servers []fleet.Server) ruleDraft {
-	d := ruleDraft{Match: strings.TrimSpace(q.Get("match")), Cluster: q.Get("cluster"), Labels: q.Get("labels"), Taints: q.Get("taints")}
+	d := readRuleForm(q)
 	if d.Match == "" {
 		return d
 	}
@@ -208,7 +213,7 @@ func parseRuleDraft(q url.Values, servers []fleet.Server) ruleDraft {
 }
 
 func (d *ruleDraft) toRule() (v fleet.Rule, err error) {
-	v = fleet.Rule{Match: d.Match, ClusterID: d.Cluster}
+	v = fleet.Rule{Name: d.Name, Match: d.Match, ClusterID: d.Cluster}
 	if v.Labels, err = fleet.ParseLabels(d.Labels); err != nil {
 		return v, err
 	}
@@ -229,7 +234,7 @@ func (d *ruleDraft) pageURL() string {
 		return d.formPath()
 	}
 	q := url.Values{"match": {d.Match}}
-	for name, value := range map[string]string{"cluster": d.Cluster, "labels": d.Labels, "taints": d.Taints} {
+	for name, value := range map[string]string{"name": d.Name, "cluster": d.Cluster, "labels": d.Labels, "taints": d.Taints} {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -244,6 +249,10 @@ func (d *ruleDraft) command() page.Command {
 		return page.Command{Label: "Create one", CLI: "rule create --match TEXT --label KEY=VALUE --taint KEY=VALUE:NoSchedule", API: `POST /api/v1/rules {"match":"TEXT","labels":{"KEY":"VALUE"}}`}
 	}
 	cli, body := "rule create --match "+page.ShellQuote(v.Match), map[string]any{"match": v.Match}
+	if v.Name != "" {
+		cli += " --name " + page.ShellQuote(v.Name)
+		body["name"] = v.Name
+	}
 	if v.ClusterID != "" {
 		cli += " --cluster " + page.ShellQuote(v.ClusterID)
 		body["cluster"] = v.ClusterID
@@ -260,7 +269,7 @@ func (d *ruleDraft) command() page.Command {
 }
 
 func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
-	d := ruleDraft{Match: strings.TrimSpace(r.PostFormValue("match")), Cluster: r.PostFormValue("cluster"), Labels: r.PostFormValue("labels"), Taints: r.PostFormValue("taints")}
+	d := readRuleForm(r.PostForm)
 	v, err := d.toRule()
 	if err == nil {
 		v, err = s.Manager.AddRule(r.Context(), access.Actor(r.Context()), v)
@@ -272,20 +281,24 @@ func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.RedirectDone(w, r, "/rules", "Created the rule for “"+v.Match+"”. It matches "+page.FormatCount(len(matchServers(v, servers).Names), "server"))
+	return s.RedirectDone(w, r, "/rules", "Created the rule “"+v.Name+"”. It matches "+page.FormatCount(len(matchServers(v, servers).Names), "server"))
 }
 
 // UpdateRule saves a rule, which keeps its position in the order.
 func (s *Site) UpdateRule(w http.ResponseWriter, r *http.Request) error {
-	d := ruleDraft{Match: strings.TrimSpace(r.PostFormValue("match")), Cluster: r.PostFormValue("cluster"), Labels: r.PostFormValue("labels"), Taints: r.PostFormValue("taints")}
+	d := readRuleForm(r.PostForm)
 	v, err := d.toRule()
 	if err == nil {
-		v, err = s.Manager.ChangeRule(r.Context(), access.Actor(r.Context()), r.PathValue("id"), manage.RuleChange{Match: &v.Match, Cluster: &v.ClusterID, Labels: &v.Labels, Taints: &v.Taints})
+		change := manage.RuleChange{Match: &v.Match, Cluster: &v.ClusterID, Labels: &v.Labels, Taints: &v.Taints}
+		if d.Name != "" {
+			change.Name = &d.Name
+		}
+		v, err = s.Manager.ChangeRule(r.Context(), access.Actor(r.Context()), r.PathValue("id"), change)
 	}
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
-	return s.RedirectDone(w, r, "/rules", "Saved the rule for “"+v.Match+"”")
+	return s.RedirectDone(w, r, "/rules", "Saved the rule “"+v.Name+"”")
 }
 
 func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
@@ -296,5 +309,5 @@ func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Manager.DeleteRule(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
 		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
-	return s.RedirectDone(w, r, "/rules", "Deleted the rule for “"+v.Match+"”. Nodes lose what it put on them")
+	return s.RedirectDone(w, r, "/rules", "Deleted the rule “"+v.Name+"”. Nodes lose what it put on them")
 }

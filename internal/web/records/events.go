@@ -88,7 +88,7 @@ func (s *Site) addSmallTableNames(ctx context.Context, out map[string]page.Names
 
 	tokens, err := s.Store.Tokens(ctx)
 	out["token"] = page.OptionNames(page.BuildOptions(nil, tokens, func(v store.Token) page.Option { return page.Option{Value: v.ID, Name: v.Name} }))
-	out["rule"] = page.OptionNames(page.BuildOptions(nil, rules, func(v fleet.Rule) page.Option { return page.Option{Value: v.ID, Name: "Rule for " + v.Match} }))
+	out["rule"] = page.OptionNames(page.BuildOptions(nil, rules, func(v fleet.Rule) page.Option { return page.Option{Value: v.ID, Name: "Rule " + v.Name} }))
 	out["account"] = page.OptionNames(page.BuildOptions(nil, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} }))
 	out["config"] = page.OptionNames(page.BuildOptions(nil, configs, func(c fleet.Config) page.Option { return page.Option{Value: c.ID, Name: c.Name} }))
 	out["schematic"] = page.OptionNames(page.BuildOptions(nil, schematics, func(c fleet.Schematic) page.Option { return page.Option{Value: c.ID, Name: c.Name} }))
