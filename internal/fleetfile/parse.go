@@ -1,0 +1,257 @@
+package fleetfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// Limits on what Read accepts.
+const (
+	MaxSize  = 32 << 20 // bytes of all files together, with their aliases expanded
+	maxDepth = 100      // levels of mappings and lists
+	nodeSize = 32       // bytes that each node of an expanded alias counts, beside its text
+)
+
+// A parser turns a text into trees of nodes without aliases and merge keys.
+type parser struct {
+	source
+	file     string
+	problems Problems
+	budget   *int // bytes that aliases may still add
+	anchors  map[*yaml.Node]extent
+	skipped  int // lines before the text that is being decoded
+}
+
+// extent measures a node with its aliases expanded.
+type extent struct{ size, depth int }
+
+func newParser(file, text string, budget *int) *parser {
+	return &parser{source: newSource(normalizeLineEnds(text)), file: file, budget: budget, anchors: map[*yaml.Node]extent{}}
+}
+
+// parseText returns the documents of a text, and whether it is free of mistakes.
+func parseText(text string) (docs []*yaml.Node, ok bool) {
+	p := newParser("", text, new(MaxSize))
+	docs = slices.Collect(p.documents)
+	return docs, len(p.problems) == 0
+}
+
+func invalid(format string, args ...any) *fleet.Error {
+	return fleet.Errorf(fleet.Invalid, format, args...)
+}
+
+func (p *parser) report(line int, err error) {
+	p.problems = append(p.problems, Problem{Position{p.file, line}, err})
+}
+
+// documents yields the root of each document that is neither empty nor broken. After a syntax error it goes on with the next one.
+func (p *parser) documents(yield func(*yaml.Node) bool) {
+	if !p.checkLines() {
+		return
+	}
+	masked := newSource(maskVariables(p.text))
+	decoder := yaml.NewDecoder(strings.NewReader(masked.text))
+	for *p.budget >= 0 {
+		var doc yaml.Node
+		err := decoder.Decode(&doc)
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if err != nil {
+			next := max(p.reportSyntax(err), p.skipped+2)
+			for next <= p.lines() && !isSeparator(p.line(next)) {
+				next++
+			}
+			if next > p.lines() {
+				return
+			}
+			p.skipped, decoder = next-1, yaml.NewDecoder(strings.NewReader(masked.text[masked.starts[next-1]:]))
+			continue
+		}
+
+		root, _, ok := p.expand(doc.Content[0], 1)
+		if ok && !isNull(root) && !yield(root) {
+			return
+		}
+	}
+}
+
+// checkLines reports the first line that the YAML library would refuse without a position or a useful reason.
+func (p *parser) checkLines() bool {
+	for n := 1; n <= p.lines(); n++ {
+		switch line := p.line(n); {
+		case strings.HasPrefix(line, "<<<<<<<"):
+			p.report(n, invalid("a merge conflict of Git begins here").WithHint("keep one side, and remove the lines <<<<<<<, ======= and >>>>>>>"))
+			return false
+		case strings.ContainsFunc(line, isControl):
+			p.report(n, invalid("this line has a control character").WithHint(`remove it, or write it in double quotes, like "\x1b"`))
+			return false
+		}
+	}
+	return true
+}
+
+func isControl(r rune) bool {
+	return r < ' ' && r != '\t' && r != '\n' || r >= 0x7f && r < 0xa0 && r != 0x85 || r == 0xfffe || r == 0xffff
+}
+
+const quoteHint = "if it is a text, put it in quotes"
+
+// reportSyntax reports an error of the YAML library without quoting the file. It returns the line at which the library stopped.
+func (p *parser) reportSyntax(err error) int {
+	e, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || e.Mark.Line == 0 {
+		p.report(0, invalid("not YAML").WithHint("save the file as text in UTF-8"))
+		return p.lines() + 1
+	}
+	stop, begin := p.skipped+e.Mark.Line, p.skipped+e.ContextMark.Line
+	line := min(stop, p.lines())
+	text := p.line(line)
+
+	switch {
+	case strings.HasPrefix(e.Message, "unknown anchor"):
+		p.report(line, invalid("an alias (*) has no anchor (&) above it").WithHint(quoteHint))
+	case strings.Contains(e.Message, "YAML tag"):
+		p.report(line, invalid("not YAML: a value begins with !").WithHint(quoteHint))
+	case strings.HasPrefix(strings.TrimLeft(text, " "), "\t") && !strings.Contains(e.ContextMsg, "flow"):
+		p.report(line, invalid("this line is indented with a tab").WithHint("indent with spaces"))
+	case strings.Contains(e.ContextMsg, "quoted scalar"), strings.Contains(e.ContextMsg, "simple key"):
+		p.report(begin, invalid("not YAML: %s %s", e.Message, e.ContextMsg).WithHint("check the quotes and colons on this line"))
+	default:
+		message := e.Message
+		if e.ContextMark.Line > 0 && begin != line {
+			message += fmt.Sprintf(" %s that begins on line %d", e.ContextMsg, begin)
+		}
+		p.report(line, invalid("not YAML: %s", message).WithHint("check the indentation, brackets and quotes here and on the line before"))
+	}
+	return stop
+}
+
+// expand replaces the aliases and merge keys in n. An alias becomes the node of its anchor, which is then shared.
+func (p *parser) expand(n *yaml.Node, depth int) (_ *yaml.Node, e extent, ok bool) {
+	n.Line += p.skipped
+	if n.Kind == yaml.AliasNode {
+		return p.followAlias(n, depth)
+	}
+	if depth > maxDepth {
+		p.report(n.Line, errTooDeep)
+		return nil, e, false
+	}
+
+	for _, text := range []*string{&n.Value, &n.HeadComment, &n.LineComment, &n.FootComment} {
+		*text = unmaskVariables(*text)
+	}
+	e = extent{size: nodeSize + len(n.Value)}
+	for i, child := range n.Content {
+		child, inner, ok := p.expand(child, depth+1)
+		if !ok {
+			return nil, e, false
+		}
+		n.Content[i], e = child, extent{e.size + inner.size, max(e.depth, inner.depth+1)}
+	}
+	if n.Kind == yaml.MappingNode && !p.merge(n) {
+		return nil, e, false
+	}
+	if n.Anchor != "" {
+		p.anchors[n] = e
+	}
+	return n, e, true
+}
+
+var (
+	errTooDeep  = invalid("mappings and lists are nested more than %d levels deep", maxDepth)
+	errTooLarge = invalid("aliases expand to more than %d MiB", MaxSize>>20).WithHint("use fewer aliases of aliases")
+)
+
+func (p *parser) followAlias(n *yaml.Node, depth int) (*yaml.Node, extent, bool) {
+	e, complete := p.anchors[n.Alias]
+	*p.budget -= e.size
+	switch {
+	case !complete:
+		p.report(n.Line, invalid("an alias (*) is inside its own anchor (&), or the anchor is in a broken document"))
+	case *p.budget < 0:
+		p.report(n.Line, errTooLarge)
+	case depth+e.depth > maxDepth:
+		p.report(n.Line, errTooDeep)
+	default:
+		return n.Alias, e, true
+	}
+	return nil, e, false
+}
+
+// merge replaces the key << of a mapping by the fields that it brings, and reports repeated keys.
+func (p *parser) merge(n *yaml.Node) bool {
+	var own, merged []*yaml.Node
+	lines := make(map[string]int, len(n.Content)/2)
+	for key, value := range pairs(n) {
+		first, repeated := lines[key.Value]
+		switch {
+		case key.Kind != yaml.ScalarNode:
+			p.report(key.Line, invalid("a key is a mapping or a list, as in {{ a template }}").WithHint("render the template first; %s", quoteHint))
+			return false
+		case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
+			merged = append(merged, value.Content...)
+		case key.Tag == "!!merge":
+			merged = append(merged, value)
+		case repeated && key.Value == "kind":
+			p.report(key.Line, invalid("kind is already set on line %d", first).WithHint("put a line --- between two documents"))
+			return false
+		case repeated:
+			p.report(key.Line, invalid("%s is already set on line %d", showKey(key.Value), first).WithHint("remove one of them"))
+		default:
+			lines[key.Value], own = key.Line, append(own, key, value)
+		}
+	}
+
+	for _, other := range merged {
+		if other.Kind != yaml.MappingNode {
+			p.report(n.Line, invalid("<< takes a mapping, or a list of mappings"))
+			return false
+		}
+		for key, value := range pairs(other) {
+			if _, set := lines[key.Value]; !set {
+				lines[key.Value], own = key.Line, append(own, key, value)
+			}
+		}
+	}
+	n.Content = own
+	return true
+}
+
+var keyStart = regexp.MustCompile(`^[\pL\d_./-]{0,32}`)
+
+// showKey shortens a key for a message. A mistyped line, such as token:abc, can make a secret part of a key.
+func showKey(key string) string {
+	if start := keyStart.FindString(key); start != key {
+		return start + "…"
+	}
+	return key
+}
+
+// The braces of a ${variable} would end a plain scalar inside { } or [ ]. While the text is parsed, two private-use characters
+// replace them, so that lines and columns stay the same.
+const openMask, closeMask = "\U0010FFFC", "\U0010FFFD"
+
+var (
+	variable       = regexp.MustCompile(`\$\{([\w.-]*)\}`)
+	maskedVariable = regexp.MustCompile(`\$` + openMask + `([\w.-]*)` + closeMask)
+)
+
+func maskVariables(text string) string {
+	return variable.ReplaceAllString(text, "$$"+openMask+"${1}"+closeMask)
+}
+
+func unmaskVariables(text string) string {
+	if !strings.Contains(text, openMask) {
+		return text
+	}
+	return maskedVariable.ReplaceAllString(text, "$${${1}}")
+}
