@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/ssh"
 
-	"github.com/talos-manager/talos-manager/internal/backup"
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/notify"
 )
@@ -259,7 +259,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 
 func (p *settingsParser) parseRecipient(name string) string {
 	if p.values[name] != "" {
-		if _, err := backup.ParseRecipient(p.values[name]); err != nil {
+		if _, err := agekey.ParseRecipient(p.values[name]); err != nil {
 			p.fail(name, "%v", err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -22,7 +23,7 @@ type File struct {
 
 // Encrypt returns a writer that encrypts for recipient. The caller must close it.
 func Encrypt(dst io.Writer, recipient string) (io.WriteCloser, error) {
-	parsed, err := ParseRecipient(recipient)
+	parsed, err := agekey.ParseRecipient(recipient)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func IsEncrypted(head []byte) bool { return bytes.HasPrefix(head, []byte("age-en
 
 // Decrypt returns a reader that decrypts with the recipient's secret key.
 func Decrypt(src io.Reader, key []byte) (io.Reader, error) {
-	identities, err := parseIdentities(key)
+	identities, err := agekey.ParseIdentities(key)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/simulator/bucket"
 )
@@ -140,7 +141,7 @@ func TestABackupOpensForItsRecipientAlone(t *testing.T) {
 		"does not open":                func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
 		"is incomplete":                func() error { _, err := read(sealed.Bytes()[:sealed.Len()-20], who.String()); return err }(),
 		"not an age or SSH secret key": func() error { _, err := read(sealed.Bytes(), who.Recipient().String()); return err }(),
-		"secret key of the recipient":  func() error { _, err := ParseRecipient(who.String()); return err }(),
+		"secret key of the recipient":  func() error { _, err := agekey.ParseRecipient(who.String()); return err }(),
 	} {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("it does not say %q: %v", what, err)

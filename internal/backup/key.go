@@ -1,16 +1,11 @@
 package backup
 
 import (
-	"bytes"
 	"fmt"
-	"regexp"
-	"strings"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 
-	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/agekey"
 )
 
 // GenerateKey returns the secret and the public half of a new age key.
@@ -36,62 +31,8 @@ func FormatKeyFile(cluster, secret string) []byte {
 	return fmt.Appendf(nil, "# Opens the backups of cluster %s. Talos Manager has no copy.\n# public key: %s\n%s\n", cluster, RecipientOf(secret), secret)
 }
 
-// ParseRecipient parses an age or SSH public key.
-func ParseRecipient(text string) (age.Recipient, error) {
-	text = strings.TrimSpace(text)
-	if strings.HasPrefix(text, "ssh-") {
-		r, err := agessh.ParseRecipient(text)
-		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an SSH key that age supports: %w", err).WithHint("use an ed25519 or RSA key, or one of age-keygen")
-		}
-		return r, nil
-	}
-	if ContainsSecretKey(text) {
-		return nil, fleet.Errorf(fleet.Invalid, "this is the secret key of the recipient").WithHint("keep it where it is, and give the public one: the line that begins with age1")
-	}
-	all, err := age.ParseRecipients(strings.NewReader(text))
-	if err != nil || len(all) != 1 {
-		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an age public key").WithHint("it begins with age1: age-keygen -y backups.key")
-	}
-	return all[0], nil
-}
-
-// ContainsSecretKey reports whether text contains the start of an age or SSH secret key.
-func ContainsSecretKey(text string) bool {
-	text = strings.ToUpper(text)
-	return strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY-----")
-}
-
 // CheckKey returns an error unless key is an age or SSH secret key.
 func CheckKey(key []byte) error {
-	_, err := parseIdentities(key)
+	_, err := agekey.ParseIdentities(key)
 	return err
-}
-
-// ageSecretPattern matches an age secret key anywhere in a text. Password managers and editors add quotes and markup, and join lines.
-var ageSecretPattern = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]+`)
-
-// parseIdentities reads a key file in any usual encoding. Its errors never quote the file; those of age do.
-func parseIdentities(key []byte) (all []age.Identity, err error) {
-	key = incoming.Normalize(key)
-	if bytes.Contains(key, []byte("PRIVATE KEY-----")) {
-		id, err := agessh.ParseIdentity(key)
-		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the SSH key cannot be used: %w", err).WithHint("if it has a passphrase, remove that: ssh-keygen -p")
-		}
-		return []age.Identity{id}, nil
-	}
-
-	for _, secret := range ageSecretPattern.FindAll(key, -1) {
-		if ids, err := age.ParseIdentities(bytes.NewReader(bytes.ToUpper(secret))); err == nil {
-			all = append(all, ids...)
-		}
-	}
-	switch {
-	case len(all) > 0:
-		return all, nil
-	case ContainsSecretKey(string(key)):
-		return nil, fleet.Errorf(fleet.Invalid, "the secret key is incomplete, or has a wrong character").WithHint("copy its whole line again")
-	}
-	return nil, fleet.Errorf(fleet.Invalid, "this is not an age or SSH secret key").WithHint("use the saved key: it has a line that begins with AGE-SECRET-KEY-")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -56,7 +57,7 @@ func (m *Manager) checkBackupPlan(ctx context.Context, ref string, p fleet.Backu
 	if p.Destination == "" {
 		return c, fleet.BackupPlan{ClusterID: c.ID}, nil
 	}
-	if _, err := backup.ParseRecipient(p.Recipient); err != nil {
+	if _, err := agekey.ParseRecipient(p.Recipient); err != nil {
 		return c, p, err
 	}
 	return c, p, checkDestinationWritable(ctx, p)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/backup"
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -172,7 +172,7 @@ func (s *Site) readPlanForm(r *http.Request, old fleet.BackupPlan) (p fleet.Back
 	}
 
 	p.Recipient = cmp.Or(value("recipient"), old.Recipient)
-	if _, err := backup.ParseRecipient(p.Recipient); err != nil && p.Recipient != "" {
+	if _, err := agekey.ParseRecipient(p.Recipient); err != nil && p.Recipient != "" {
 		return p, page.AtField("recipient", fleet.Errorf(fleet.Invalid, "%w", err).WithHint("give the public key, which begins with age1 or ssh-, or leave the field empty"))
 	}
 	if p.Interval, err = fleet.ParseDuration(value("every")); err != nil {
@@ -220,7 +220,7 @@ func atDestinationField(p fleet.BackupPlan, err error) error {
 // rejectPlanForm first removes secrets from the form, because a rejected form is stored.
 func (s *Site) rejectPlanForm(w http.ResponseWriter, r *http.Request, load page.Loader, reason error) error {
 	for name, values := range r.PostForm {
-		if name == "secret" || slices.ContainsFunc(values, backup.ContainsSecretKey) {
+		if name == "secret" || slices.ContainsFunc(values, agekey.ContainsSecret) {
 			r.PostForm.Del(name)
 		}
 	}
