@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl. Without Debian and root, it
-# lists what to install.
+# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl, sops. Without Debian and
+# root, it lists what to install.
 set -euo pipefail
 
 missing=()
@@ -13,6 +13,11 @@ command -v npm >/dev/null || missing+=(npm)
 command -v jq >/dev/null || missing+=(jq)
 command -v age >/dev/null || missing+=(age)
 command -v kubectl >/dev/null || missing+=(kubernetes-client)
+
+# Debian has no sops. Without micromamba, its tests are skipped with a message, and fail in CI.
+if ! command -v sops >/dev/null && command -v micromamba >/dev/null; then
+	bash "$(dirname "$0")/sops.sh"
+fi
 
 # Programs for the emulated machine, and real clients. A test that lacks one is skipped with a message, and fails in CI.
 emulated=()
