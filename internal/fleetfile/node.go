@@ -126,5 +126,10 @@ func blockCopy(n *yaml.Node, bare bool) *yaml.Node {
 	for _, child := range n.Content {
 		c.Content = append(c.Content, blockCopy(child, bare))
 	}
+	for key, value := range pairs(&c) {
+		if len(value.Content) > 0 && value.LineComment != "" { // in block style, the library writes it only from the key
+			key.LineComment, value.LineComment = value.LineComment, ""
+		}
+	}
 	return &c
 }

@@ -123,6 +123,10 @@ func (p *parser) reportSyntax(err error) int {
 		p.report(line, invalid("not YAML: a value begins with !").WithHint(quoteHint))
 	case strings.HasPrefix(strings.TrimLeft(text, " "), "\t") && !strings.Contains(e.ContextMsg, "flow"):
 		p.report(line, invalid("this line is indented with a tab").WithHint("indent with spaces"))
+	case strings.HasPrefix(text, "```"):
+		p.report(line, invalid("this line is a code fence of Markdown").WithHint("remove it"))
+	case strings.Contains(p.line(max(line-1, 1))+text, ":\u00a0"):
+		p.report(line, invalid("a no-break space follows a colon, here or on the line before").WithHint("type an ordinary space"))
 	case strings.Contains(e.ContextMsg, "quoted scalar"), strings.Contains(e.ContextMsg, "simple key"):
 		p.report(begin, invalid("not YAML: %s %s", e.Message, e.ContextMsg).WithHint("check the quotes and colons on this line"))
 	default:
