@@ -35,6 +35,7 @@ type Error struct {
 	Places    []Place            `json:"places,omitempty" doc:"locations in patches that the message mentions, in order"`
 	Ambiguous *ResolvedName      `json:"ambiguous,omitempty" doc:"a name in the request that means several servers, with these servers"`
 	Problems  []ExtensionProblem `json:"problems,omitempty" doc:"all errors and warnings of an uploaded extension"`
+	Refusals  []FileProblem      `json:"refusals,omitempty" doc:"all mistakes in the files of a refused apply"`
 	Err       error              `json:"-"` // client-side cause; may be nil
 }
 
@@ -52,7 +53,7 @@ type ErrorBody struct {
 // responseError converts an error response to an *Error. A body that is not in the API's shape comes from a proxy, or from
 // another program at this address.
 func (c *Client) responseError(resp *http.Response) error {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	var body ErrorBody
 	if json.Unmarshal(text, &body) == nil && body.Error.Kind != "" {
 		body.Error.Status = resp.StatusCode

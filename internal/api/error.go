@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
@@ -45,6 +46,9 @@ func newErrorResponse(err error) *errorResponse {
 	}
 	if lint, ok := errors.AsType[*extension.LintError](err); ok {
 		resp.Body.Problems = toExtensionProblems(lint.Problems)
+	}
+	if problems, ok := errors.AsType[fleetfile.Problems](err); ok {
+		resp.Body.Refusals = convertSlice(problems, toFileProblem)
 	}
 	if kind == fleet.Unauthorized {
 		resp.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
@@ -109,6 +113,9 @@ func transformHumaErrors(ctx huma.Context, _ string, v any) (any, error) {
 	e := client.Error{Status: m.Status, Kind: client.Invalid, Message: m.Detail, Hint: "/openapi.json describes " + ctx.Operation().OperationID}
 	if m.Status >= 500 {
 		e.Kind, e.Hint = client.Internal, ""
+	}
+	if m.Status == http.StatusRequestEntityTooLarge {
+		e.Message = fmt.Sprintf("the request is too large: the limit is %d MiB", ctx.Operation().MaxBodyBytes>>20)
 	}
 	var details []string
 	for _, d := range m.Errors {

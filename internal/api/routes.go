@@ -79,6 +79,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "update-rule", "PATCH /rules/{id}", "Change a label and taint rule; it keeps its position", a.updateRule)
 	addRoute(a, h, "delete-rule", "DELETE /rules/{id}", "Delete a label and taint rule", a.deleteRule)
 
+	a.fleetRoutes(h)
 	a.operationRoutes(h)
 	addRoute(a, h, "list-events", "GET /events", "List events, newest first", a.listEvents)
 	a.logRoutes(h)

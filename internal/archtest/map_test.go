@@ -93,7 +93,7 @@ var allowedImports = map[string][]string{
 	"internal/reconcile":   {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
-	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},
+	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},
 	"internal/web":            {"fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "store", "verb"},
 	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "store", "verb", "web/page"},

@@ -141,6 +141,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"port":       cmdFreePort,
 		"await":      cmdAwaitURL,
 		"mode":       cmdCheckMode,
+		"meanwhile":  cmdMeanwhile,
 		"until":      cmdUntil,
 		"types":      cmdTypeAtTerminal,
 		"kinds":      cmdCheckKinds,

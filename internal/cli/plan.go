@@ -14,42 +14,54 @@ import (
 func (p *program) planCommand() *cobra.Command {
 	var running, exitCode bool
 	var publish []string
+	var files fleetInput
 	cmd := &cobra.Command{
-		Use: "plan [SERVER...]", Short: "Show what would change in machine configs",
+		Use: "plan [SERVER...]", Short: "Show what would change in machine configs, or what files would change",
 		Long: `Show what would change in the machine config of each server, and whether a node must reboot for it. Nothing changes. If a
 save would be refused, the exit code is 3.
 
 --running compares the settings with what the nodes run, also their schematics and extensions. --publish shows what the draft of a layer would change. The
-commands that change layers and assignments do the same with --dry-run.`,
-		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish cluster/prod", Args: expectArgs("[SERVER...]"),
+commands that change layers and assignments do the same with --dry-run.
+
+-f shows what apply -f would do: the records that change, and what running nodes would do about it.`,
+		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish cluster/prod\n  talos-manager plan -f fleet --exit-code", Args: files.checkArgs,
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			r := client.PlanRequest{Servers: args, Running: running}
-			for _, name := range publish {
-				l, err := client.ParseLayer(name)
-				if err != nil {
-					return err
-				}
-				r.Publish = append(r.Publish, l)
+			switch {
+			case len(files.paths) > 0:
+				return p.planFiles(ctx, c, files, exitCode)
+			case files.request.Prune || files.request.NextInstall:
+				return &usageError{text: "plan: --prune and --next-install need -f", hint: "add -f FOLDER"}
+			case !running && len(publish) == 0:
+				return &usageError{text: "plan: --running or --publish is missing", hint: "plan --running, or plan --publish config/NAME, or plan -f FOLDER"}
 			}
-			if !running && len(publish) == 0 {
-				return &usageError{text: "plan: --running or --publish is missing", hint: "plan --running, or plan --publish config/NAME"}
-			}
-			if !exitCode {
-				return p.runPlan(ctx, c, r)
-			}
-			plan, err := p.fetchAndShowPlan(ctx, c, r)
-			if err != nil {
-				return err
-			}
-			return planDifferenceError(plan, running)
+			return p.planConfigs(ctx, c, client.PlanRequest{Servers: args, Running: running}, publish, exitCode)
 		}),
 	}
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if something differs")
 	cmd.Flags().BoolVar(&running, "running", false, "compare the settings with what the nodes run")
 	cmd.Flags().StringArrayVar(&publish, "publish", nil, "show what the draft of this layer would change")
 	p.markServerFlag(cmd, "publish", layerOwner)
+	files.addFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("file", "running")
+	cmd.MarkFlagsMutuallyExclusive("file", "publish")
 	return cmd
+}
+
+// planConfigs implements plan --running and plan --publish.
+func (p *program) planConfigs(ctx context.Context, c *client.Client, r client.PlanRequest, publish []string, exitCode bool) error {
+	for _, name := range publish {
+		l, err := client.ParseLayer(name)
+		if err != nil {
+			return err
+		}
+		r.Publish = append(r.Publish, l)
+	}
+	plan, err := p.fetchAndShowPlan(ctx, c, r)
+	if err != nil || !exitCode {
+		return err
+	}
+	return planDifferenceError(plan, r.Running)
 }
 
 // planDifferenceError returns an error if the plan has a difference or is incomplete.
@@ -110,6 +122,12 @@ func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r clie
 
 // showPlan prints a plan as text. saved means that the change has already been saved, perhaps as a draft.
 func (p *program) showPlan(plan client.Plan, saved bool) error {
+	p.printPlanDetails(plan)
+	p.notef("%s", formatPlanSummary(plan, saved))
+	return nil
+}
+
+func (p *program) printPlanDetails(plan client.Plan) {
 	for i, g := range plan.Groups {
 		if i > 0 {
 			fmt.Fprintln(p.out)
@@ -143,8 +161,6 @@ func (p *program) showPlan(plan client.Plan, saved bool) error {
 	for _, b := range plan.Silent {
 		p.notef("%s did not answer: %s", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
 	}
-	p.notef("%s", formatPlanSummary(plan, saved))
-	return nil
 }
 
 func (p *program) printConfigWarnings(warnings []client.BrokenServers) {

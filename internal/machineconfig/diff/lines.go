@@ -11,6 +11,9 @@ import (
 
 func sortedKeys(m map[string]any) []string { return slices.Sorted(maps.Keys(m)) }
 
+// Lines compares two texts. It returns the changed lines, marked with + or -, and their context.
+func Lines(before, after string) []string { return lineDiff(formatBlock(before), formatBlock(after)) }
+
 // formatMultiline formats a change of a multi-line value: all lines if it was added or removed, otherwise a line diff.
 func formatMultiline(before, after any) []string {
 	a, b := formatBlock(before), formatBlock(after)

@@ -1,0 +1,64 @@
+package api
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/manage"
+)
+
+func (a *api) fleetRoutes(h huma.API) {
+	addRoute(a, h, "export-fleet", "POST /fleet/export", "Export the fleet as files", a.exportFleet)
+	addRoute(a, h, "plan-fleet", "POST /fleet/plan", "Show what applying files would change", a.planFiles, acceptFleetFiles)
+	addRoute(a, h, "apply-fleet", "POST /fleet/apply", "Save all that files define, or nothing", a.applyFiles, acceptFleetFiles)
+	addRoute(a, h, "show-fleet-schema", "GET /fleet/schema", "Show the JSON schema of the fleet's files", showFleetSchema, jsonSchemaResponse)
+}
+
+func acceptFleetFiles(o *huma.Operation) {
+	o.MaxBodyBytes = client.MaxFleetBytes
+	o.Description = fmt.Sprintf("The request must be smaller than %d MiB.", client.MaxFleetBytes>>20)
+}
+
+const jsonSchemaType = "application/schema+json"
+
+func jsonSchemaResponse(o *huma.Operation) {
+	o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{jsonSchemaType: {Schema: &huma.Schema{Type: "object"}}}}
+}
+
+func showFleetSchema(context.Context, *empty) (*rawResponse, error) {
+	return &rawResponse{ContentType: jsonSchemaType, Body: fleetfile.Schema()}, nil
+}
+
+func (a *api) exportFleet(ctx context.Context, in *body[client.ExportRequest]) (*body[client.Export], error) {
+	return respond(a.Manager.Export(ctx, access.Actor(ctx), in.Body))
+}
+
+func (a *api) planFiles(ctx context.Context, in *body[client.FleetFiles]) (*body[client.FleetPlan], error) {
+	plan, err := a.Manager.PlanFiles(ctx, in.Body)
+	return respond(toFleetPlan(plan), err)
+}
+
+func (a *api) applyFiles(ctx context.Context, in *body[client.FleetFiles]) (*body[client.FleetPlan], error) {
+	plan, err := a.Manager.ApplyFiles(ctx, access.Actor(ctx), in.Body)
+	return respond(toFleetPlan(plan), err)
+}
+
+func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
+	out := p.FleetPlan
+	out.Configs = toPlan(p.MachineConfigs)
+	if out.Changes == nil {
+		out.Changes = []client.RecordChange{}
+	}
+	return out
+}
+
+func toFileProblem(p fleetfile.Problem) client.FileProblem {
+	err := patternRedactor.Error(p.Err)
+	return client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: err.Error(), Hint: fleet.HintOf(err)}
+}

@@ -1,0 +1,267 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+)
+
+func (p *program) exportCommand() *cobra.Command {
+	o := fleetOutput{replace: true}
+	var schema bool
+	cmd := &cobra.Command{
+		Use: "export", Short: "Write the fleet as YAML files",
+		Long: `Write accounts, schematics, configs, clusters, rules, assignments and alert channels as YAML, for Git and for apply -f.
+
+The documents refer to secrets by name. --seal adds the secrets as a SOPS file; a new manager needs them. If your key opens the
+folder's sealed file, and its values and recipients are the same, that file stays as it is.`,
+		Example: "  talos-manager export --to fleet\n  talos-manager export --to fleet --seal @recipients.txt\n  talos-manager export --schema > fleet.schema.json", Args: expectArgs(),
+	}
+	export := p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		recipients, err := p.readSealRecipients(o)
+		if err != nil {
+			return err
+		}
+		e, err := c.Export(ctx, client.ExportRequest{Recipients: recipients})
+		if err != nil {
+			return err
+		}
+		return p.writeFleet(o, e)
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !schema {
+			return export(cmd, args)
+		}
+		_, err := p.out.Write(fleetfile.Schema())
+		return err
+	}
+	o.addFlags(cmd)
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the files instead; it needs no manager")
+	cmd.MarkFlagsMutuallyExclusive("schema", "to")
+	cmd.MarkFlagsMutuallyExclusive("schema", "seal")
+	return cmd
+}
+
+// fleetInput holds the flags that apply and plan share.
+type fleetInput struct {
+	paths   []string
+	request client.FleetFiles // without its files
+}
+
+func (in *fleetInput) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringArrayVarP(&in.paths, "file", "f", nil, "file or folder with the fleet's documents; - is stdin (repeatable)")
+	f.BoolVar(&in.request.Prune, "prune", false, "remove the records that earlier files had and these lack")
+	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
+	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
+}
+
+// checkArgs refuses arguments beside -f, as in -f *.yaml.
+func (in *fleetInput) checkArgs(cmd *cobra.Command, args []string) error {
+	if len(in.paths) == 0 || len(args) == 0 {
+		return nil
+	}
+	return &usageError{text: fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[0]), hint: "write -f before each file, or name their folder"}
+}
+
+func (p *program) applyCommand() *cobra.Command {
+	var in fleetInput
+	var confirmed bool
+	cmd := &cobra.Command{
+		Use: "apply -f FILE|FOLDER|-", Short: "Save what YAML files define, all or nothing",
+		Long: `Show what the files change, ask, and save all or nothing. This changes records only; cluster apply brings them to the nodes.
+
+A folder means its *.yaml, *.yml and *.json at any depth, without names that begin with a dot. SOPS files are decrypted on this
+computer, with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would use.
+
+If the fleet changes between the plan and your answer, you get the new plan and the question again. With --yes, it makes up to
+three plans, and stops if a new plan removes something that the first did not.`,
+		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(in.paths) > 0 {
+				return in.checkArgs(cmd, args)
+			}
+			return missingFilesError(args)
+		},
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+			if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
+				return err
+			}
+			plan, err := p.confirmAndApplyFiles(ctx, c, in, confirmed)
+			if err != nil {
+				return err
+			}
+			return p.reportAppliedFiles(ctx, c, plan)
+		}),
+	}
+	in.addFlags(cmd)
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+// missingFilesError answers people who forgot -f, or who mean cluster apply.
+func missingFilesError(args []string) error {
+	cluster, path := fleet.NamePlaceholder, "FOLDER"
+	if len(args) > 0 {
+		if _, err := os.Stat(args[0]); err == nil {
+			path = quoteForShell(args[0])
+		} else {
+			cluster = quoteForShell(args[0])
+		}
+	}
+	return &usageError{text: "apply: -f is missing", hint: fmt.Sprintf("to save files: %s\nto bring saved settings to nodes: %s",
+		fleet.Command("apply", "", "-f", path), fleet.Command("cluster apply", cluster))}
+}
+
+// planFiles implements plan -f.
+func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput, exitCode bool) (err error) {
+	if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
+		return err
+	}
+	plan, err := c.PlanFiles(ctx, in.request)
+	if err != nil {
+		return err
+	}
+	if err := p.showFleetPlan(plan); err != nil {
+		return err
+	}
+
+	switch {
+	case len(plan.Refusals) > 0:
+		return fleet.Errorf(fleet.Invalid, "it would be refused: %s", formatCount(len(plan.Refusals), "problem"))
+	case exitCode && len(plan.Changes) > 0:
+		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", formatCount(len(plan.Changes), "record"))
+	}
+	return nil
+}
+
+// maxUnattendedPlans limits the attempts of apply --yes while others change the fleet.
+const maxUnattendedPlans = 3
+
+// confirmAndApplyFiles shows the plan, asks, and saves it. If the plan has become stale, it starts again.
+func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in fleetInput, confirmed bool) (client.FleetPlan, error) {
+	first, err := c.PlanFiles(ctx, in.request)
+	if err != nil {
+		return first, err
+	}
+	for plan, attempt := first, 1; ; attempt++ {
+		if err := p.approveFleetPlan(ctx, plan, confirmed, slices.Contains(in.paths, "-")); err != nil {
+			return plan, err
+		}
+		approved := in.request
+		approved.Fingerprint = plan.Fingerprint
+		saved, applyErr := c.ApplyFiles(ctx, approved)
+		if e, ok := errors.AsType[*client.Error](applyErr); !ok || e.Kind != client.Conflict || confirmed && attempt == maxUnattendedPlans {
+			return saved, applyErr
+		}
+
+		if plan, err = c.PlanFiles(ctx, in.request); err != nil {
+			return plan, err
+		}
+		if plan.Fingerprint == approved.Fingerprint && len(plan.Refusals) == 0 { // another kind of conflict
+			return plan, applyErr
+		}
+		if more := addedRemovals(first, plan); confirmed && len(more) > 0 {
+			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet has changed, and the new plan also removes %s", summarizeNames(more)).
+				WithHint("run the command again if you want that")
+		}
+		p.notef("\nThe fleet has changed since that plan, so nothing was saved. The new plan:\n")
+	}
+}
+
+// approveFleetPlan shows a plan and returns nil if it may be saved. An empty plan is saved without a question, so that the manager
+// remembers what the files have.
+func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed, stdinUsed bool) error {
+	if len(plan.Refusals) > 0 {
+		if err := p.showFleetPlan(plan); err != nil {
+			return err
+		}
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "nothing was saved: %s", formatCount(len(plan.Refusals), "problem"))
+	}
+
+	dialog := *p
+	if p.output != "table" { // stdout is for the result
+		dialog.out = p.err
+	}
+	dialog.printFleetPlan(plan)
+	if confirmed || len(plan.Changes) == 0 {
+		return nil
+	}
+
+	if stdinUsed {
+		if tty, err := os.Open("/dev/tty"); err == nil {
+			defer tty.Close()
+			dialog.in = tty
+		}
+	}
+	if !dialog.isInteractive() {
+		return fleet.Errorf(fleet.Refused, "nothing was saved: nobody is at a terminal to confirm it").WithHint("add --yes if you want these changes")
+	}
+	question := "Save " + formatCount(len(plan.Changes), "change")
+	if removed := removals(plan); len(removed) > 0 {
+		question += ", and remove " + fleet.JoinTruncated(removed, 10)
+	}
+	return dialog.confirmYes(ctx, wrapText(stripControlChars(question)+"?", maxTextWidth-len(" [y/N] y")))
+}
+
+// removals names the records that a plan removes, and then the fields, such as patches.
+func removals(plan client.FleetPlan) []string {
+	var records, fields []string
+	for _, c := range plan.Changes {
+		if c.Op == "remove" {
+			records = append(records, c.Kind+" "+c.Name)
+		}
+		for _, f := range c.Fields {
+			if f.Old != "" && f.New == "" {
+				fields = append(fields, f.Path+" of "+c.Kind+" "+c.Name)
+			}
+		}
+	}
+	return append(records, fields...)
+}
+
+func addedRemovals(before, after client.FleetPlan) []string {
+	shown := removals(before)
+	return slices.DeleteFunc(removals(after), func(name string) bool { return slices.Contains(shown, name) })
+}
+
+// reportAppliedFiles says what was saved, and what brings it to the nodes.
+func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan client.FleetPlan) error {
+	if len(plan.Changes) > 0 {
+		p.notef("saved %s", formatCount(len(plan.Changes), "change"))
+		p.printOutdatedClusters(ctx, c, plan.Configs)
+		p.printPendingUpgrades(plan.Configs.Upgrades)
+		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
+	}
+	if p.output == "table" {
+		return nil
+	}
+	return p.show(plan, nil)
+}
+
+// printOutdatedClusters names the command for each cluster whose nodes differ from the saved settings.
+func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, plan client.Plan) {
+	changed := changedNodes(plan)
+	if len(changed) == 0 {
+		return
+	}
+	servers, _ := c.Servers(ctx, client.ServerFilter{}) // the save has succeeded either way
+	counts := map[string]int{}
+	for _, s := range servers.Items {
+		if changed[s.ID] && s.Assignment != nil {
+			counts[s.Assignment.Cluster.Name]++
+		}
+	}
+	for _, cluster := range slices.Sorted(maps.Keys(counts)) {
+		p.noteWrapped(fmt.Sprintf("to bring it to %s: %s", formatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
+	}
+}

@@ -1,0 +1,227 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+)
+
+// The text of a plan is cut at these limits. -o json and -o yaml print all of it.
+const (
+	maxPlanItems = 10 // of a list; for records, of each kind
+	maxDiffLines = 40 // of a field
+)
+
+func (p *program) showFleetPlan(plan client.FleetPlan) error {
+	if p.output != "table" {
+		return p.show(plan, nil)
+	}
+	p.printFleetPlan(plan)
+	return nil
+}
+
+// printFleetPlan prints a plan as text. The most important parts come last, where the terminal shows them.
+func (p *program) printFleetPlan(plan client.FleetPlan) {
+	for _, changes := range groupBy(plan.Changes, func(c client.RecordChange) string { return c.Op + c.Kind }) {
+		writeRecordChanges(p.out, changes)
+	}
+	if len(plan.Changes) > 0 {
+		fmt.Fprintln(p.out)
+	}
+	p.printConfigEffects(plan.Configs)
+	writeKeptRecords(p.out, plan.NotInFiles)
+	p.printFileWarnings(plan.Warnings)
+	writeFileProblems(p.out, "", plan.Refusals)
+	if len(plan.Refusals) == 0 {
+		p.noteWrapped(formatFleetPlanSummary(plan))
+	}
+}
+
+// groupBy groups items by key, in the order of their first appearance.
+func groupBy[T any](items []T, key func(T) string) (groups [][]T) {
+	index := map[string]int{}
+	for _, item := range items {
+		k := key(item)
+		if _, ok := index[k]; !ok {
+			index[k], groups = len(groups), append(groups, nil)
+		}
+		groups[index[k]] = append(groups[index[k]], item)
+	}
+	return groups
+}
+
+// writeIndented wraps text, and indents its further lines.
+func writeIndented(w io.Writer, indent, text string) {
+	wrapped := wrapWords(stripControlChars(text), maxTextWidth-len(indent)-2, splitKeepingCommands)
+	fmt.Fprintln(w, indent+strings.ReplaceAll(wrapped, "\n", "\n  "+indent))
+}
+
+// writeRecordChanges writes changes of one operation and kind. Records with equal changes share an entry. Removed records are
+// never cut.
+func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
+	names := func(all []client.RecordChange) []string {
+		return mapSlice(all, func(c client.RecordChange) string { return c.Name })
+	}
+	title := map[string]string{"create": "+ ", "change": "~ ", "remove": "- "}[changes[0].Op] + changes[0].Kind + " "
+	if changes[0].Op == "remove" {
+		writeIndented(w, "", title+strings.Join(names(changes), ", "))
+		return
+	}
+
+	groups := groupBy(changes, func(c client.RecordChange) string { return fmt.Sprintf("%#v", c.Fields) })
+	shown := min(len(groups), maxPlanItems)
+	for _, g := range groups[:shown] {
+		where := ""
+		if len(g) == 1 && g[0].File != "" {
+			where = fmt.Sprintf(" (%s:%d)", g[0].File, g[0].Line)
+		}
+		writeIndented(w, "", title+fleet.JoinTruncated(names(g), maxPlanItems)+where)
+		for _, f := range g[0].Fields {
+			fmt.Fprintln(w, stripControlChars("    "+strings.Join(formatFieldChange(f, g[0].Op == "create"), "\n        ")))
+		}
+	}
+
+	if rest := slices.Concat(groups[shown:]...); len(rest) > 0 {
+		var paths []string
+		for _, c := range rest {
+			paths = append(paths, mapSlice(c.Fields, func(f client.FieldChange) string { return f.Path })...)
+		}
+		slices.Sort(paths)
+		writeIndented(w, "", title+fleet.JoinTruncated(names(rest), maxPlanItems))
+		writeIndented(w, "    ", "in "+fleet.JoinTruncated(slices.Compact(paths), maxPlanItems)+"; -o yaml shows the values")
+	}
+}
+
+// formatFieldChange returns a line for the field, and those of a diff if its values are long. A new record gets no diff, because
+// its file has the text.
+func formatFieldChange(f client.FieldChange, newRecord bool) []string {
+	before, after := strings.TrimSuffix(f.Old, "\n"), strings.TrimSuffix(f.New, "\n")
+	title, value := "~ "+f.Path+":", before+" -> "+after
+	switch {
+	case newRecord || before == "" && after != "":
+		title, value = "+ "+f.Path+":", after
+	case before != "" && after == "":
+		title, value = "- "+f.Path+":", before
+	}
+
+	switch {
+	case f.Secret && before == after:
+		return []string{title + " (secret)"}
+	case !strings.Contains(value, "\n") && (before == "" || after == "" || len("    "+title+" "+value) <= maxTextWidth):
+		return []string{title + " " + value}
+	case newRecord:
+		return []string{fmt.Sprintf("%s (%d lines)", title, strings.Count(after, "\n")+1)}
+	}
+	lines := diff.Lines(before, after)
+	if len(lines) > maxDiffLines {
+		lines = append(lines[:maxDiffLines], fmt.Sprintf("and %s; -o yaml shows all", formatCount(len(lines)-maxDiffLines, "more line")))
+	}
+	return append([]string{title}, lines...)
+}
+
+// printConfigEffects prints how existing machine configs change. A new server's whole config would hide the rest of the plan.
+func (p *program) printConfigEffects(plan client.Plan) {
+	groups := slices.DeleteFunc(slices.Clone(plan.Groups), func(g client.PlanGroup) bool { return g.From == "nothing" })
+	shown := min(len(groups), maxPlanItems)
+	if shown > 0 {
+		fmt.Fprintln(p.out, "Machine configs:")
+	}
+	p.printPlanDetails(client.Plan{Groups: groups[:shown], Upgrades: plan.Upgrades, Warnings: plan.Warnings[:min(len(plan.Warnings), maxPlanItems)]})
+
+	var rest []client.PlanServer
+	for _, g := range groups[shown:] {
+		rest = append(rest, g.Servers...)
+	}
+	if len(rest) > 0 {
+		fmt.Fprintln(p.out)
+		writeIndented(p.out, "", summarizePlanServers(rest)+": other changes; -o yaml shows them")
+	}
+	if shown+len(plan.Upgrades) > 0 {
+		fmt.Fprintln(p.out)
+	}
+}
+
+func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
+	for _, section := range groupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
+		if section[0].Prunable {
+			fmt.Fprintln(w, "No longer in the files; --prune would remove:")
+		} else {
+			fmt.Fprintln(w, "Not in the files, and left alone:")
+		}
+		for _, kind := range groupBy(section, func(k client.KeptRecord) string { return k.Kind }) {
+			names := mapSlice(kind, func(k client.KeptRecord) string {
+				if k.Part == "" {
+					return k.Name
+				}
+				return k.Name + " (" + k.Part + ")"
+			})
+			writeIndented(w, "  ", kind[0].Kind+" "+fleet.JoinTruncated(names, maxPlanItems))
+		}
+		fmt.Fprintln(w)
+	}
+}
+
+func (p *program) printFileWarnings(all []client.FileProblem) {
+	writeFileProblems(p.err, "warning: ", all)
+}
+
+// writeFileProblems writes FILE:LINE: TEXT, which editors and terminals can follow.
+func writeFileProblems(w io.Writer, prefix string, all []client.FileProblem) {
+	shown := min(len(all), 2*maxPlanItems)
+	for _, problem := range all[:shown] {
+		where := ""
+		switch {
+		case problem.Line > 0:
+			where = fmt.Sprintf("%s:%d: ", problem.File, problem.Line)
+		case problem.File != "":
+			where = problem.File + ": "
+		}
+		writeIndented(w, "", where+prefix+problem.Message)
+		if problem.Hint != "" {
+			writeIndented(w, "  ", "hint: "+problem.Hint)
+		}
+	}
+	if len(all) > shown {
+		fmt.Fprintf(w, "%sand %d more; -o yaml shows all\n", prefix, len(all)-shown)
+	}
+}
+
+func formatFleetPlanSummary(plan client.FleetPlan) string {
+	if len(plan.Changes) == 0 {
+		return "no changes in " + formatCount(plan.Unchanged, "document")
+	}
+	count := map[string]int{}
+	for _, c := range plan.Changes {
+		count[c.Op]++
+	}
+	var parts []string
+	for _, op := range []string{"create", "change", "remove"} {
+		if count[op] > 0 {
+			parts = append(parts, fmt.Sprintf("%d to %s", count[op], op))
+		}
+	}
+
+	text := fmt.Sprintf("%s, %d unchanged", strings.Join(parts, ", "), plan.Unchanged)
+	if nodes := len(changedNodes(plan.Configs)); nodes > 0 {
+		text += fmt.Sprintf("; %s will differ, %d would reboot", formatCount(nodes, "node"), plan.Configs.Reboots)
+	}
+	return text
+}
+
+// changedNodes returns the IDs of the running nodes whose machine configs change.
+func changedNodes(plan client.Plan) map[string]bool {
+	ids := map[string]bool{}
+	for _, g := range plan.Groups {
+		for _, s := range g.Servers {
+			if s.Node && g.From != "nothing" {
+				ids[s.ID] = true
+			}
+		}
+	}
+	return ids
+}
