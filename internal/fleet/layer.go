@@ -129,6 +129,11 @@ func (c Contents) Empty() bool {
 	return len(c.Patches) == 0 && len(c.Variables) == 0 && c.InstallImage == "" && c.KubernetesVersion == "" && !c.KubeSpan
 }
 
+func (c Contents) Equal(other Contents) bool {
+	return slices.Equal(c.Patches, other.Patches) && maps.Equal(c.Variables, other.Variables) &&
+		c.InstallImage == other.InstallImage && c.KubernetesVersion == other.KubernetesVersion && c.KubeSpan == other.KubeSpan
+}
+
 // Clone returns a deep copy.
 func (c Contents) Clone() Contents {
 	c.Patches, c.Variables = slices.Clone(c.Patches), maps.Clone(c.Variables)

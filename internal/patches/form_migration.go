@@ -192,14 +192,7 @@ func (t *Trial) WriteMigratedLayers(ctx context.Context, e *store.Edit, actor, r
 		if len(r.changed) == 0 {
 			continue
 		}
-		layer := r.layer
-		previous, c := t.before.contents(layer.scope, layer.owner), t.after.contents(layer.scope, layer.owner)
-		edit := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Contents: c, Verb: r.verb, Actor: actor, Reason: reason}
-		saved, err := e.SaveLayer(ctx, edit)
-		if err != nil {
-			return err
-		}
-		if err := e.Audit(ctx, actor, layer.eventSubject+".patches."+edit.Verb, layer.eventSubject, layer.id, describeSave(layer.title, edit, saved, summarizeChanges(previous, c))); err != nil {
+		if err := t.writeLayer(ctx, e, r.layer, store.LayerEdit{Verb: r.verb, Actor: actor, Reason: reason}); err != nil {
 			return err
 		}
 	}

@@ -82,7 +82,7 @@ func (ls *Layers) resolveLayer(ctx context.Context, snap *snapshot, ref LayerRef
 	}
 
 	c, err := snap.FindCluster(ref.Owner)
-	layer := resolvedLayer{scope: ref.Scope, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, eventSubject: "cluster", cluster: c}
+	layer := clusterLayer(c)
 	switch {
 	case err != nil || ref.Scope == fleet.ScopeCluster:
 		return layer, err
@@ -92,9 +92,17 @@ func (ls *Layers) resolveLayer(ctx context.Context, snap *snapshot, ref LayerRef
 	case ref.Role != fleet.ControlPlane && ref.Role != fleet.Worker:
 		return layer, fleet.Errorf(fleet.Invalid, "unknown role %q", ref.Role).WithHint("use %s or %s", fleet.ControlPlane, fleet.Worker)
 	}
-	layer.role, layer.owner, layer.title = ref.Role, fleet.RoleOwnerID(c.ID, ref.Role), RoleLayerTitle(ref.Role, c.Name)
+	return roleLayer(c, ref.Role), nil
+}
 
-	return layer, nil
+func clusterLayer(c fleet.Cluster) resolvedLayer {
+	return resolvedLayer{scope: fleet.ScopeCluster, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, eventSubject: "cluster", cluster: c}
+}
+
+func roleLayer(c fleet.Cluster, role fleet.Role) resolvedLayer {
+	layer := clusterLayer(c)
+	layer.scope, layer.role, layer.owner, layer.title = fleet.ScopeRole, role, fleet.RoleOwnerID(c.ID, role), RoleLayerTitle(role, c.Name)
+	return layer
 }
 
 func (snap *snapshot) serverLayer(s fleet.Server) resolvedLayer {

@@ -117,14 +117,19 @@ func (ls *Layers) Plan(ctx context.Context, c Change, o PlanOptions) (Plan, erro
 	if err := t.selectServers(ctx, c, o); err != nil {
 		return Plan{}, err
 	}
-	all := t.compareAll(ctx, o.Running)
+	return t.plan(ctx, refusal, o.Running)
+}
+
+// plan compares the machine configs of the trial's servers. refusal is the result of Check.
+func (t *Trial) plan(ctx context.Context, refusal error, running RunningConfigFunc) (Plan, error) {
+	all := t.compareAll(ctx, running)
 	if err := ctx.Err(); err != nil {
 		return Plan{}, err
 	}
 
 	p, err := buildPlan(t, all)
 	if err == nil {
-		p.Upgrades, err = t.pendingUpgrades(ctx, o.Running != nil)
+		p.Upgrades, err = t.pendingUpgrades(ctx, running != nil)
 	}
 	p.Refusal, p.Warnings = refusal, append(p.Warnings, t.exampleWarnings(ctx)...)
 	return p, err
@@ -291,6 +296,10 @@ func (t *Trial) compareServer(ctx context.Context, s trialServer, node runningCo
 
 	before, from := t.baselineFor(ctx, s, node)
 	c.from, c.unreachable, c.warnings = from, node.err, after.allWarnings()
+	if from == FromNothing && t.skipNewConfigs {
+		c.diff = &diff.Diff{}
+		return c
+	}
 	if from == FromRunning {
 		if after.YAML, c.broken = diff.PreserveInstall(before, after.YAML, after.Input.Variables["hostname"]); c.broken != nil {
 			return c
@@ -357,7 +366,7 @@ func buildPlan(t *Trial, all []serverComparison) (p Plan, err error) {
 		case c.broken != nil:
 			broken.add(t.servers[i], c.broken)
 			continue
-		case c.diff.Empty() && (c.prediction == nil || len(c.prediction.Outcomes) == 0):
+		case c.from != FromNothing && c.diff.Empty() && (c.prediction == nil || len(c.prediction.Outcomes) == 0):
 			p.Unchanged = append(p.Unchanged, c.server)
 			continue
 		}

@@ -33,7 +33,8 @@ type Trial struct {
 
 	migrated []migratedLayer // layers of a cluster that moves to a new form
 
-	nextInstall bool // running nodes keep their config
+	nextInstall    bool // running nodes keep their config
+	skipNewConfigs bool // a plan does not list the fields of a server's first config
 
 	mu          sync.Mutex
 	redactors   map[string]*diff.Redactor // by cluster ID
@@ -272,7 +273,7 @@ func (t *Trial) checkExamples(ctx context.Context, layer resolvedLayer) error {
 			if oldErr != nil && oldErr.Error() == err.Error() {
 				continue // not caused by this change
 			}
-			return withDraftHint(t.redactError(c, fleet.Errorf(fleet.KindOf(err), "%s: %w", layer.title, t.explainUnmigrated(err))))
+			return t.offerDraft(t.redactError(c, fleet.Errorf(fleet.KindOf(err), "%s: %w", layer.title, t.explainUnmigrated(err))))
 		}
 	}
 	return nil
@@ -322,9 +323,13 @@ func (ls *Layers) renderExample(ctx context.Context, snap snapshot, layer resolv
 // exampleServers returns example servers for whatever no real server covers: one per role if the layer is unused, and one for
 // each patch whose filters match no server.
 func (t *Trial) exampleServers(layer resolvedLayer, c fleet.Contents) []fleet.Server {
+	candidates := t.servers
+	if i, known := t.indexByID[layer.id]; known { // a server's own layer
+		candidates = t.servers[i : i+1]
+	}
 	var used []*fleet.Server
-	for i := range t.servers {
-		s := t.servers[i].after
+	for _, candidate := range candidates {
+		s := candidate.after
 		if cluster, ok := t.after.cluster(s.Assignment.ClusterID); ok && layer.appliesTo(s, &cluster) {
 			used = append(used, s)
 		}

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 	"sync"
 
@@ -132,7 +131,7 @@ func (sr *syncRound) storeListing(ctx context.Context, a fleet.Account, listing 
 		return store.SyncResult{}, err
 	}
 
-	result, err = r.Store.SyncServers(ctx, a.ID, serversFromListing(a, listing), listing.VSwitches, r.Now())
+	result, err = r.Store.SyncServers(ctx, a.ID, listing.Records(a.Provider), listing.VSwitches, r.Now())
 	if err != nil {
 		return result, err
 	}
@@ -186,29 +185,4 @@ func (r *Reconciler) checkNoSharedServers(ctx context.Context, a fleet.Account, 
 		}
 	}
 	return nil
-}
-
-func serversFromListing(a fleet.Account, l provider.Listing) []fleet.Server {
-	out := make([]fleet.Server, 0, len(l.Servers))
-	for _, s := range l.Servers {
-		out = append(out, fleet.Server{
-			Provider: a.Provider, ProviderID: s.ProviderID, Name: s.Name, Product: s.Product, Location: s.Location,
-			Architecture: s.Architecture, Status: s.Status, Power: s.Power, Locked: s.Locked, Cancelled: s.Cancelled,
-			IPv4: s.IPv4, IPv6: hostAddress(a.Provider, s.IPv6Net), IPv6Net: s.IPv6Net, VSwitchID: s.VSwitch, InNetwork: s.InNetwork, CreatedAt: s.CreatedAt,
-		})
-	}
-	return out
-}
-
-// hostAddress returns a server's address in its /64: ::1 in the Cloud, and ::2 in Robot's rescue system and Robot's own installations.
-func hostAddress(p fleet.Provider, network string) string {
-	prefix, err := netip.ParsePrefix(network)
-	if err != nil {
-		return ""
-	}
-	host := prefix.Masked().Addr().Next()
-	if p == fleet.HetznerRobot {
-		host = host.Next()
-	}
-	return host.String()
 }

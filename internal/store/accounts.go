@@ -51,13 +51,15 @@ func (e *Edit) CreateAccount(ctx context.Context, a fleet.Account) error {
 
 // UpdateAccount writes the name and credentials. It clears the API address that the credentials were bound to.
 func (s *Store) UpdateAccount(ctx context.Context, a fleet.Account) error {
+	return s.Edit(ctx, "change account "+a.Name, nil, func(e *Edit) error { return e.UpdateAccount(ctx, a) })
+}
+
+// UpdateAccount is like Store.UpdateAccount, within the edit.
+func (e *Edit) UpdateAccount(ctx context.Context, a fleet.Account) error {
 	a.Address = ""
-	err := s.write(ctx, "change account "+a.Name, func(t *tx) error {
-		n, err := t.update(ctx, "accounts", a.ID, s.accountUpdateColumns(&a))
-		t.markChanged("accounts", a.ID)
-		return requireRow(n, err, "account", a.ID)
-	})
-	return wrapNameTaken(err, "account", a.Name)
+	n, err := e.t.update(ctx, "accounts", a.ID, e.s.accountUpdateColumns(&a))
+	e.t.markChanged("accounts", a.ID)
+	return wrapNameTaken(requireRow(n, err, "account", a.ID), "account", a.Name)
 }
 
 // BindAccountAddress records the API address at which an account's credentials are first used. An existing address is kept.
@@ -106,32 +108,35 @@ func (s *Store) Accounts(ctx context.Context) ([]fleet.Account, error) {
 // RemoveAccount deletes an account with its servers and vSwitches; nothing changes at the provider. The error is fleet.Conflict
 // while one of its servers is assigned to a cluster or has an active operation.
 func (s *Store) RemoveAccount(ctx context.Context, id string) error {
-	return s.write(ctx, "remove account "+id, func(t *tx) error {
-		// A concurrent assignment of one of these servers either waits for us and finds it gone, or came first and is found below.
-		if _, err := t.ExecContext(ctx, `
-			DELETE FROM servers WHERE account_id = $1 AND cluster_id IS NULL AND id NOT IN (
-				SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id); err != nil {
-			return err
+	return s.Edit(ctx, "remove account "+id, nil, func(e *Edit) error { return e.RemoveAccount(ctx, id) })
+}
+
+// RemoveAccount is like Store.RemoveAccount, within the edit.
+func (e *Edit) RemoveAccount(ctx context.Context, id string) error {
+	// A concurrent assignment of one of these servers either waits for us and finds it gone, or came first and is found below.
+	if _, err := e.t.ExecContext(ctx, `
+		DELETE FROM servers WHERE account_id = $1 AND cluster_id IS NULL AND id NOT IN (
+			SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id); err != nil {
+		return err
+	}
+	names, err := queryAll(ctx, e.t, scanText, `SELECT name FROM servers WHERE account_id = $1 ORDER BY `+e.s.sortKeySQL("name"), id)
+	if err != nil {
+		return err
+	}
+	if len(names) > 0 {
+		return fleet.Errorf(fleet.Conflict, "account %s still has servers in use: %s", id, joinFewNames(names)).
+			WithHint("reset these servers or take them out of their clusters first, and let their operations end")
+	}
+	if _, err := e.t.ExecContext(ctx, `DELETE FROM vswitches WHERE account_id = $1`, id); err != nil {
+		if isForeignKeyViolation(err) {
+			return fleet.Errorf(fleet.Conflict, "a vSwitch of account %s is in use by a cluster", id).
+				WithHint("choose another vSwitch for the cluster first")
 		}
-		names, err := queryAll(ctx, t, scanText, `SELECT name FROM servers WHERE account_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
-		if err != nil {
-			return err
-		}
-		if len(names) > 0 {
-			return fleet.Errorf(fleet.Conflict, "account %s still has servers in use: %s", id, joinFewNames(names)).
-				WithHint("reset these servers or take them out of their clusters first, and let their operations end")
-		}
-		if _, err := t.ExecContext(ctx, `DELETE FROM vswitches WHERE account_id = $1`, id); err != nil {
-			if isForeignKeyViolation(err) {
-				return fleet.Errorf(fleet.Conflict, "a vSwitch of account %s is in use by a cluster", id).
-					WithHint("choose another vSwitch for the cluster first")
-			}
-			return err
-		}
-		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM accounts WHERE id = $1`, id))
-		t.markChanged("accounts", id)
-		t.markChanged("servers", "")
-		t.markChanged("vswitches", "")
-		return requireRow(n, err, "account", id)
-	})
+		return err
+	}
+	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM accounts WHERE id = $1`, id))
+	e.t.markChanged("accounts", id)
+	e.t.markChanged("servers", "")
+	e.t.markChanged("vswitches", "")
+	return requireRow(n, err, "account", id)
 }

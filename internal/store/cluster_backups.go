@@ -32,26 +32,32 @@ func (s *Store) SetBackupPlan(ctx context.Context, p fleet.BackupPlan) error {
 
 // UpdateBackupPlan replaces a cluster's backup plan with the result of change, atomically. change may run more than once.
 func (s *Store) UpdateBackupPlan(ctx context.Context, clusterID string, change func(old fleet.BackupPlan) (fleet.BackupPlan, error)) (p fleet.BackupPlan, err error) {
-	sealPlan := func(p fleet.BackupPlan) any {
-		return s.seal([]byte(mustJSON(p)), "backup_plans", "plan", clusterID)
-	}
-	err = s.write(ctx, "write the plan for backups", func(t *tx) error {
-		// The update changes nothing. It locks the row, which may not have existed.
-		old, err := s.scanBackupPlan(t.QueryRowContext(ctx, `INSERT INTO backup_plans (cluster_id, plan) VALUES ($1, $2)
-			ON CONFLICT (cluster_id) DO UPDATE SET plan = backup_plans.plan RETURNING cluster_id, plan`, clusterID, sealPlan(fleet.BackupPlan{})))
-		if isForeignKeyViolation(err) {
-			return notFoundError("cluster", clusterID)
-		}
-		if err != nil {
-			return err
-		}
-		if p, err = change(old); err != nil {
-			return err
-		}
-		_, err = t.ExecContext(ctx, `UPDATE backup_plans SET plan = $2 WHERE cluster_id = $1`, clusterID, sealPlan(p))
-		t.markChanged("backups", clusterID)
+	err = s.Edit(ctx, "write the plan for backups", nil, func(e *Edit) error {
+		p, err = e.UpdateBackupPlan(ctx, clusterID, change)
 		return err
 	})
+	return p, err
+}
+
+// UpdateBackupPlan is like Store.UpdateBackupPlan, within the edit.
+func (e *Edit) UpdateBackupPlan(ctx context.Context, clusterID string, change func(old fleet.BackupPlan) (fleet.BackupPlan, error)) (p fleet.BackupPlan, err error) {
+	sealPlan := func(p fleet.BackupPlan) any {
+		return e.s.seal([]byte(mustJSON(p)), "backup_plans", "plan", clusterID)
+	}
+	// The update changes nothing. It locks the row, which may not have existed.
+	old, err := e.s.scanBackupPlan(e.t.QueryRowContext(ctx, `INSERT INTO backup_plans (cluster_id, plan) VALUES ($1, $2)
+		ON CONFLICT (cluster_id) DO UPDATE SET plan = backup_plans.plan RETURNING cluster_id, plan`, clusterID, sealPlan(fleet.BackupPlan{})))
+	if isForeignKeyViolation(err) {
+		return p, notFoundError("cluster", clusterID)
+	}
+	if err != nil {
+		return p, err
+	}
+	if p, err = change(old); err != nil {
+		return p, err
+	}
+	_, err = e.t.ExecContext(ctx, `UPDATE backup_plans SET plan = $2 WHERE cluster_id = $1`, clusterID, sealPlan(p))
+	e.t.markChanged("backups", clusterID)
 	return p, err
 }
 

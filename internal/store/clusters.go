@@ -115,42 +115,44 @@ func (s *Store) Clusters(ctx context.Context) ([]fleet.Cluster, error) {
 // RemoveCluster deletes a cluster with its secrets and rules; nothing happens to machines. The error is fleet.Conflict while it
 // has servers or an active operation.
 func (s *Store) RemoveCluster(ctx context.Context, id string) error {
-	err := s.write(ctx, "remove cluster "+id, func(t *tx) error {
-		names, err := queryAll(ctx, t, scanText, `SELECT name FROM servers WHERE cluster_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
-		if err != nil {
-			return err
-		}
-		if len(names) > 0 {
-			return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", displayName(ctx, t, "clusters", id), joinFewNames(names)).WithHint("take them out of it first")
-		}
-		busy, err := queryAll(ctx, t, scanText, `
-			SELECT kind || ' (' || id || ')' FROM operations WHERE cluster_id = $1 AND state NOT IN ('succeeded', 'failed', 'cancelled')`, id)
-		if err != nil {
-			return err
-		}
-		if len(busy) > 0 {
-			return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", displayName(ctx, t, "clusters", id), joinFewNames(busy)).WithHint("wait for it, or cancel it")
-		}
-		if _, err := t.storeRuleNames(ctx); err != nil {
-			return err
-		}
-		if _, err := t.ExecContext(ctx, `DELETE FROM rules WHERE cluster_id = $1`, id); err != nil {
-			return err
-		}
-		for owner, scope := range map[string]fleet.Scope{id: fleet.ScopeCluster, fleet.RoleOwnerID(id, fleet.ControlPlane): fleet.ScopeRole, fleet.RoleOwnerID(id, fleet.Worker): fleet.ScopeRole} {
-			if err := removeLayer(ctx, t, scope, owner); err != nil {
-				return err
-			}
-		}
-		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM clusters WHERE id = $1`, id))
-		t.markChanged("clusters", id)
-		return requireRow(n, err, "cluster", id)
-	})
-	if isForeignKeyViolation(err) {
-		return fleet.Errorf(fleet.Conflict, "cluster %s just got a server or a rule", displayName(ctx, s.reader, "clusters", id)).WithHint("try again")
-	}
+	return s.Edit(ctx, "remove cluster "+id, nil, func(e *Edit) error { return e.RemoveCluster(ctx, id) })
+}
 
-	return err
+// RemoveCluster is like Store.RemoveCluster, within the edit.
+func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
+	name := displayName(ctx, e.t, "clusters", id)
+	names, err := queryAll(ctx, e.t, scanText, `SELECT name FROM servers WHERE cluster_id = $1 ORDER BY `+e.s.sortKeySQL("name"), id)
+	if err != nil {
+		return err
+	}
+	if len(names) > 0 {
+		return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", name, joinFewNames(names)).WithHint("take them out of it first")
+	}
+	busy, err := queryAll(ctx, e.t, scanText, `
+			SELECT kind || ' (' || id || ')' FROM operations WHERE cluster_id = $1 AND state NOT IN ('succeeded', 'failed', 'cancelled')`, id)
+	if err != nil {
+		return err
+	}
+	if len(busy) > 0 {
+		return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", name, joinFewNames(busy)).WithHint("wait for it, or cancel it")
+	}
+	if _, err := e.t.storeRuleNames(ctx); err != nil {
+		return err
+	}
+	if _, err := e.t.ExecContext(ctx, `DELETE FROM rules WHERE cluster_id = $1`, id); err != nil {
+		return err
+	}
+	for owner, scope := range map[string]fleet.Scope{id: fleet.ScopeCluster, fleet.RoleOwnerID(id, fleet.ControlPlane): fleet.ScopeRole, fleet.RoleOwnerID(id, fleet.Worker): fleet.ScopeRole} {
+		if err := removeLayer(ctx, e.t, scope, owner); err != nil {
+			return err
+		}
+	}
+	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM clusters WHERE id = $1`, id))
+	if isForeignKeyViolation(err) {
+		return fleet.Errorf(fleet.Conflict, "cluster %s just got a server or a rule", name).WithHint("try again")
+	}
+	e.t.markChanged("clusters", id)
+	return requireRow(n, err, "cluster", id)
 }
 
 // ClaimBootstrap records which server bootstraps a cluster's etcd; only the first claim wins. It returns the winner, and

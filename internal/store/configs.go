@@ -106,10 +106,6 @@ func (e *Edit) RemoveConfig(ctx context.Context, id string) error {
 }
 
 // removeUnlessUsed deletes a record, unless usersQuery finds users of it.
-func (s *Store) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQuery, usersQuery string) error {
-	return s.write(ctx, "remove "+kind+" "+id, func(t *tx) error { return t.removeUnlessUsed(ctx, kind, table, id, deleteQuery, usersQuery) })
-}
-
 func (t *tx) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQuery, usersQuery string) error {
 	names, err := queryAll(ctx, t, scanText, usersQuery, id)
 	if err != nil {

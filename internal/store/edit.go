@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -46,6 +48,17 @@ func (s *Store) Edit(ctx context.Context, action string, base *Version, fn func(
 // lockCounter locks a counter until the commit.
 func (t *tx) lockCounter(ctx context.Context, name string) error {
 	_, err := t.ExecContext(ctx, `INSERT INTO counters (name, n) VALUES ($1, 0) ON CONFLICT (name) DO UPDATE SET n = counters.n`, name)
+	return err
+}
+
+var errRolledBack error = fleet.Errorf(fleet.Conflict, "rolled back")
+
+// TryEdit runs fn like Edit and then rolls it back, to find out whether the database would take the change.
+func (s *Store) TryEdit(ctx context.Context, action string, fn func(*Edit) error) error {
+	err := s.Edit(ctx, action, nil, func(e *Edit) error { return cmp.Or(fn(e), errRolledBack) })
+	if errors.Is(err, errRolledBack) {
+		return nil
+	}
 	return err
 }
 

@@ -23,12 +23,14 @@ func (s *Store) Gates(ctx context.Context, clusterID string) ([]fleet.Gate, erro
 
 // SetGate inserts a gate, or replaces the gate of the same name.
 func (s *Store) SetGate(ctx context.Context, g fleet.Gate) error {
-	err := s.write(ctx, "write gate "+g.Name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO gates (cluster_id, name, gate, created_at) VALUES ($1, $2, $3, $4)
-			ON CONFLICT (cluster_id, name) DO UPDATE SET gate = excluded.gate`, g.ClusterID, g.Name, mustJSON(g), toMicros(s.now()))
-		t.markChanged("gates", g.ClusterID)
-		return err
-	})
+	return s.Edit(ctx, "write gate "+g.Name, nil, func(e *Edit) error { return e.SetGate(ctx, g) })
+}
+
+// SetGate is like Store.SetGate, within the edit.
+func (e *Edit) SetGate(ctx context.Context, g fleet.Gate) error {
+	_, err := e.t.ExecContext(ctx, `INSERT INTO gates (cluster_id, name, gate, created_at) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (cluster_id, name) DO UPDATE SET gate = excluded.gate`, g.ClusterID, g.Name, mustJSON(g), toMicros(e.s.now()))
+	e.t.markChanged("gates", g.ClusterID)
 	if isForeignKeyViolation(err) {
 		return notFoundError("cluster", g.ClusterID)
 	}
@@ -37,9 +39,12 @@ func (s *Store) SetGate(ctx context.Context, g fleet.Gate) error {
 
 // RemoveGate deletes a gate. The error is fleet.NotFound if it does not exist.
 func (s *Store) RemoveGate(ctx context.Context, clusterID, name string) error {
-	return s.write(ctx, "remove gate "+name, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM gates WHERE cluster_id = $1 AND name = $2`, clusterID, name))
-		t.markChanged("gates", clusterID)
-		return requireRow(n, err, "gate", name)
-	})
+	return s.Edit(ctx, "remove gate "+name, nil, func(e *Edit) error { return e.RemoveGate(ctx, clusterID, name) })
+}
+
+// RemoveGate is like Store.RemoveGate, within the edit.
+func (e *Edit) RemoveGate(ctx context.Context, clusterID, name string) error {
+	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM gates WHERE cluster_id = $1 AND name = $2`, clusterID, name))
+	e.t.markChanged("gates", clusterID)
+	return requireRow(n, err, "gate", name)
 }

@@ -32,19 +32,21 @@ func (e *Edit) AddServer(ctx context.Context, v fleet.Server) (fleet.Server, err
 // SetManualAddress writes the address and host keys of a manually added server. The error is fleet.Conflict if another server
 // has the address, or while an operation is active on it.
 func (s *Store) SetManualAddress(ctx context.Context, v fleet.Server) error {
-	err := s.write(ctx, "change the address of server "+v.Name, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `
-			UPDATE servers SET provider_id = $2, ipv4 = $3, ipv6 = $4, host_key = $5 WHERE id = $1 AND provider = $6 AND id NOT IN (
-				SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`,
-			v.ID, v.ProviderID, v.IPv4, v.IPv6, v.HostKey, fleet.Manual))
-		if err != nil || n > 0 {
-			t.markChanged("servers", v.ID)
-			return err
-		}
-		if _, err := s.readServer(ctx, t, v.ID); err != nil {
-			return err
-		}
-		return fleet.Errorf(fleet.Conflict, "server %s has an operation that is not finished", v.Name).WithHint("wait for it, or cancel it")
-	})
-	return wrapNameTaken(err, "server at", v.ProviderID)
+	return s.Edit(ctx, "change the address of server "+v.Name, nil, func(e *Edit) error { return e.SetManualAddress(ctx, v) })
+}
+
+// SetManualAddress is like Store.SetManualAddress, within the edit.
+func (e *Edit) SetManualAddress(ctx context.Context, v fleet.Server) error {
+	n, err := rowsAffected(e.t.ExecContext(ctx, `
+		UPDATE servers SET provider_id = $2, ipv4 = $3, ipv6 = $4, host_key = $5 WHERE id = $1 AND provider = $6 AND id NOT IN (
+			SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`,
+		v.ID, v.ProviderID, v.IPv4, v.IPv6, v.HostKey, fleet.Manual))
+	if err != nil || n > 0 {
+		e.t.markChanged("servers", v.ID)
+		return wrapNameTaken(err, "server at", v.ProviderID)
+	}
+	if _, err := e.s.readServer(ctx, e.t, v.ID); err != nil {
+		return err
+	}
+	return fleet.Errorf(fleet.Conflict, "server %s has an operation that is not finished", v.Name).WithHint("wait for it, or cancel it")
 }

@@ -52,22 +52,25 @@ func (a notifierAdapter) Value() (driver.Value, error) {
 func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Notifier, error) {
 	s.fillIDAndTime(&n.ID, &n.CreatedAt)
 	n.Problem, n.ProblemAt = "", time.Time{}
-	err := s.write(ctx, "add notifier "+n.Name, func(t *tx) error {
-		err := t.insert(ctx, "notifiers", s.notifierColumns(&n))
-		t.markChanged("notifiers", n.ID)
-		return err
-	})
-	return n, wrapNameTaken(err, "notifier", n.Name)
+	return n, s.Edit(ctx, "add notifier "+n.Name, nil, func(e *Edit) error { return e.CreateNotifier(ctx, n) })
+}
+
+// CreateNotifier is like Store.CreateNotifier, within the edit. ID and CreatedAt must already be set.
+func (e *Edit) CreateNotifier(ctx context.Context, n fleet.Notifier) error {
+	e.t.markChanged("notifiers", n.ID)
+	return wrapNameTaken(e.t.insert(ctx, "notifiers", e.s.notifierColumns(&n)), "notifier", n.Name)
 }
 
 // UpdateNotifier updates a notifier. The error is fleet.Conflict if its new name is taken.
 func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
-	err := s.write(ctx, "change notifier "+n.Name, func(t *tx) error {
-		changed, err := t.update(ctx, "notifiers", n.ID, s.notifierUpdateColumns(&n))
-		t.markChanged("notifiers", n.ID)
-		return requireRow(changed, err, "notifier", n.ID)
-	})
-	return wrapNameTaken(err, "notifier", n.Name)
+	return s.Edit(ctx, "change notifier "+n.Name, nil, func(e *Edit) error { return e.UpdateNotifier(ctx, n) })
+}
+
+// UpdateNotifier is like Store.UpdateNotifier, within the edit.
+func (e *Edit) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
+	changed, err := e.t.update(ctx, "notifiers", n.ID, e.s.notifierUpdateColumns(&n))
+	e.t.markChanged("notifiers", n.ID)
+	return wrapNameTaken(requireRow(changed, err, "notifier", n.ID), "notifier", n.Name)
 }
 
 // Notifier returns the notifier with this ID or name.
@@ -93,9 +96,12 @@ func (s *Store) SetNotifierProblem(ctx context.Context, id, problem string) erro
 }
 
 func (s *Store) RemoveNotifier(ctx context.Context, id string) error {
-	return s.write(ctx, "remove notifier "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
-		t.markChanged("notifiers", id)
-		return requireRow(n, err, "notifier", id)
-	})
+	return s.Edit(ctx, "remove notifier "+id, nil, func(e *Edit) error { return e.RemoveNotifier(ctx, id) })
+}
+
+// RemoveNotifier is like Store.RemoveNotifier, within the edit.
+func (e *Edit) RemoveNotifier(ctx context.Context, id string) error {
+	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
+	e.t.markChanged("notifiers", id)
+	return requireRow(n, err, "notifier", id)
 }

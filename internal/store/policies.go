@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -27,17 +28,24 @@ func (s *Store) Policy(ctx context.Context, clusterID string) (fleet.Policy, err
 // SavePolicy writes a policy with its progress, if its revision is still current, and reports whether it did. Of several
 // concurrent writers, one wins.
 func (s *Store) SavePolicy(ctx context.Context, p fleet.Policy) (saved bool, err error) {
-	err = s.write(ctx, "write the policy of cluster "+p.ClusterID, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
-			ON CONFLICT (cluster_id) DO UPDATE SET policy = excluded.policy, course = excluded.course, revision = excluded.revision WHERE policies.revision = $5`,
-			p.ClusterID, mustJSON(p), mustJSON(p.Progress), p.Revision+1, p.Revision))
-		if saved = n > 0; saved {
-			t.markChanged("policies", p.ClusterID)
-		}
-		return err
-	})
-	if isForeignKeyViolation(err) {
-		return false, notFoundError("cluster", p.ClusterID)
+	err = s.Edit(ctx, "write the policy of cluster "+p.ClusterID, nil, func(e *Edit) error { return e.SavePolicy(ctx, p) })
+	if errors.Is(err, ErrStale) {
+		return false, nil
 	}
-	return saved, err
+	return err == nil, err
+}
+
+// SavePolicy is like Store.SavePolicy, within the edit. The error is ErrStale if the revision is not current.
+func (e *Edit) SavePolicy(ctx context.Context, p fleet.Policy) error {
+	n, err := rowsAffected(e.t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (cluster_id) DO UPDATE SET policy = excluded.policy, course = excluded.course, revision = excluded.revision WHERE policies.revision = $5`,
+		p.ClusterID, mustJSON(p), mustJSON(p.Progress), p.Revision+1, p.Revision))
+	switch {
+	case isForeignKeyViolation(err):
+		return notFoundError("cluster", p.ClusterID)
+	case err == nil && n == 0:
+		return ErrStale
+	}
+	e.t.markChanged("policies", p.ClusterID)
+	return err
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"database/sql"
+	"maps"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -40,6 +41,21 @@ func (r *Records) Layers(scope fleet.Scope) []fleet.Layer {
 		}
 	}
 	return all
+}
+
+// Clone returns a copy that the caller may modify, to try a change.
+func (r *Records) Clone() *Records {
+	clone := *r
+	clone.Clusters, clone.Configs, clone.layers = maps.Clone(r.Clusters), maps.Clone(r.Configs), maps.Clone(r.layers)
+	clone.Schematics, clone.VSwitches = maps.Clone(r.Schematics), maps.Clone(r.VSwitches)
+	return &clone
+}
+
+// SetContents replaces the contents of a layer in a clone. The layer keeps its revision.
+func (r *Records) SetContents(scope fleet.Scope, owner string, c fleet.Contents) {
+	l := r.Layer(scope, owner)
+	l.Contents = c
+	r.layers[layerKey{scope, owner}] = l
 }
 
 // FindCluster returns the cluster with this ID or name.

@@ -48,7 +48,12 @@ func (s *Store) Schematics(ctx context.Context) ([]fleet.Schematic, error) {
 
 // RemoveSchematic deletes a schematic. If it is in use, a fleet.Conflict error names the users.
 func (s *Store) RemoveSchematic(ctx context.Context, id string) error {
-	return s.removeUnlessUsed(ctx, "schematic", "schematics", id, `DELETE FROM schematics WHERE id = $1`, `
+	return s.Edit(ctx, "remove schematic "+id, nil, func(e *Edit) error { return e.RemoveSchematic(ctx, id) })
+}
+
+// RemoveSchematic is like Store.RemoveSchematic, within the edit.
+func (e *Edit) RemoveSchematic(ctx context.Context, id string) error {
+	return e.t.removeUnlessUsed(ctx, "schematic", "schematics", id, `DELETE FROM schematics WHERE id = $1`, `
 		SELECT 'cluster ' || name FROM clusters WHERE schematic_id = $1
 		UNION ALL SELECT 'server ' || name FROM servers WHERE schematic_id = $1`)
 }

@@ -337,28 +337,31 @@ func (s *Store) SetVSwitch(ctx context.Context, id, vswitchID string) error {
 // RemoveServer deletes a server that its provider no longer lists, or that was added manually. The error is fleet.Conflict while
 // it is listed, is in a cluster or has an active operation.
 func (s *Store) RemoveServer(ctx context.Context, id string) error {
-	return s.write(ctx, "forget server "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `
-			DELETE FROM servers WHERE id = $1 AND (missing_at > 0 OR provider = $2) AND cluster_id IS NULL AND id NOT IN (
-				SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id, fleet.Manual))
-		if err != nil {
-			return err
-		}
-		t.markChanged("servers", id)
-		if n > 0 {
-			return removeLayer(ctx, t, fleet.ScopeServer, id)
-		}
-		v, err := s.readServer(ctx, t, id)
-		if err != nil {
-			return err
-		}
-		reason := "is still listed by its account"
-		switch {
-		case v.Assignment.Assigned():
-			reason = "belongs to a cluster"
-		case !v.MissingAt.IsZero() || v.Provider == fleet.Manual:
-			reason = "has an operation that is not finished"
-		}
-		return fleet.Errorf(fleet.Conflict, "server %s %s", v.Name, reason)
-	})
+	return s.Edit(ctx, "forget server "+id, nil, func(e *Edit) error { return e.RemoveServer(ctx, id) })
+}
+
+// RemoveServer is like Store.RemoveServer, within the edit.
+func (e *Edit) RemoveServer(ctx context.Context, id string) error {
+	n, err := rowsAffected(e.t.ExecContext(ctx, `
+		DELETE FROM servers WHERE id = $1 AND (missing_at > 0 OR provider = $2) AND cluster_id IS NULL AND id NOT IN (
+			SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id, fleet.Manual))
+	if err != nil {
+		return err
+	}
+	e.t.markChanged("servers", id)
+	if n > 0 {
+		return removeLayer(ctx, e.t, fleet.ScopeServer, id)
+	}
+	v, err := e.s.readServer(ctx, e.t, id)
+	if err != nil {
+		return err
+	}
+	reason := "is still listed by its account"
+	switch {
+	case v.Assignment.Assigned():
+		reason = "belongs to a cluster"
+	case !v.MissingAt.IsZero() || v.Provider == fleet.Manual:
+		reason = "has an operation that is not finished"
+	}
+	return fleet.Errorf(fleet.Conflict, "server %s %s", v.Name, reason)
 }

@@ -24,29 +24,34 @@ type SyncResult struct {
 // the provider's ID in the input, and ours in the result. Absent servers are never deleted: they get a MissingAt, which is
 // cleared when they return. State, Facts and Assignment are unchanged, except that a new server is fleet.Known. The account's
 // SyncedAt is set and its problem cleared.
-func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fleet.Server, vswitches []fleet.VSwitch, now time.Time) (SyncResult, error) {
-	var result SyncResult
-	now = now.UTC().Truncate(time.Microsecond)
-	err := s.write(ctx, "sync account "+accountID, func(t *tx) error {
-		result = SyncResult{}
-		// This also serializes two syncs of one account.
-		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE accounts SET synced_at = $2, problem = '' WHERE id = $1`, accountID, toMicros(now)))
-		if err := requireRow(n, err, "account", accountID); err != nil {
-			return err
-		}
-		t.markChanged("accounts", accountID)
-		ids, err := s.syncVSwitches(ctx, t, accountID, vswitches, len(servers) > 0 || len(vswitches) > 0, now)
-		if err != nil {
-			return err
-		}
-		known, err := selectAll(ctx, t, serverColumnsWithFacts, `servers WHERE account_id = $1 ORDER BY id`, accountID)
-		if err != nil {
-			return err
-		}
-		result = diffListing(known, normalizeListing(accountID, servers, ids), now)
-		return s.writeSync(ctx, t, accountID, result, now)
+func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fleet.Server, vswitches []fleet.VSwitch, now time.Time) (result SyncResult, err error) {
+	err = s.Edit(ctx, "sync account "+accountID, nil, func(e *Edit) error {
+		result, err = e.SyncServers(ctx, accountID, servers, vswitches, now)
+		return err
 	})
 	return result, err
+}
+
+// SyncServers is like Store.SyncServers, within the edit. A new server or vSwitch keeps an ID that it already has.
+func (e *Edit) SyncServers(ctx context.Context, accountID string, servers []fleet.Server, vswitches []fleet.VSwitch, now time.Time) (SyncResult, error) {
+	now = now.UTC().Truncate(time.Microsecond)
+	// This also serializes two syncs of one account.
+	n, err := rowsAffected(e.t.ExecContext(ctx, `UPDATE accounts SET synced_at = $2, problem = '' WHERE id = $1`, accountID, toMicros(now)))
+	if err := requireRow(n, err, "account", accountID); err != nil {
+		return SyncResult{}, err
+	}
+	e.t.markChanged("accounts", accountID)
+
+	ids, err := e.s.syncVSwitches(ctx, e.t, accountID, vswitches, len(servers) > 0 || len(vswitches) > 0, now)
+	if err != nil {
+		return SyncResult{}, err
+	}
+	known, err := selectAll(ctx, e.t, serverColumnsWithFacts, `servers WHERE account_id = $1 ORDER BY id`, accountID)
+	if err != nil {
+		return SyncResult{}, err
+	}
+	result := diffListing(known, normalizeListing(accountID, servers, ids), now)
+	return result, e.s.writeSync(ctx, e.t, accountID, result, now)
 }
 
 // normalizeListing turns a listing into records. It drops duplicates, which appear when pages shift while they are read.
@@ -198,7 +203,7 @@ func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all 
 				continue
 			}
 		}
-		v.ID, v.AccountID, v.MissingAt = fleet.NewID(), accountID, time.Time{}
+		v.ID, v.AccountID, v.MissingAt = cmp.Or(v.ID, fleet.NewID()), accountID, time.Time{}
 		insert, args := vswitchColumns(&v).insertInto("vswitches")
 		var id string
 		err := t.QueryRowContext(ctx, insert+`
