@@ -11,21 +11,21 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// Fleet holds the documents of any number of files.
+// Fleet holds the documents of any number of files. Schema reads the tags of these types, and takes missing ones from package client.
 type Fleet struct {
-	Accounts   []Account
-	Schematics []Schematic
-	Configs    []Config
-	Clusters   []Cluster
-	Rules      []Rule
-	Servers    []Server
-	Notifiers  []Notifier
-	Secrets    []Secrets
+	Accounts   []Account   `doc:"A login at a provider, or a group of servers that are added by address."`
+	Schematics []Schematic `doc:"The extensions and kernel arguments of an image, in the format of the image factory."`
+	Configs    []Config    `doc:"Named patches and variables that several clusters and servers can use."`
+	Clusters   []Cluster   `doc:"A cluster with its versions, patches, policy, gates and backups."`
+	Rules      []Rule      `doc:"Labels and taints for the nodes that match."`
+	Servers    []Server    `doc:"A server's cluster, role, disk and own patches."`
+	Notifiers  []Notifier  `doc:"A channel for alerts."`
+	Secrets    []Secrets   `doc:"The values that other documents refer to with {secret: NAME}; encrypt this document with SOPS."`
 }
 
 // Header is what every document has, beside its kind.
 type Header struct {
-	Name   string `json:"name"`
+	Name   string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Source Source `json:"-"`
 }
 
@@ -66,7 +66,7 @@ type YAML string
 // Account is a login at a provider.
 type Account struct {
 	Header
-	Provider string `json:"provider"`
+	Provider string `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual" doc:"where its servers are; manual is for servers that are added by address"`
 	Token    Value  `json:"token,omitempty"`
 	User     string `json:"user,omitempty"`
 	Password Value  `json:"password,omitempty"`
@@ -90,10 +90,10 @@ type Patch struct {
 	Name         string `json:"name"`
 	Role         string `json:"role,omitempty"`
 	Architecture string `json:"architecture,omitempty"`
-	Provider     string `json:"provider,omitempty"`
+	Provider     string `json:"provider,omitempty" enum:"hetzner_cloud,hetzner_robot,manual"`
 	Off          bool   `json:"off,omitempty"`
 	Secret       string `json:"secret,omitempty" doc:"the secret that holds this patch with the values that are redacted here"`
-	Patch        YAML   `json:"patch"`
+	Patch        YAML   `json:"patch" doc:"strategic merge or RFC 6902, as YAML; as a string if it is several documents"`
 }
 
 // Config is a named layer.
@@ -101,7 +101,7 @@ type Config struct {
 	Header
 	Was               string `json:"was,omitempty" doc:"its former name, to rename it"`
 	InstallImage      string `json:"installImage,omitempty"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" numeric:"true"`
 	KubeSpan          bool   `json:"kubeSpan,omitempty"`
 	Layer
 }
@@ -111,15 +111,15 @@ type Cluster struct {
 	Header
 	Endpoint          string `json:"endpoint" doc:"https://HOST:6443 of the Kubernetes API"`
 	Issuer            string `json:"issuer,omitempty" doc:"issuer of service account tokens, if the endpoint has changed since the cluster was created"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 is met by any of its releases. With a policy that upgrades, it is the least version"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 is met by any of its releases"`
-	ConfigForm        string `json:"configForm,omitempty"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; v1.14 is met by any of its releases. With a policy that upgrades, it is the least version" numeric:"true"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; v1.36 is met by any of its releases" numeric:"true"`
+	ConfigForm        string `json:"configForm,omitempty" numeric:"true"`
 	Config            string `json:"config,omitempty" doc:"config of its servers"`
 	Schematic         string `json:"schematic,omitempty" doc:"schematic of its servers"`
-	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME"`
-	PrivateNetwork    string `json:"privateNetwork,omitempty"`
+	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME" numeric:"true"`
+	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16"`
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
-	DiskPolicy        string `json:"diskPolicy,omitempty"`
+	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs of its servers may overwrite without a question"`
 	Secrets           Value  `json:"secrets,omitempty" doc:"its Talos secrets bundle. Without this field, a new cluster gets new secrets"`
 	Layer
 	ControlPlanes Layer                     `json:"controlPlanes,omitempty" doc:"patches and variables of its control planes"`
@@ -131,10 +131,10 @@ type Cluster struct {
 
 // Backups is the backup plan of a cluster.
 type Backups struct {
-	To        string `json:"to"`
+	To        string `json:"to" doc:"a folder on the manager's machine, or https://HOST/BUCKET/FOLDER of S3-compatible storage"`
 	Region    string `json:"region,omitempty"`
 	KeyID     string `json:"keyId,omitempty"`
-	Secret    Value  `json:"secret,omitempty"`
+	Secret    Value  `json:"secret,omitempty" doc:"secret of the access key"`
 	Recipient string `json:"recipient,omitempty"`
 	Every     string `json:"every,omitempty"`
 	Keep      int    `json:"keep,omitempty"`
@@ -153,28 +153,28 @@ type Rule struct {
 
 // Server is the assignment of a server. A server that no account lists also has its address.
 type Server struct {
-	Header
-	Account       string `json:"account,omitempty" doc:"account of a server that was added by address; absent: manual"`
+	Header        `doc:"its name at the provider, ACCOUNT/NAME, ACCOUNT/NUMBER or its SMBIOS UUID"`
+	Account       string `json:"account,omitempty" doc:"account of a server that is added by address"`
 	Address       string `json:"address,omitempty" doc:"its IP address, with the port of SSH unless it is 22. If no account lists a server with it, one is added"`
 	HostKey       string `json:"hostKey,omitempty"`
-	Architecture  string `json:"architecture,omitempty"`
+	Architecture  string `json:"architecture,omitempty" doc:"architecture of a server that is added by address"`
 	Cluster       string `json:"cluster,omitempty" doc:"its cluster; absent: none"`
 	Role          string `json:"role,omitempty"`
 	Hostname      string `json:"hostname,omitempty"`
 	Config        string `json:"config,omitempty" doc:"config of this server; absent: the cluster's"`
 	Schematic     string `json:"schematic,omitempty" doc:"schematic of this server; absent: the cluster's"`
-	PrivateIP     string `json:"privateIP,omitempty"`
+	PrivateIP     string `json:"privateIP,omitempty" doc:"address in the private network of the cluster, without prefix length"`
 	InstallDisk   string `json:"installDisk,omitempty"`
 	EphemeralDisk string `json:"ephemeralDisk,omitempty"`
 	DiskPolicy    string `json:"diskPolicy,omitempty"`
-	Draft         bool   `json:"draft,omitempty"`
+	Draft         bool   `json:"draft,omitempty" doc:"the assignment is a draft: it is saved even if its machine config is invalid, and has no effect yet"`
 	Layer
 }
 
 // Notifier is an alert channel.
 type Notifier struct {
 	Header
-	Via        string   `json:"via"` // the record's Kind
+	Via        string   `json:"via" inherit:"kind"`
 	Address    Value    `json:"address,omitempty"`
 	Quiet      []string `json:"quiet,omitempty"`
 	TimeZone   string   `json:"timeZone,omitempty"`
@@ -183,6 +183,6 @@ type Notifier struct {
 
 // Secrets holds the values that other documents refer to. It is the document to encrypt.
 type Secrets struct {
-	Header
+	Header `doc:"tells it from other documents of this kind"`
 	Values map[string]string `json:"values" doc:"the secrets by name"`
 }
