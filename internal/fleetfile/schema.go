@@ -48,7 +48,8 @@ func documentSchema() *jsonSchema {
 	kinds := &jsonSchema{Description: "kind of the document", Type: "string"}
 	root := &jsonSchema{
 		Dialect: "http://json-schema.org/draft-07/schema#", Title: "Talos Manager fleet",
-		Type: "object", Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": kinds},
+		Type:     []string{"object", "null"}, // a file may end with ---
+		Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": kinds},
 		Definitions: map[string]*jsonSchema{"Patch": structSchema(reflect.TypeFor[Patch]())},
 	}
 	root.Definitions["Patch"].Description = "A change to machine configs, in the patches of a config, cluster, role or server."
@@ -65,8 +66,8 @@ func documentSchema() *jsonSchema {
 		root.Definitions[kind] = s
 
 		kinds.Enum = append(kinds.Enum, kind)
-		isKind := &jsonSchema{Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": {Const: kind}}}
-		root.AllOf = append(root.AllOf, &jsonSchema{If: isKind, Then: definitionRef(kind)})
+		hasKind := &jsonSchema{Type: "object", Required: []string{"kind"}, Properties: map[string]*jsonSchema{"kind": {Const: kind}}}
+		root.AllOf = append(root.AllOf, &jsonSchema{If: hasKind, Then: definitionRef(kind)})
 	}
 	root.Definitions["Secrets"].Properties["sops"] = &jsonSchema{Description: "written by SOPS, if the document is encrypted", Type: "object"}
 	return root

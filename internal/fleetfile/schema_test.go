@@ -70,7 +70,7 @@ func newValidator(t *testing.T) func(text string) error {
 			if err := yaml.Unmarshal([]byte(document), &v); err != nil {
 				t.Fatal(err)
 			}
-			if err := schema.Validate(v); err != nil && v != nil {
+			if err := schema.Validate(v); err != nil {
 				return err
 			}
 		}
@@ -85,7 +85,7 @@ func TestTheSchemaAcceptsWhatReadAccepts(t *testing.T) {
 		"{kind: Cluster, name: a, endpoint: e, talosVersion: 1.14, kubernetesVersion: 1.30, configForm: 1.13, vSwitch: 4000, secrets: {secret: s}}",
 		"{kind: Config, name: a, variables: {a: 1, b: true, c: {secret: s}}, patches: [{name: p, patch: [{op: remove, path: /a}]}]}",
 		"{kind: Rule, name: a, match: db, labels: {a: 1, b: true, c: }}",
-		"{kind: Account, name: a, provider: manual}",
+		"{kind: Account, name: a, provider: manual}\n---\n",
 	} {
 		if err := cmp.Or(validate(text), validate(string(Write(mustRead(t, text))))); err != nil {
 			t.Errorf("%v\nin:\n%s", err, text)
