@@ -21,7 +21,7 @@ func (im *importer) addSecret(name, text string) fleetfile.Value {
 // setBundle makes a cluster refer to its Talos secrets. It does so even if bundle is "", so that an apply does not generate
 // secrets that would lock out the running nodes.
 func (im *importer) setBundle(c *fleetfile.Cluster, bundle string) {
-	c.Secrets.Secret = "cluster/" + c.Name + "/secrets"
+	c.Secrets.Secret = "cluster/" + label(c.Name) + "/secrets"
 	if bundle != "" {
 		im.addSecret(c.Secrets.Secret, bundle)
 	}
@@ -35,7 +35,7 @@ func (im *importer) layers() map[string]*fleetfile.Layer {
 	}
 	for i := range im.Fleet.Clusters {
 		c := &im.Fleet.Clusters[i]
-		prefix := "cluster/" + c.Name
+		prefix := "cluster/" + label(c.Name)
 		layers[prefix], layers[prefix+"/controlplanes"], layers[prefix+"/workers"] = &c.Layer, &c.ControlPlanes, &c.Workers
 	}
 	for i := range im.Fleet.Servers {

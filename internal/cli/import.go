@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
+	"github.com/talos-manager/talos-manager/internal/sops"
+)
+
+type converter func(path string, o foreign.Options) (foreign.Result, error)
+
+func (p *program) importCommand() *cobra.Command {
+	return p.newGroupCommand("import", "Convert the files of another tool, without a manager", "",
+		p.importFrom("talhelper", "a talconfig.yaml with its patches", "talos/", foreign.Talhelper),
+		p.importFrom("topf", "a topf.yaml with its patches", "talos/", foreign.Topf),
+		p.importFrom("omni", "a cluster template of Omni", "template.yaml", foreign.Omni),
+		p.importFrom("terraform", "the state of Terraform or OpenTofu", "terraform.tfstate", foreign.Terraform),
+	)
+}
+
+func (p *program) importFrom(tool, what, example string, convert converter) *cobra.Command {
+	var output fleetOutput
+	cmd := &cobra.Command{
+		Use: tool + " PATH", Short: "Convert " + what, Args: expectArgs("PATH"),
+		Long: "Convert " + what + ` to files for apply. PATH is the file or its folder. What is not carried over goes to stderr, with file
+and line. SOPS files are opened with your age key. Secrets are never printed in clear: --seal adds them, encrypted.`,
+		Example: fmt.Sprintf("  talos-manager import %[1]s %[2]s\n  talos-manager import %[1]s %[2]s --to fleet --seal age1…", tool, example),
+		RunE: func(_ *cobra.Command, args []string) error {
+			recipients, err := p.readSealRecipients(output)
+			if err != nil {
+				return err
+			}
+			decrypt := func(name string, text []byte) ([]byte, error) { return sops.Decrypt(name, text, sopsKeys) }
+			result, err := convert(args[0], foreign.Options{Getenv: os.Getenv, Decrypt: decrypt})
+			if err != nil {
+				return err
+			}
+			return p.writeImport(output, result, recipients)
+		},
+	}
+	output.addFlags(cmd)
+	return cmd
+}
+
+func (p *program) writeImport(output fleetOutput, result foreign.Result, recipients []string) error {
+	secrets := fleetfile.Fleet{Secrets: result.Fleet.Secrets}
+	result.Fleet.Secrets = nil
+	files := client.Export{Fleet: string(fleetfile.Write(result.Fleet))}
+	switch {
+	case len(secrets.Secrets) == 0:
+	case len(recipients) == 0:
+		files.Notes = []string{"the secrets are left out, and a new cluster cannot be applied without them. Add --seal with your public age key to get them encrypted"}
+	default:
+		sealed, err := sops.Encrypt(fleetfile.Write(secrets), fleetfile.SealedKeys, recipients, time.Now())
+		if err != nil {
+			return err
+		}
+		files.Secrets = string(sealed)
+	}
+
+	err := p.writeFleet(output, files)
+	if err == nil {
+		for _, skipped := range result.Skipped {
+			p.notef("%s", stripControlChars(skipped.String()))
+		}
+	}
+	return err
+}

@@ -1,0 +1,183 @@
+package foreign
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
+)
+
+// shorthand is a field of talhelper that stands for a part of the machine config.
+type shorthand struct {
+	field    string
+	target   string     // a path in the config, or the kind of the document that each item becomes
+	role     fleet.Role // of the nodes that get it; "" for all
+	override string     // see talhelper.sources
+}
+
+var clusterShorthands = []shorthand{
+	{field: "domain", target: "cluster.network.dnsDomain"},
+	{field: "clusterPodNets", target: "cluster.network.podSubnets"},
+	{field: "clusterSvcNets", target: "cluster.network.serviceSubnets"},
+	{field: "cniConfig", target: "cluster.network.cni"},
+	{field: "inlineManifests", target: "cluster.inlineManifests"},
+	{field: "additionalMachineCertSans", target: "machine.certSANs"},
+	{field: "additionalApiServerCertSans", target: "cluster.apiServer.certSANs", role: fleet.ControlPlane},
+	{field: "allowSchedulingOnControlPlanes", target: "cluster.allowSchedulingOnControlPlanes", role: fleet.ControlPlane},
+	{field: "allowSchedulingOnMasters", target: "cluster.allowSchedulingOnControlPlanes", role: fleet.ControlPlane},
+}
+
+var nodeShorthands = []shorthand{
+	{field: "networkInterfaces", target: "machine.network.interfaces"},
+	{field: "nameservers", target: "machine.network.nameservers"},
+	{field: "disableSearchDomain", target: "machine.network.disableSearchDomain"},
+	{field: "nodeLabels", target: "machine.nodeLabels"},
+	{field: "nodeAnnotations", target: "machine.nodeAnnotations"},
+	{field: "nodeTaints", target: "machine.nodeTaints"},
+	{field: "kernelModules", target: "machine.kernel.modules"},
+	{field: "machineDisks", target: "machine.disks"},
+	{field: "machineFiles", target: "machine.files"},
+	{field: "certSANs", target: "machine.certSANs", override: "overrideMachineCertSANs"},
+	{field: "ingressFirewall", target: "NetworkRuleConfig"},
+	{field: "extensionServices", target: "ExtensionServiceConfig"},
+	{field: "volumes", target: "VolumeConfig"},
+	{field: "userVolumes", target: "UserVolumeConfig"},
+}
+
+var unsupportedNodeFields = map[string]string{
+	"talosImageURL":       "images are made from schematics: give the cluster or the server the schematic of this image",
+	"imageSchematic":      "a server has one schematic, for its first image and its upgrades",
+	"machineSpec":         "the manager chooses the image that suits the server",
+	"noSchematicValidate": "the image factory checks every schematic",
+	"filenameTmpl":        "machine configs are not written to files",
+}
+
+// readFields adds a patch for each shorthand.
+func (t *talhelper) readFields() (err error) {
+	for _, f := range clusterShorthands {
+		s := source{t.root.get(f.field), clusterLevel, t.withRole(f.role)}
+		if f.role != "" {
+			s.level = roleLevel
+		}
+		if s.node != nil && s.yaml.Value != "false" {
+			err = cmp.Or(err, t.readField(f, s))
+		}
+	}
+	for _, f := range nodeShorthands {
+		for _, s := range t.sources(f.field, f.override) {
+			err = cmp.Or(err, t.readField(f, s))
+		}
+	}
+	return err
+}
+
+func (t *talhelper) readField(f shorthand, s source) error {
+	p := &listedPatch{name: words(f.field), at: s.at, level: s.level}
+	return t.add(p, s.members, func(m *listedNode) (_ string, err error) {
+		var value any = s.node
+		switch f.field {
+		case "ingressFirewall":
+			action := "ingress: " + cmp.Or(s.get("defaultAction").text(), "accept") + "\n"
+			return t.withVariables(document("NetworkDefaultActionConfig", action) + documents(f.target, s.get("rules"))), nil
+		case "extensionServices", "volumes", "userVolumes":
+			return t.withVariables(strings.TrimPrefix(documents(f.target, s.node), "---\n")), nil
+		case "nodeLabels", "nodeAnnotations":
+			value = t.labels(s.node, m)
+		case "machineFiles", "inlineManifests":
+			value, err = t.withContents(p, s.node)
+		}
+		for _, key := range slices.Backward(strings.Split(f.target, ".")) {
+			value = map[string]any{key: value}
+		}
+		return t.inForm(p, t.withVariables(encode(value)), f, m), err
+	})
+}
+
+func document(kind, fields string) string {
+	return "apiVersion: v1alpha1\nkind: " + kind + "\n" + fields
+}
+
+func documents(kind string, list *node) (text string) {
+	for _, item := range list.items() {
+		text += "---\n" + document(kind, encode(item))
+	}
+	return text
+}
+
+// labels returns labels or annotations, whose values may be templates.
+func (t *talhelper) labels(n *node, m *listedNode) map[string]any {
+	const noBalancer = "node.kubernetes.io/exclude-from-external-load-balancers"
+	labels := map[string]any{}
+	if n.key == "nodeLabels" && m.Role == string(fleet.ControlPlane) && machineconfig.IsNewerMinor(t.form(), "v1.7") {
+		labels[noBalancer] = map[string]string{"$patch": "delete"} // talhelper replaces Talos' labels
+	}
+	for _, field := range n.children {
+		if value := t.execute(&listedPatch{name: field.key, at: field.at}, field.text(), m); value != "" || field.text() == "" {
+			labels[field.key] = value
+		}
+	}
+	return labels
+}
+
+// withContents returns machine files or inline manifests, with the text of each @file in its place.
+func (t *talhelper) withContents(p *listedPatch, list *node) (items []map[string]any, err error) {
+	for _, entry := range list.items() {
+		item := map[string]any{}
+		for _, field := range entry.children {
+			item[field.key] = field
+			name, isFile := strings.CutPrefix(field.yaml.Value, "@")
+			if !isFile || !strings.HasPrefix(field.key, "content") {
+				continue
+			}
+			path := beside(field.at.File, strings.TrimSpace(name))
+			text, sealed, err := t.read(path)
+			if err == nil && !entry.find("skipEnvsubst").isTrue() {
+				text, err = t.expandFile(path, text)
+			}
+			if err != nil {
+				return nil, atNode(field, err)
+			}
+			item[field.key], p.sealed = text, p.sealed || sealed
+		}
+		delete(item, "skipEnvsubst")
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+// inForm rewrites the patch of a shorthand for the cluster's config form. Like talhelper, it writes the network as documents
+// wherever Talos has them, because the user's patches may refer to these.
+func (t *talhelper) inForm(p *listedPatch, text string, f shorthand, m *listedNode) string {
+	o := modernise.Options{Role: fleet.Role(m.Role), IncludeDeprecated: strings.HasPrefix(f.target, "machine.network.")}
+	if needed, _ := modernise.NeedsRewrite(text, t.form(), o); !needed {
+		return text
+	}
+	rewritten, err := modernise.Rewrite(text, t.form(), o)
+	if err != nil {
+		return text // a plan names the mistake
+	}
+	for _, note := range rewritten.Notes {
+		if note.Kind == modernise.ByHand {
+			t.skip(p.at, "%s: %s", f.field, note.Text)
+		}
+	}
+	if f.field != "networkInterfaces" {
+		return rewritten.Text
+	}
+	if !linkAlias.MatchString(text) && !strings.Contains(text, "deviceSelectors") { // members of bonds would shift the numbers
+		rewritten.Text = linkAlias.ReplaceAllString(rewritten.Text, "ethSel$1") // talhelper's names
+	}
+	return strings.ReplaceAll(rewritten.Text, "clientIdentifier: none\n", "") // talhelper leaves the default
+}
+
+var (
+	linkAlias = regexp.MustCompile(`\bnet(\d+)\b`)
+	wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
+)
+
+// words turns nodeLabels into node-labels.
+func words(name string) string { return label(wordStart.ReplaceAllString(name, "$1-$2")) }

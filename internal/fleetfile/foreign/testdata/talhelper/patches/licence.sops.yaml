@@ -1,0 +1,4 @@
+# sealed
+machine:
+  env:
+    LICENCE: hidden-licence

@@ -1,0 +1,2 @@
+talosVersion: v1.13.9
+maxPods: 200

@@ -1,0 +1,4 @@
+apiVersion: v1alpha1
+kind: SysctlConfig
+params:
+  vm.max_map_count: "262144" # not ${ours}

@@ -1,0 +1,4 @@
+apiVersion: v1alpha1
+kind: EnvironmentConfig
+variables:
+  LICENCE: {{ .Data.licence | b64enc }}
