@@ -37,7 +37,7 @@ and line. SOPS files are opened with your age key. Secrets are never printed in 
 				return err
 			}
 			decrypt := func(name string, text []byte) ([]byte, error) { return sops.Decrypt(name, text, sopsKeys) }
-			result, err := convert(args[0], foreign.Options{Getenv: os.Getenv, Decrypt: decrypt})
+			result, err := convert(args[0], foreign.Options{Getenv: os.Getenv, Stdin: p.in, Decrypt: decrypt})
 			if err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ package foreign
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,6 +21,7 @@ import (
 // Options connect an import to its environment.
 type Options struct {
 	Getenv func(name string) string
+	Stdin  io.Reader // read for the path "-", which only Terraform accepts
 	// Decrypt opens a SOPS file, and returns any other text unchanged.
 	Decrypt func(name string, text []byte) ([]byte, error)
 }

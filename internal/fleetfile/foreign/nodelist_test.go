@@ -75,17 +75,21 @@ func machineConfigs(t *testing.T, r Result) map[string]string {
 			in.Variables[name] = secrets[v.Secret]
 		}
 		role := map[string]fleetfile.Layer{"controlplane": c.ControlPlanes, "worker": c.Workers}[s.Role]
-		for _, p := range slices.Concat(c.Patches, role.Patches, s.Patches) {
+		var config fleetfile.Config
+		if i := slices.IndexFunc(f.Configs, func(c fleetfile.Config) bool { return c.Name == s.Config }); i >= 0 {
+			config = f.Configs[i]
+		}
+		for _, p := range slices.Concat(c.Patches, role.Patches, config.Patches, s.Patches) {
 			if p.Secret != "" {
 				p.Patch = fleetfile.YAML(secrets[p.Secret])
 			}
 			in.Patches = append(in.Patches, machineconfig.Patch{Name: p.Name, Text: string(p.Patch)})
 		}
-		config, err := machineconfig.Render(in)
+		text, err := machineconfig.Render(in)
 		if err != nil {
 			t.Fatal(err)
 		}
-		configs[s.Name] = string(config)
+		configs[s.Name] = string(text)
 	}
 	return configs
 }

@@ -1,0 +1,2 @@
+# sealed
+machine: {env: {EDITION: hidden-edition}}

@@ -1,0 +1,4 @@
+machine:
+  sysctls:
+    vm.max_map_count: "262144" # elasticsearch
+    vm.swappiness: "60"
