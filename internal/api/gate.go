@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
@@ -38,16 +39,8 @@ func (a *api) setGate(ctx context.Context, in *struct {
 	Body client.NewGate
 },
 ) (*body[client.Gate], error) {
-	b := in.Body
-	g := fleet.Gate{
-		Name: in.Name, Check: fleet.GateCheck(b.Check), Kind: b.Kind, Namespace: b.Namespace, Object: b.Object, Selector: b.Selector,
-		Expression: b.Expression, URL: b.URL, Status: b.Status,
-	}
-	var err error
-	if g.StableFor, err = fleet.ParseDuration(b.For); err != nil {
-		return nil, err
-	}
-	if g.Timeout, err = fleet.ParseDuration(b.Within); err != nil {
+	g, err := manage.NewGate(in.Name, in.Body)
+	if err != nil {
 		return nil, err
 	}
 	g, err = a.Manager.SetGate(ctx, access.Actor(ctx), in.Ref, g)

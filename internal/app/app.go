@@ -172,6 +172,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
 	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
+	a.Manager.RunsConfiguredTalos = func(ctx context.Context, s fleet.Server) bool { return a.Operations.ProbeTalos(ctx, s).Configured }
 	a.RestoreTests = restoretest.NewRunner(a.Manager, filepath.Join(a.Settings.DataDir, "restore-test"))
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey

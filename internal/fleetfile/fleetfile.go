@@ -29,6 +29,9 @@ type Header struct {
 	Source Source `json:"-"`
 }
 
+// Origin returns where the document was read.
+func (h Header) Origin() Source { return h.Source }
+
 // Source tells where a document was read.
 type Source struct {
 	File string

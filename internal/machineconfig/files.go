@@ -265,6 +265,16 @@ func DefaultKubernetesFor(talosVersion string) string {
 	return version
 }
 
+// DefaultKubernetesVersions returns the default Kubernetes version of each Talos minor version, newest first.
+func DefaultKubernetesVersions() []string {
+	all := []string{DefaultKubernetes()}
+	for _, pair := range slices.Backward(defaultKubernetesVersions) {
+		_, version, _ := strings.Cut(pair, " ")
+		all = append(all, version)
+	}
+	return all
+}
+
 // InstallImage returns the installer image of a Talos version, without extensions. Since 1.14 it comes from the image factory,
 // because ghcr.io/siderolabs/installer is no longer published.
 func InstallImage(talosVersion string) string {

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -53,7 +54,11 @@ func (m *Manager) checkDuplicateCredentials(ctx context.Context, a fleet.Account
 	if err != nil {
 		return err
 	}
-	for _, other := range all {
+	return checkCredentialsUnique(a, slices.Values(all))
+}
+
+func checkCredentialsUnique(a fleet.Account, all iter.Seq[fleet.Account]) error {
+	for other := range all {
 		if other.Name != a.Name && other.Provider == a.Provider && other.Token == a.Token && other.User == a.User {
 			return fleet.Errorf(fleet.Conflict, "account %s has the credentials of account %s", a.Name, other.Name).
 				WithHint("you need not do anything: %s lists these servers already", other.Name)

@@ -15,6 +15,9 @@ import (
 // AddServer records a server by its address without contacting it (see operation.Probe). It returns fleet.Conflict, naming the
 // other server, if the name or address is taken.
 func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServer) (fleet.Server, error) {
+	if err := fleet.CheckName("server", n.Name); err != nil {
+		return fleet.Server{}, err
+	}
 	s, addr, err := newServer(n)
 	if err != nil {
 		return s, err
@@ -33,11 +36,8 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServe
 	return s, m.Store.Audit(ctx, actor, "server.add", "server", s.ID, "added "+s.Name+" at "+s.ProviderID)
 }
 
-// newServer builds a server from the request and validates everything that needs no database.
+// newServer builds a server from the request and validates its address, architecture and host keys.
 func newServer(n client.NewServer) (s fleet.Server, addr netip.AddrPort, err error) {
-	if err := fleet.CheckName("server", n.Name); err != nil {
-		return s, addr, err
-	}
 	if addr, err = fleet.ParseSSHAddress(n.Address); err != nil {
 		return s, addr, err
 	}

@@ -2,10 +2,13 @@ package manage
 
 import (
 	"context"
+	"errors"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // FilesPlan describes what applying files does.
@@ -14,19 +17,259 @@ type FilesPlan struct {
 	MachineConfigs   patches.Plan
 }
 
-var errNoFiles = fleet.Errorf(fleet.Internal, "files are not supported yet")
-
-// Export returns the fleet as files.
-func (m *Manager) Export(context.Context, string, client.ExportRequest) (client.Export, error) {
-	return client.Export{}, errNoFiles
+// PlanFiles returns what ApplyFiles would do. Mistakes in the files are refusals in the plan, not errors. It saves nothing, and sends
+// no test message.
+func (m *Manager) PlanFiles(ctx context.Context, r client.FleetFiles) (FilesPlan, error) {
+	for attempt := 1; ; attempt++ {
+		a, err := m.stageFiles(ctx, "", r)
+		if err != nil {
+			return FilesPlan{}, err
+		}
+		if len(a.refusals) == 0 && len(a.plan.Changes) > 0 { // only the database knows some conflicts
+			err = a.refuseIfProblem(m.Store.TryEdit(ctx, "plan files", func(e *store.Edit) error { return a.write(ctx, e) }))
+		}
+		if !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
+			return a.result(), err
+		}
+	}
 }
 
-// PlanFiles returns what ApplyFiles would do.
-func (m *Manager) PlanFiles(context.Context, client.FleetFiles) (FilesPlan, error) {
-	return FilesPlan{}, errNoFiles
+// maxApplyAttempts limits how often files are planned again because records changed meanwhile.
+const maxApplyAttempts = 4
+
+// ApplyFiles changes the records to what the files say, in one transaction. It touches no node. The error is fleetfile.Problems if
+// the files are refused, and store.ErrStale if the plan no longer has the request's fingerprint.
+func (m *Manager) ApplyFiles(ctx context.Context, actor string, r client.FleetFiles) (FilesPlan, error) {
+	for attempt := 1; ; attempt++ {
+		a, err := m.stageFiles(ctx, actor, r)
+		switch {
+		case err != nil:
+			return FilesPlan{}, err
+		case len(a.refusals) > 0:
+			return a.result(), a.refusals
+		case r.Fingerprint != "" && r.Fingerprint != a.plan.Fingerprint:
+			return a.result(), store.ErrStale
+		}
+
+		if attempt == 1 {
+			if a.runTests(ctx); len(a.refusals) > 0 {
+				return a.result(), a.refusals
+			}
+		}
+		if err = a.save(ctx); !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
+			return a.result(), err
+		}
+	}
 }
 
-// ApplyFiles changes the records to what the files say.
-func (m *Manager) ApplyFiles(context.Context, string, client.FleetFiles) (FilesPlan, error) {
-	return FilesPlan{}, errNoFiles
+// applier changes a copy of the records to what files say, and collects the writes that do the same in the store.
+type applier struct {
+	m       *Manager
+	actor   string
+	request client.FleetFiles
+	secrets map[string]string // that the files define
+
+	before, after *fleetState
+	redact        func(fleet.Contents) fleet.Contents
+
+	sources map[string]fleetfile.Source // of the documents, by the ID of their record
+	changed map[string]bool             // IDs of the records that the plan compares: staged without a refusal, or pruned
+	current fleetfile.Source            // the document that is being staged
+
+	writes []fileWrite
+	tests  []fileTest
+	trial  *patches.Trial
+
+	refusals, warnings fleetfile.Problems
+	plan               FilesPlan
+}
+
+// fileWrite is one step of the transaction. It may run more than once.
+type fileWrite struct {
+	at fleetfile.Position
+	do func(ctx context.Context, e *store.Edit) error
+}
+
+// fileTest tries a new setting on an external system. It has effects there, so a plan leaves it out.
+type fileTest struct {
+	at fleetfile.Position
+	do func(ctx context.Context) error
+}
+
+// stageFiles reads the files and plans their apply.
+func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFiles) (*applier, error) {
+	a := &applier{m: m, actor: actor, request: r, secrets: map[string]string{}, sources: map[string]fleetfile.Source{}, changed: map[string]bool{}}
+	docs, err := fleetfile.Read(r.Files)
+	if err != nil {
+		return a, a.refuseIfProblem(err)
+	}
+	for _, doc := range docs.Secrets {
+		for name, value := range doc.Values {
+			a.secrets[name] = value
+		}
+	}
+
+	if a.before, err = m.loadState(ctx); err != nil {
+		return nil, err
+	}
+	a.after, a.redact = a.before.clone(), m.ContentsRedactor(a.before.Records)
+
+	stageEach(ctx, a, docs.Accounts, a.stageAccount)
+	if len(a.refusals) > 0 { // every server of such an account would be unknown
+		return a, ctx.Err()
+	}
+	stageEach(ctx, a, docs.Schematics, a.stageSchematic)
+	stageEach(ctx, a, docs.Configs, a.stageConfig)
+	a.stageClusters(ctx, docs.Clusters)
+	if a.refuseRenamedClusters(docs.Servers) { // every server would be refused, too
+		return a, ctx.Err()
+	}
+	a.stageServers(ctx, docs.Servers)
+	a.stageRules(ctx, docs.Rules)
+	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)
+	a.stageAbsent(ctx)
+
+	if len(a.refusals) == 0 {
+		a.checkImages(ctx)
+		a.checkNewSecrets(ctx, docs.Clusters)
+		if err := a.planMachineConfigs(ctx); err != nil {
+			return nil, err
+		}
+	}
+	a.planRecords()
+	return a, ctx.Err()
+}
+
+// stageEach stages documents of one kind, and collects their refusals. stage returns the ID of the document's record.
+func stageEach[D interface{ Origin() fleetfile.Source }](ctx context.Context, a *applier, docs []D, stage func(context.Context, D) (string, error)) {
+	for _, doc := range docs {
+		a.current = doc.Origin()
+		id, err := stage(ctx, doc)
+		if a.changed[id] = err == nil; err == nil {
+			continue
+		}
+		var path string
+		if f, ok := errors.AsType[fieldError](err); ok {
+			path, err = f.path, f.error
+		}
+		a.refuse(a.current.At(path), err)
+	}
+}
+
+// fieldError is an error about one field of the current document.
+type fieldError struct {
+	error
+	path string
+}
+
+// atField attributes err, which may be nil, to a field.
+func atField(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fieldError{err, path}
+}
+
+func (a *applier) refuse(at fleetfile.Position, err error) {
+	a.refusals = append(a.refusals, fleetfile.Problem{At: at, Err: err})
+}
+
+// refuseIfProblem adds the problems in err to the refusals. It returns any other error.
+func (a *applier) refuseIfProblem(err error) error {
+	problems, ok := errors.AsType[fleetfile.Problems](err)
+	if !ok {
+		return err
+	}
+	a.refusals = append(a.refusals, problems...)
+	return nil
+}
+
+// warn adds a warning about a field of the current document.
+func (a *applier) warn(path string, err error) {
+	a.warnings = append(a.warnings, fleetfile.Problem{At: a.current.At(path), Err: err})
+}
+
+// resolve returns the text of a value in the current document. A secret that the files do not define keeps the stored text.
+func (a *applier) resolve(path string, v fleetfile.Value, stored string) (string, error) {
+	if v.Secret == "" {
+		return v.Text, nil
+	}
+	if text, defined := a.secrets[v.Secret]; defined {
+		return text, nil
+	}
+	if stored == "" {
+		return "", atField(path, fleet.Errorf(fleet.Invalid, "secret %s is in none of the files, and the manager does not have it", v.Secret).
+			WithHint("add the file with the secrets; an export with --seal writes it"))
+	}
+	if len(a.secrets) > 0 {
+		a.warn(path, fleet.Errorf(fleet.Invalid, "secret %s is not among the secrets in the files, so the stored value stays", v.Secret))
+	}
+	return stored, nil
+}
+
+// resolveRequired is like resolve for a secret that has no default, so that it also stays if the field is left out.
+func (a *applier) resolveRequired(path string, v fleetfile.Value, stored string) (string, error) {
+	if v == (fleetfile.Value{}) {
+		return stored, nil
+	}
+	return a.resolve(path, v, stored)
+}
+
+// addWrite adds a write for the current document.
+func (a *applier) addWrite(do func(ctx context.Context, e *store.Edit) error) {
+	a.writes = append(a.writes, fileWrite{a.current.At(""), do})
+}
+
+// addEvent adds an event about a write for the current document.
+func (a *applier) addEvent(verb, subject, id, text string) {
+	text += " (" + a.current.At("").String() + ")"
+	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.Audit(ctx, a.actor, verb, subject, id, text) })
+}
+
+func (a *applier) runTests(ctx context.Context) {
+	for _, t := range a.tests {
+		if err := t.do(ctx); err != nil {
+			a.refuse(t.at, err)
+		}
+	}
+}
+
+// save writes everything in one transaction, unless there is nothing to write.
+func (a *applier) save(ctx context.Context) error {
+	remove, add := a.diffParts()
+	if len(a.writes)+len(a.plan.Changes)+len(remove)+len(add) == 0 {
+		return nil
+	}
+	err := a.m.Store.Edit(ctx, "apply files", &a.before.Version, func(e *store.Edit) error {
+		if err := a.write(ctx, e); err != nil {
+			return err
+		}
+		return e.UpdateFileParts(ctx, remove, add)
+	})
+	if err == nil {
+		a.m.recordImageDrift(ctx, store.ServerFilter{})
+	}
+	if now, e := a.m.Store.Version(ctx); e == nil && now != a.before.Version && fleet.KindOf(err) == fleet.Conflict {
+		return store.ErrStale // a concurrent apply was faster with the same record
+	}
+	return err
+}
+
+// write performs the writes. If the store refuses one, the error is fleetfile.Problems.
+func (a *applier) write(ctx context.Context, e *store.Edit) error {
+	for _, w := range a.writes {
+		err := w.do(ctx, e)
+		if _, refused := errors.AsType[*fleet.Error](err); refused && !errors.Is(err, store.ErrStale) {
+			return fleetfile.Problems{{At: w.at, Err: err}}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.trial.WriteLayers(ctx, e, a.actor, func(id string) string {
+		if source, ok := a.sources[id]; ok {
+			return source.At("").String()
+		}
+		return prunedReason
+	})
 }

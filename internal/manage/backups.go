@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,13 +25,7 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 	if err != nil {
 		return p, err
 	}
-	p, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) {
-		updated := p
-		if p.Recipient == old.Recipient {
-			updated.KeyMadeAt, updated.KeySavedAt = old.KeyMadeAt, old.KeySavedAt
-		}
-		return updated, nil
-	})
+	p, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) { return withKeyTimes(p, old), nil })
 	if err != nil {
 		return p, err
 	}
@@ -47,32 +42,58 @@ func (m *Manager) checkBackupPlan(ctx context.Context, ref string, p fleet.Backu
 	if err != nil {
 		return c, p, err
 	}
-	p.ClusterID, p.Destination, p.Recipient = c.ID, strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
-	if p.Secret == "" && p.KeyID == old.KeyID && p.Destination == old.Destination { // the secret is never shown, so clients cannot send it back
-		p.Secret = old.Secret
-	}
-	if err := p.Validate(); err != nil {
-		return c, p, err
-	}
-	if p.Destination == "" {
-		return c, fleet.BackupPlan{ClusterID: c.ID}, nil
-	}
-	if _, err := agekey.ParseRecipient(p.Recipient); err != nil {
+	p = trimBackupPlan(p)
+	p.Secret = cmp.Or(p.Secret, reusableSecret(p, old)) // the secret is never shown, so clients cannot send it back
+	if p, err = validBackupPlan(c.ID, p); err != nil || p.Destination == "" {
 		return c, p, err
 	}
 	return c, p, checkDestinationWritable(ctx, p)
 }
 
+func trimBackupPlan(p fleet.BackupPlan) fleet.BackupPlan {
+	p.Destination, p.Recipient = strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
+	return p
+}
+
+// reusableSecret returns the stored secret if p has the same key and destination. Another destination must not get it.
+func reusableSecret(p, old fleet.BackupPlan) string {
+	if p.KeyID == old.KeyID && p.Destination == old.Destination {
+		return old.Secret
+	}
+	return ""
+}
+
+// validBackupPlan validates p as the plan of a cluster. A plan without a destination comes back empty.
+func validBackupPlan(clusterID string, p fleet.BackupPlan) (fleet.BackupPlan, error) {
+	if err := p.Validate(); err != nil || p.Destination == "" {
+		return fleet.BackupPlan{ClusterID: clusterID}, err
+	}
+	p.ClusterID = clusterID
+	_, err := agekey.ParseRecipient(p.Recipient)
+	return p, err
+}
+
+// withKeyTimes returns p with what is known about its key, if that is the old one.
+func withKeyTimes(p, old fleet.BackupPlan) fleet.BackupPlan {
+	if p.Recipient == old.Recipient {
+		p.KeyMadeAt, p.KeySavedAt = old.KeyMadeAt, old.KeySavedAt
+	}
+	return p
+}
+
 func (m *Manager) auditBackupPlan(ctx context.Context, actor string, c fleet.Cluster, p fleet.BackupPlan) error {
+	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, describeBackupPlan(c, p))
+}
+
+func describeBackupPlan(c fleet.Cluster, p fleet.BackupPlan) string {
+	if p.Destination == "" {
+		return "no backups of " + c.Name
+	}
 	when := "on request"
 	if p.Interval > 0 {
 		when = "every " + fleet.FormatDuration(p.Interval)
 	}
-	text := fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.Destination, when)
-	if p.Destination == "" {
-		text = "no backups of " + c.Name
-	}
-	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, text)
+	return fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.Destination, when)
 }
 
 // BackupWarning returns a warning about the plan, or "". With Postgres several managers may run, and none can check that the

@@ -202,6 +202,8 @@ func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (reason stri
 	return "", err
 }
 
+const nothingChanged = "nothing changed"
+
 func describeClusterChange(records *store.Records, old, c fleet.Cluster) string {
 	type change struct{ name, was, is string }
 	changes := []change{
@@ -226,7 +228,7 @@ func describeClusterChange(records *store.Records, old, c fleet.Cluster) string 
 		}
 	}
 	if len(all) == 0 {
-		return "nothing changed"
+		return nothingChanged
 	}
 	return strings.Join(all, ", ")
 }

@@ -50,17 +50,20 @@ func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrap
 	}
 
 	if n.Secrets == "" {
-		secretsOf := machineconfig.NewSecrets
-		if m.QuickSecrets {
-			secretsOf = machineconfig.QuickSecrets
-		}
-		c.Secrets, err = secretsOf(c.TalosVersion, m.Now())
+		c.Secrets, err = m.generateSecrets(c.TalosVersion)
 	} else {
 		c.Secrets = []byte(n.Secrets)
 		err = machineconfig.CheckSecrets(c.Secrets, c.TalosVersion)
 	}
 
 	return c, err
+}
+
+func (m *Manager) generateSecrets(talosVersion string) ([]byte, error) {
+	if m.QuickSecrets {
+		return machineconfig.QuickSecrets(talosVersion, m.Now())
+	}
+	return machineconfig.NewSecrets(talosVersion, m.Now())
 }
 
 // DefaultTalos returns the Talos version for a new cluster. If the settings name a disk image, that is the image's version,

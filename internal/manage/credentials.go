@@ -23,24 +23,10 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 
 	field.Copy(&a, to)
 	a.Address = ""
-	if err := a.Validate(); err != nil {
-		return a, err
-	}
-	if err := m.checkDuplicateCredentials(ctx, a); err != nil {
+	if err := m.checkNewCredentials(ctx, a); err != nil {
 		return a, err
 	}
 
-	driver, err := m.Drivers.New(a)
-	if err != nil {
-		return a, err
-	}
-	if err := driver.Check(ctx); err != nil {
-		return a, fleet.Errorf(fleet.KindOf(err), "the new credentials of account %s: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
-	}
-
-	if err := m.checkListsKnownServers(ctx, a, driver); err != nil {
-		return a, err
-	}
 	if err := m.Store.UpdateAccount(ctx, a); err != nil {
 		return a, err
 	}
@@ -50,6 +36,25 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 	}
 	a.CheckedAt, a.Problem = m.Now(), ""
 	return a, m.Store.Audit(ctx, actor, "account.rotate", "account", a.ID, "gave "+a.Name+" other credentials")
+}
+
+// checkNewCredentials tries the changed credentials of a stored account.
+func (m *Manager) checkNewCredentials(ctx context.Context, a fleet.Account) error {
+	if err := a.Validate(); err != nil {
+		return err
+	}
+	if err := m.checkDuplicateCredentials(ctx, a); err != nil {
+		return err
+	}
+
+	driver, err := m.Drivers.New(a)
+	if err != nil {
+		return err
+	}
+	if err := driver.Check(ctx); err != nil {
+		return fleet.Errorf(fleet.KindOf(err), "the new credentials of account %s: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
+	}
+	return m.checkListsKnownServers(ctx, a, driver)
 }
 
 // checkListsKnownServers rejects credentials that list none of the servers from the account's last sync.

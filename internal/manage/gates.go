@@ -6,7 +6,9 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/expression"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -17,6 +19,29 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 		return g, err
 	}
 	g.ClusterID = c.ID
+	if g, err = normalizeGate(g); err != nil {
+		return g, err
+	}
+	if err := m.Store.SetGate(ctx, g); err != nil {
+		return g, err
+	}
+	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, describeGate(c, g))
+}
+
+// NewGate converts and validates the settings of a gate.
+func NewGate(name string, settings client.NewGate) (g fleet.Gate, err error) {
+	field.Copy(&g, settings)
+	g.Name = name
+	if g.StableFor, err = fleet.ParseDuration(settings.For); err != nil {
+		return g, err
+	}
+	if g.Timeout, err = fleet.ParseDuration(settings.Within); err != nil {
+		return g, err
+	}
+	return normalizeGate(g)
+}
+
+func normalizeGate(g fleet.Gate) (fleet.Gate, error) {
 	if err := g.Normalize(); err != nil {
 		return g, err
 	}
@@ -28,10 +53,11 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 			return g, fleet.Errorf(fleet.Invalid, "gate %s: selector %q: %w", g.Name, g.Selector, err).WithHint("write it as for kubectl: app=web,tier!=test")
 		}
 	}
-	if err := m.Store.SetGate(ctx, g); err != nil {
-		return g, err
-	}
-	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Description()))
+	return g, nil
+}
+
+func describeGate(c fleet.Cluster, g fleet.Gate) string {
+	return fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Description())
 }
 
 // RemoveGate deletes a gate, so that roll-outs no longer wait for it.
@@ -43,5 +69,9 @@ func (m *Manager) RemoveGate(ctx context.Context, actor, cluster, name string) e
 	if err := m.Store.RemoveGate(ctx, c.ID, name); err != nil {
 		return err
 	}
-	return m.Store.Audit(ctx, actor, "gate.remove", "cluster", c.ID, fmt.Sprintf("roll-outs of %s do not wait for %s any more", c.Name, name))
+	return m.Store.Audit(ctx, actor, "gate.remove", "cluster", c.ID, describeGateRemoval(c, name))
+}
+
+func describeGateRemoval(c fleet.Cluster, name string) string {
+	return fmt.Sprintf("roll-outs of %s do not wait for %s any more", c.Name, name)
 }

@@ -31,8 +31,10 @@ type Manager struct {
 	// SyncAccount lists the servers of a new account immediately. If nil, they appear after the next periodic sync.
 	SyncAccount func(ctx context.Context, accountID string) error
 	// OnAssigned inspects a newly assigned server, which may already run as a node of its cluster. If nil, that is detected later.
-	OnAssigned      func(ctx context.Context, s fleet.Server) fleet.Server
-	SendTestMessage func(ctx context.Context, n fleet.Notifier) error
+	OnAssigned func(ctx context.Context, s fleet.Server) fleet.Server
+	// RunsConfiguredTalos probes whether a server runs as a node of any cluster. If nil, none does.
+	RunsConfiguredTalos func(ctx context.Context, s fleet.Server) bool
+	SendTestMessage     func(ctx context.Context, n fleet.Notifier) error
 	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
 	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.

@@ -10,15 +10,11 @@ import (
 
 // SetPolicy sets a cluster's automatic upgrade policy. It resets the policy's progress, including any failure that had stopped it.
 func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings client.Policy) (p fleet.Policy, err error) {
-	field.Copy(&p, settings)
-	if p.Soak, err = fleet.ParseDuration(settings.Soak); err != nil {
-		return p, err
-	}
 	c, err := m.Store.Cluster(ctx, cluster)
 	if err != nil {
 		return p, err
 	}
-	if err := p.Validate(); err != nil {
+	if p, err = newPolicy(settings); err != nil {
 		return p, err
 	}
 	if err := m.Store.CheckUnambiguous(ctx, c.ID, p.Canary); err != nil {
@@ -30,7 +26,7 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 			return p, err
 		}
 		if p.CanaryCluster = canary.ID; canary.ID == c.ID {
-			return p, fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("name another cluster, or nodes that go first")
+			return p, ownCanaryError(c)
 		}
 	}
 	for saved := false; !saved; {
@@ -44,6 +40,19 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 		}
 	}
 	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Summary())
+}
+
+// newPolicy converts and validates settings. CanaryCluster is still a name.
+func newPolicy(settings client.Policy) (p fleet.Policy, err error) {
+	field.Copy(&p, settings)
+	if p.Soak, err = fleet.ParseDuration(settings.Soak); err != nil {
+		return p, err
+	}
+	return p, p.Validate()
+}
+
+func ownCanaryError(c fleet.Cluster) error {
+	return fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("name another cluster, or nodes that go first")
 }
 
 // PolicySettings converts p back to the settings that SetPolicy takes.

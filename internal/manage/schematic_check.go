@@ -124,6 +124,11 @@ func (m *Manager) checkBuildable(ctx context.Context, subject, schematicID, vers
 		return err
 	}
 
+	return m.checkSchematicBuildable(ctx, subject, s, version, arch)
+}
+
+// checkSchematicBuildable is like checkBuildable, for a schematic that need not be saved.
+func (m *Manager) checkSchematicBuildable(ctx context.Context, subject string, s fleet.Schematic, version string, arch fleet.Architecture) error {
 	parts, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return err

@@ -1,0 +1,253 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+func (a *applier) stageClusters(ctx context.Context, docs []fleetfile.Cluster) {
+	for _, doc := range docs { // first the names, because a policy may name a cluster that comes later
+		if _, exists := a.findCluster(doc.Name); !exists {
+			c := fleet.Cluster{ID: fleet.NewID(), Name: doc.Name, CreatedAt: a.m.Now()}
+			a.after.Clusters[c.ID] = c
+		}
+	}
+	stageEach(ctx, a, docs, a.stageCluster)
+}
+
+func (a *applier) findCluster(name string) (fleet.Cluster, bool) {
+	return findIn(a.after.Clusters, func(c fleet.Cluster) bool { return c.Name == name })
+}
+
+// findID returns the ID of the record that a field names, or "" if the field is empty.
+func findID[T any](kind, name string, records map[string]T, nameOf func(T) string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	var names []string
+	for id, r := range records {
+		if names = append(names, nameOf(r)); nameOf(r) == name {
+			return id, nil
+		}
+	}
+	slices.Sort(names)
+	return "", unknownNameError(kind, name, names)
+}
+
+func (a *applier) clusterID(path, name string) (string, error) {
+	id, err := findID("cluster", name, a.after.Clusters, func(c fleet.Cluster) string { return c.Name })
+	return id, atField(path, err)
+}
+
+// configAndSchematicIDs resolves the fields config and schematic.
+func (a *applier) configAndSchematicIDs(config, schematic string) (configID, schematicID string, err error) {
+	if configID, err = findID("config", config, a.after.Configs, func(c fleet.Config) string { return c.Name }); err != nil {
+		return "", "", atField("config", err)
+	}
+	schematicID, err = findID("schematic", schematic, a.after.Schematics, func(s fleet.Schematic) string { return s.Name })
+	return configID, schematicID, atField("schematic", err)
+}
+
+func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id string, err error) {
+	c, _ := a.findCluster(doc.Name)
+	if err := a.claim(kindCluster, c.Name, c.ID); err != nil {
+		return "", err
+	}
+	if c.ConfigID, c.SchematicID, err = a.configAndSchematicIDs(doc.Config, doc.Schematic); err != nil {
+		return "", err
+	}
+	if c.VSwitchID = ""; doc.VSwitch != "" {
+		if c.VSwitchID, err = a.after.vSwitchNames().find("vSwitch", doc.VSwitch); err != nil {
+			return "", atField("vSwitch", err)
+		}
+	}
+	c.PrivateNetwork, c.PrivateMTU = doc.PrivateNetwork, doc.PrivateMTU
+	if policy := fleet.DiskPolicy(doc.DiskPolicy); cmp.Or(policy, fleet.CleanOnly) != cmp.Or(c.DiskPolicy, fleet.CleanOnly) {
+		c.DiskPolicy = policy
+	}
+	if err := cmp.Or(atField("diskPolicy", c.DiskPolicy.Check()), atField("privateNetwork", checkPrivateNetwork(c))); err != nil {
+		return "", err
+	}
+	if doc.Secrets != (fleetfile.Value{}) {
+		a.claimPart(c.ID, "secrets", true)
+	}
+
+	if old, exists := a.before.Clusters[c.ID]; exists {
+		err = a.changeCluster(ctx, old, c, doc)
+	} else {
+		err = a.createCluster(ctx, c, doc)
+	}
+	if err != nil {
+		return "", err
+	}
+	return c.ID, cmp.Or(
+		a.stageLayer(c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer),
+		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes),
+		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
+		a.stagePolicy(c, doc.Policy),
+		a.stageGates(c, doc.Gates),
+		a.stageBackups(c, doc.Backups),
+	)
+}
+
+func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) (err error) {
+	c.Endpoint, c.Issuer, c.ConfigForm = doc.Endpoint, doc.Issuer, machineconfig.ReleaseTag(doc.ConfigForm)
+	c.TalosVersion = a.talosVersion(ctx, doc.TalosVersion, a.m.DefaultTalos(ctx), false)
+	c.KubernetesVersion = kubernetesVersion(doc.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion))
+
+	checked := c
+	if doc.Secrets != (fleetfile.Value{}) {
+		checked.BootstrappedAt = c.CreatedAt // it may run, behind a load balancer on port 443
+	}
+	if err := checkClusterFields(checked); err != nil {
+		return err
+	}
+	if c.Secrets, err = a.newClusterSecrets(c, doc.Secrets); err != nil {
+		return atField("secrets", err)
+	}
+
+	a.after.Clusters[c.ID] = c
+	a.addWrite(func(ctx context.Context, e *store.Edit) error {
+		_, err := e.CreateCluster(ctx, c)
+		return err
+	})
+	a.addEvent("cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint)
+	return nil
+}
+
+// checkClusterFields is like checkCluster, and names the field where it can.
+func checkClusterFields(c fleet.Cluster) error {
+	return cmp.Or(
+		fleet.CheckName("cluster", c.Name),
+		atField("endpoint", fleet.CheckEndpoint(c.Name, endpointWithPort(c))),
+		atField("talosVersion", machineconfig.CheckTalosVersion(c.NextTalos())),
+		atField("kubernetesVersion", machineconfig.CheckVersions(c.NextTalos(), c.NextKubernetes())),
+		checkCluster(c),
+	)
+}
+
+func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte, error) {
+	if v == (fleetfile.Value{}) {
+		return a.m.generateSecrets(c.TalosVersion)
+	}
+	text, defined := a.secrets[v.Secret]
+	if v.Secret != "" && !defined {
+		return nil, fleet.Errorf(fleet.Refused, "the secrets of cluster %s are in none of the files, and new ones would lock its nodes out", c.Name).
+			WithHint("add the file with the secret %s; an export with --seal writes it. If no node of the cluster runs, remove this line", v.Secret)
+	}
+	bundle := []byte(cmp.Or(text, v.Text))
+	a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already", c.Name).
+		WithHint("if they do, take them over after the apply: %s", fleet.Command("cluster adopt", c.Name)))
+	return bundle, machineconfig.CheckSecrets(bundle, c.TalosVersion)
+}
+
+func (a *applier) changeCluster(ctx context.Context, old, c fleet.Cluster, doc fleetfile.Cluster) (err error) {
+	if c, err = a.changeIdentity(ctx, c, doc); err != nil {
+		return err
+	}
+	if c, err = a.changeVersions(ctx, c, doc); err != nil || reflect.DeepEqual(c, old) {
+		return err
+	}
+	if err := checkClusterFields(c); err != nil {
+		return err
+	}
+
+	a.after.Clusters[c.ID] = c
+	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateCluster(ctx, c) })
+	if summary := describeClusterChange(a.after.Records, old, c); summary != nothingChanged {
+		a.addEvent("cluster.update", "cluster", c.ID, c.Name+": "+summary)
+	}
+	if !slices.Equal(c.Secrets, old.Secrets) {
+		a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.ReplaceSecrets(ctx, c.ID, c.Secrets) })
+		a.addEvent("cluster.secrets", "cluster", c.ID, "replaced the secrets of "+c.Name)
+	}
+	return nil
+}
+
+// changeIdentity sets the endpoint, the issuer and the secrets. Files can change them only until the first server has them.
+func (a *applier) changeIdentity(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) (fleet.Cluster, error) {
+	bundle, err := a.resolveRequired("secrets", doc.Secrets, string(c.Secrets))
+	if err != nil {
+		return c, err
+	}
+
+	var path, hint string
+	if doc.Issuer != "" && doc.Issuer != cmp.Or(c.Issuer, c.Endpoint) {
+		c.Issuer, path, hint = doc.Issuer, "issuer", "pods would lose their tokens; remove this line"
+	}
+	if strings.TrimSuffix(doc.Endpoint, "/") != strings.TrimSuffix(c.Endpoint, "/") {
+		hint = fmt.Sprintf("write %s, or move the nodes first: %s", c.Endpoint, fleet.Command("cluster endpoint", c.Name, doc.Endpoint))
+		c.Endpoint, path = doc.Endpoint, "endpoint"
+	}
+	if !fleetfile.SameYAML(fleetfile.YAML(bundle), fleetfile.YAML(c.Secrets)) {
+		c.Secrets, path, hint = []byte(bundle), "secrets", "its nodes have others. If its CAs were rotated, export again with --seal"
+		if err := machineconfig.CheckSecrets(c.Secrets, c.TalosVersion); err != nil {
+			return c, atField(path, err)
+		}
+	}
+	if path == "" {
+		return c, nil
+	}
+
+	reason, err := a.inUseReason(ctx, c)
+	if reason != "" {
+		err = atField(path, fleet.Errorf(fleet.Refused, "the %s of cluster %s cannot change by a file: %s", path, c.Name, reason).WithHint("%s", hint))
+	}
+	return c, err
+}
+
+// inUseReason is like InUseReason, and also counts the nodes that are not taken over yet.
+func (a *applier) inUseReason(ctx context.Context, c fleet.Cluster) (string, error) {
+	if s, found := findIn(a.before.servers, func(s fleet.Server) bool { return s.Assignment.ClusterID == c.ID && s.IsUnadopted() }); found {
+		return "server " + s.Name + " runs as its node", nil
+	}
+	return a.m.InUseReason(ctx, c)
+}
+
+// maxConcurrentProbes is high because most servers of a new cluster do not answer, and each then takes the whole timeout.
+const maxConcurrentProbes = 256
+
+// checkNewSecrets refuses to generate secrets for a new cluster whose servers already run as nodes. It does not count the nodes that
+// this manager installed, because it knows their clusters.
+func (a *applier) checkNewSecrets(ctx context.Context, docs []fleetfile.Cluster) {
+	running := map[string]*atomic.Pointer[string]{} // the name of one such server, by cluster ID
+	for _, doc := range docs {
+		if c, _ := a.findCluster(doc.Name); doc.Secrets == (fleetfile.Value{}) && a.before.Clusters[c.ID].ID == "" && a.m.RunsConfiguredTalos != nil {
+			running[c.ID] = new(atomic.Pointer[string])
+		}
+	}
+
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentProbes)
+	for _, s := range a.after.servers {
+		if found := running[s.Assignment.ClusterID]; found != nil && !s.WasNode() {
+			group.Go(func() error {
+				if found.Load() == nil && a.m.RunsConfiguredTalos(ctx, s) {
+					found.Store(&s.Name)
+				}
+				return nil
+			})
+		}
+	}
+	_ = group.Wait()
+
+	for _, id := range slices.Sorted(maps.Keys(running)) {
+		if c, server := a.after.Clusters[id], running[id].Load(); server != nil {
+			a.refuse(a.sources[id].At(""), fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, *server).
+				WithHint("add the cluster's secrets to the files. To reinstall its servers with new ones, create it first: %s", fleet.Command("cluster create", c.Name, "--endpoint", c.Endpoint)))
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package manage
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// stageRules stages the rules. Of two rules the later one wins, and the order of documents means nothing. So stored rules keep their
+// order and new ones follow by name, except where the field after says otherwise.
+func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
+	docs = slices.SortedFunc(slices.Values(docs), func(a, b fleetfile.Rule) int { return fleet.CompareNames(a.Name, b.Name) })
+	stageEach(ctx, a, docs, a.stageRule)
+	a.orderRules(keyBy(docs, func(doc fleetfile.Rule) string { return doc.Name }))
+
+	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
+	for _, r := range a.after.rules {
+		old, exists := stored[r.ID]
+		same := exists && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
+		a.current = a.sources[r.ID]
+		switch {
+		case !exists:
+			a.addWrite(func(ctx context.Context, e *store.Edit) error {
+				_, err := e.CreateRule(ctx, r)
+				return err
+			})
+			a.addEvent("rule.create", "rule", r.ID, "created "+r.Name+", for "+r.Match)
+		case !same:
+			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
+			a.addEvent("rule.update", "rule", r.ID, "changed "+r.Name+", for "+r.Match)
+		case !r.CreatedAt.Equal(old.CreatedAt):
+			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
+		}
+		if !same {
+			a.warnAboutRule(r, old)
+		}
+	}
+}
+
+func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, err error) {
+	i := slices.IndexFunc(a.after.rules, func(r fleet.Rule) bool { return r.Name == doc.Name })
+	if i < 0 {
+		i = len(a.after.rules)
+		a.after.rules = append(a.after.rules, fleet.Rule{ID: fleet.NewID(), Name: doc.Name, CreatedAt: a.m.Now().Truncate(time.Microsecond)})
+	}
+	r := &a.after.rules[i]
+	if err := a.claim(kindRule, r.Name, r.ID); err != nil {
+		return "", err
+	}
+
+	if r.ClusterID, err = a.clusterID("cluster", doc.Cluster); err != nil {
+		return "", err
+	}
+	r.Match, r.Labels, r.Taints = doc.Match, doc.Labels, nil
+	for _, text := range doc.Taints {
+		taint, err := fleet.ParseTaint(text)
+		if err != nil {
+			return "", atField("taints", err)
+		}
+		r.Taints = append(r.Taints, taint)
+	}
+	return r.ID, r.Validate()
+}
+
+// orderRules moves each rule behind those in its field after. The store orders rules by their creation time.
+func (a *applier) orderRules(docs map[string]fleetfile.Rule) {
+	byName := keyBy(a.after.rules, func(r fleet.Rule) string { return r.Name })
+	var ordered []fleet.Rule
+	placed := map[string]bool{} // false while the rules before it are being placed
+
+	var place func(r fleet.Rule)
+	place = func(r fleet.Rule) {
+		if _, seen := placed[r.Name]; seen {
+			return
+		}
+		placed[r.Name] = false
+		at := docs[r.Name].Source.At("after")
+		for _, name := range docs[r.Name].After {
+			earlier, known := byName[name]
+			if done, seen := placed[name]; !known {
+				a.refuse(at, unknownNameError("rule", name, slices.Sorted(maps.Keys(byName))))
+			} else if seen && !done {
+				a.refuse(at, fleet.Errorf(fleet.Invalid, "rules %s and %s each come after the other", r.Name, name).WithHint("take one of them out of after"))
+			} else {
+				place(earlier)
+			}
+		}
+		if n := len(ordered); n > 0 && !r.CreatedAt.After(ordered[n-1].CreatedAt) {
+			r.CreatedAt = ordered[n-1].CreatedAt.Add(time.Microsecond)
+		}
+		ordered, placed[r.Name] = append(ordered, r), true
+	}
+	for _, r := range a.after.rules {
+		place(r)
+	}
+	a.after.rules = ordered
+}
+
+// overriddenRules returns the names of the rules before r that give one of its labels or taints another value.
+func overriddenRules(r fleet.Rule, ordered []fleet.Rule) (names []string) {
+	for _, other := range ordered {
+		if other.ID == r.ID {
+			break
+		}
+		if (r.ClusterID == other.ClusterID || r.ClusterID == "" || other.ClusterID == "") && rulesConflict(r, other) {
+			names = append(names, other.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func rulesConflict(a, b fleet.Rule) bool {
+	for key, value := range a.Labels {
+		if other, both := b.Labels[key]; both && other != value {
+			return true
+		}
+	}
+	return slices.ContainsFunc(a.Taints, func(t fleet.Taint) bool {
+		return slices.ContainsFunc(b.Taints, func(other fleet.Taint) bool { return other.Key == t.Key && other != t })
+	})
+}
+
+// warnAboutRule names the nodes that a rule or its former version matches, because rules need no apply to reach them.
+func (a *applier) warnAboutRule(r, old fleet.Rule) {
+	var nodes []string
+	for _, s := range a.after.servers {
+		if s.IsNode() && (r.AppliesTo(&s, nil) || old.ID != "" && old.AppliesTo(&s, nil)) {
+			nodes = append(nodes, s.Hostname())
+		}
+	}
+	slices.SortFunc(nodes, fleet.CompareNames)
+	if r.UsesLabels() || old.ID != "" && old.UsesLabels() {
+		nodes = append(nodes, "the nodes with matching labels")
+	}
+	if len(nodes) > 0 {
+		a.warn("", fleet.Errorf(fleet.Invalid, "rule %s changes labels and taints at once, on %s", r.Name, fleet.JoinTruncated(nodes, 5)))
+	}
+}

@@ -1,0 +1,101 @@
+package manage
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/blang/semver/v4"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+// changeVersions sets the versions and the form. Left out, they stay: their defaults would start an upgrade.
+func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fleetfile.Cluster) (c fleet.Cluster, err error) {
+	channel := a.before.policies[old.ID].Channel
+	if doc.Policy != nil {
+		channel = fleet.Channel(doc.Policy.Channel)
+	}
+	upgrades := channel == fleet.PatchChannel || channel == fleet.MinorChannel
+
+	var change client.ClusterChange
+	path := ""
+	if form := machineconfig.ReleaseTag(doc.ConfigForm); form != "" && !sameMinor(form, old.ConfigFormVersion()) {
+		change.ConfigForm, path = &form, "configForm"
+	}
+	if v := kubernetesVersion(doc.KubernetesVersion, old.NextKubernetes()); v != old.NextKubernetes() {
+		change.KubernetesVersion, path = &v, "kubernetesVersion"
+	}
+	if v := a.talosVersion(ctx, doc.TalosVersion, old.NextTalos(), upgrades); v != old.NextTalos() {
+		change.TalosVersion, path = &v, "talosVersion"
+	}
+	if path == "" {
+		return old, nil
+	}
+
+	if c, err = applyClusterChange(a.after.Records, old, change); err != nil {
+		return c, atField(path, err)
+	}
+	if c.WantedTalos != old.WantedTalos && c.WantedTalos != "" {
+		a.warn("talosVersion", fleet.Errorf(fleet.Invalid, "the nodes of cluster %s keep Talos %s until they are upgraded", c.Name, c.TalosVersion).
+			WithHint("%s", fleet.Command("cluster upgrade", c.Name)))
+	}
+	if c.WantedKubernetes != old.WantedKubernetes && c.WantedKubernetes != "" {
+		a.warn("kubernetesVersion", fleet.Errorf(fleet.Invalid, "cluster %s keeps Kubernetes %s until it is upgraded", c.Name, c.KubernetesVersion).
+			WithHint("%s", fleet.Command("cluster kubernetes", c.Name)))
+	}
+	if c.TalosVersion != old.TalosVersion || c.KubernetesVersion != old.KubernetesVersion || c.WantedTalos != old.WantedTalos {
+		err = a.m.checkVersionsChangeable(ctx, old)
+	}
+	return c, atField(path, err)
+}
+
+// talosVersion returns current if it meets the wanted version, which may be a minor version or empty. Otherwise it returns the
+// newest release that does. If least is set, later versions meet it, too.
+func (a *applier) talosVersion(ctx context.Context, wanted, current string, least bool) string {
+	tag := machineconfig.ReleaseTag(wanted)
+	if meetsVersion(current, wanted) || least && isNewerVersion(current, tag) {
+		return current
+	}
+	if isMinorVersion(wanted) {
+		if newest, err := a.m.Factory.LatestRelease(ctx, strings.TrimSuffix(tag, "0")+"999"); err == nil && sameMinor(newest, tag) {
+			return newest
+		}
+	}
+	return tag
+}
+
+// kubernetesVersion is like talosVersion. For a minor version, it takes the release that Talos ships.
+func kubernetesVersion(wanted, current string) string {
+	if meetsVersion(current, wanted) {
+		return current
+	}
+	for _, v := range machineconfig.DefaultKubernetesVersions() {
+		if meetsVersion(v, wanted) {
+			return v
+		}
+	}
+	return machineconfig.ReleaseTag(wanted)
+}
+
+func isMinorVersion(v string) bool { return strings.Count(v, ".") == 1 }
+
+func meetsVersion(version, wanted string) bool {
+	tag := machineconfig.ReleaseTag(wanted)
+	return wanted == "" || version == tag || isMinorVersion(wanted) && sameMinor(version, tag)
+}
+
+// sameMinor reports whether two full versions differ only after their second dot.
+func sameMinor(a, b string) bool {
+	x, y := strings.SplitN(a, ".", 3), strings.SplitN(b, ".", 3)
+	return len(x) == 3 && len(y) == 3 && slices.Equal(x[:2], y[:2])
+}
+
+func isNewerVersion(a, b string) bool {
+	x, errX := semver.ParseTolerant(a)
+	y, errY := semver.ParseTolerant(b)
+	return errX == nil && errY == nil && x.GT(y)
+}

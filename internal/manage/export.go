@@ -1,0 +1,70 @@
+package manage
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/sops"
+)
+
+var sealedKeys = regexp.MustCompile(`^values$`)
+
+// Export returns the fleet as files. With recipients it adds the secrets, encrypted to them, and audits that.
+func (m *Manager) Export(ctx context.Context, actor string, r client.ExportRequest) (out client.Export, err error) {
+	st, err := m.loadState(ctx)
+	if err != nil {
+		return out, err
+	}
+	x := m.newExporter(st, st)
+	x.sealed = len(r.Recipients) > 0
+	out.Fleet = string(fleetfile.Write(x.documents(x.isExported)))
+	if out.Notes, err = m.exportNotes(ctx, st); err != nil || !x.sealed {
+		return out, err
+	}
+
+	secrets := fleetfile.Secrets{Header: fleetfile.Header{Name: "fleet"}, Values: map[string]string{}}
+	for name, s := range x.secrets {
+		secrets.Values[name] = s.value
+	}
+	sealed, err := sops.Encrypt(fleetfile.Write(fleetfile.Fleet{Secrets: []fleetfile.Secrets{secrets}}), sealedKeys, r.Recipients, m.Now())
+	if err != nil {
+		return client.Export{}, err
+	}
+	out.Secrets = string(sealed)
+
+	text := fmt.Sprintf("exported the secrets of the fleet, encrypted to %s", fleet.JoinTruncated(r.Recipients, 5))
+	return out, m.Store.Audit(ctx, actor, "fleet.export", "settings", "", text)
+}
+
+// exportNotes names what the fleet has and files cannot hold.
+func (m *Manager) exportNotes(ctx context.Context, st *fleetState) (notes []string, err error) {
+	uses, err := m.Store.ExtensionUses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	extensions := map[string]bool{}
+	for _, u := range uses {
+		extensions[u.Extension.Name] = true
+	}
+	if len(extensions) > 0 {
+		notes = append(notes, "your own extensions are not in files: "+fleet.JoinTruncated(slices.Sorted(maps.Keys(extensions)), 5)+
+			". On another manager, install them again before an upgrade")
+	}
+
+	if slices.ContainsFunc(st.Layers(""), func(l fleet.Layer) bool { return l.Draft != "" }) {
+		notes = append(notes, "drafts of patches are not in files")
+	}
+	for _, c := range st.Clusters {
+		if len(c.AcceptedSecrets) > 0 {
+			notes = append(notes, "the CAs of cluster "+c.Name+" are being rotated: export again when that is done")
+		}
+	}
+	slices.Sort(notes)
+	return notes, nil
+}

@@ -1,0 +1,292 @@
+package manage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+)
+
+// The kinds of documents.
+const (
+	kindAccount   = "Account"
+	kindSchematic = "Schematic"
+	kindConfig    = "Config"
+	kindCluster   = "Cluster"
+	kindRule      = "Rule"
+	kindServer    = "Server"
+	kindNotifier  = "Notifier"
+)
+
+// documentID identifies a document.
+type documentID struct{ kind, name string }
+
+// exporter turns records into documents without defaults and without secrets.
+type exporter struct {
+	*fleetState
+	sealed bool // the secrets will be exported, too
+
+	latest                    *fleetState // gives the names, so that a plan does not take a new name for a new record
+	serverNames, vSwitchNames nameIndex
+	redact                    func(fleet.Contents) fleet.Contents
+	inUse                     map[string]bool // IDs of clusters whose secrets may be on a server, and of manual accounts with servers
+
+	ids     map[documentID]string   // of the records behind the documents
+	secrets map[string]secretRecord // that the documents refer to, by name
+}
+
+// secretRecord is the value of a secret, and its place.
+type secretRecord struct {
+	documentID
+	path, value string
+}
+
+func (m *Manager) newExporter(st, latest *fleetState) *exporter {
+	x := &exporter{
+		fleetState: st, latest: latest, serverNames: latest.serverNames(), vSwitchNames: latest.vSwitchNames(), redact: m.ContentsRedactor(st.Records),
+		inUse: map[string]bool{}, ids: map[documentID]string{}, secrets: map[string]secretRecord{},
+	}
+	for _, s := range st.servers {
+		if s.Provider == fleet.Manual {
+			x.inUse[s.AccountID] = true
+		}
+		if s.State != fleet.Known || s.IsUnadopted() {
+			x.inUse[s.Assignment.ClusterID] = true
+		}
+	}
+	for id, c := range st.Clusters {
+		_, named := st.parts[id]["secrets"]
+		x.inUse[id] = x.inUse[id] || named || c.BootstrapServerID != "" || !c.BootstrappedAt.IsZero()
+	}
+	return x
+}
+
+// isExported reports whether a record needs a document. A listed server without settings comes from its account, and a manual
+// account from its servers.
+func (x *exporter) isExported(id string) bool {
+	if s, ok := x.servers[id]; ok {
+		return s.Provider == fleet.Manual || s.Assignment.Assigned() || s.MissingAt.IsZero() && !x.Layer(fleet.ScopeServer, id).Empty()
+	}
+	return x.accounts[id].Provider != fleet.Manual || !x.inUse[id]
+}
+
+// documents returns the documents of the included records.
+func (x *exporter) documents(include func(id string) bool) fleetfile.Fleet {
+	return fleetfile.Fleet{
+		Accounts:   convertIncluded(x.accounts, include, x.account),
+		Schematics: convertIncluded(x.Schematics, include, x.schematic),
+		Configs:    convertIncluded(x.Configs, include, x.config),
+		Clusters:   convertIncluded(x.Clusters, include, x.cluster),
+		Rules:      convertIncluded(keyBy(x.rules, func(r fleet.Rule) string { return r.ID }), include, x.rule),
+		Servers:    convertIncluded(x.servers, include, x.server),
+		Notifiers:  convertIncluded(x.notifiers, include, x.notifier),
+	}
+}
+
+func convertIncluded[R, D any](records map[string]R, include func(id string) bool, convert func(R) D) (docs []D) {
+	for id, r := range records {
+		if include(id) {
+			docs = append(docs, convert(r))
+		}
+	}
+	return docs
+}
+
+// register notes the record of a document.
+func (x *exporter) register(kind, name, id string) (documentID, fleetfile.Header) {
+	x.ids[documentID{kind, name}] = id
+	return documentID{kind, name}, fleetfile.Header{Name: name}
+}
+
+// secret returns the reference to a secret field, or nothing if it is empty.
+func (x *exporter) secret(doc documentID, path, value string) fleetfile.Value {
+	if value == "" {
+		return fleetfile.Value{}
+	}
+	name := strings.ToLower(doc.kind) + "/" + doc.name + "/" + path
+	x.secrets[name] = secretRecord{doc, path, value}
+	return fleetfile.Value{Secret: name}
+}
+
+func (x *exporter) account(a fleet.Account) fleetfile.Account {
+	id, header := x.register(kindAccount, a.Name, a.ID)
+	return fleetfile.Account{
+		Header: header, Provider: string(a.Provider), User: a.User, Token: x.secret(id, "token", a.Token), Password: x.secret(id, "password", a.Password),
+	}
+}
+
+func (x *exporter) schematic(s fleet.Schematic) fleetfile.Schematic {
+	_, header := x.register(kindSchematic, s.Name, s.ID)
+	return fleetfile.Schematic{Header: header, YAML: fleetfile.YAML(s.YAML)}
+}
+
+func (x *exporter) configName(id string) string {
+	if c, ok := x.latest.Configs[id]; ok {
+		return c.Name
+	}
+	return x.Configs[id].Name
+}
+
+func (x *exporter) config(c fleet.Config) fleetfile.Config {
+	id, header := x.register(kindConfig, x.configName(c.ID), c.ID)
+	return fleetfile.Config{
+		Header: header, InstallImage: c.InstallImage, KubernetesVersion: c.KubernetesVersion, KubeSpan: c.KubeSpan,
+		Layer: x.layer(id, fileLayer{fleet.ScopeConfig, c.ID, ""}),
+	}
+}
+
+func (x *exporter) layer(doc documentID, l fileLayer) (out fleetfile.Layer) {
+	contents, parts := x.Layer(l.scope, l.owner()).Contents, x.parts[l.recordID]
+	shown := x.redact(contents)
+
+	for i, p := range contents.Patches {
+		patch, path := field.Convert[fleetfile.Patch](p), l.patchPath(p.Name)
+		patch.Patch = fleetfile.YAML(shown.Patches[i].Text)
+		if parts[path].Secret {
+			patch.Patch = diff.Secret
+		}
+		if string(patch.Patch) != p.Text {
+			patch.Secret = x.secret(doc, path, p.Text).Secret
+		}
+		out.Patches = append(out.Patches, patch)
+	}
+
+	out.Variables = map[string]fleetfile.Value{}
+	for name, value := range contents.Variables {
+		out.Variables[name] = fleetfile.Value{Text: value}
+		if path := l.variablePath(name); shown.Variables[name] != value || parts[path].Secret {
+			out.Variables[name] = x.secret(doc, path, value)
+		}
+	}
+	return out
+}
+
+func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
+	id, header := x.register(kindCluster, c.Name, c.ID)
+	doc := fleetfile.Cluster{
+		Header: header, Endpoint: c.Endpoint, Issuer: c.Issuer, TalosVersion: c.NextTalos(), KubernetesVersion: c.NextKubernetes(),
+		Config: x.configName(c.ConfigID), Schematic: x.Schematics[c.SchematicID].Name, VSwitch: x.vSwitchNames.nameOf(c.VSwitchID),
+		PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU,
+		Layer:         x.layer(id, fileLayer{fleet.ScopeCluster, c.ID, ""}),
+		ControlPlanes: x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}),
+		Workers:       x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}),
+		Policy:        x.policy(x.policies[c.ID]), Gates: map[string]client.NewGate{},
+	}
+	if machineconfig.IsNewerMinor(c.NextTalos(), c.ConfigFormVersion()) {
+		doc.ConfigForm = c.ConfigFormVersion()
+	}
+	if c.DiskPolicy != fleet.CleanOnly {
+		doc.DiskPolicy = string(c.DiskPolicy)
+	}
+	if x.sealed || x.inUse[c.ID] { // the reference keeps another manager from generating secrets
+		doc.Secrets = x.secret(id, "secrets", string(c.Secrets))
+	}
+
+	for _, g := range x.gates[c.ID] {
+		doc.Gates[g.Name] = gateSettings(g)
+	}
+	if p := x.backups[c.ID]; p.Destination != "" {
+		doc.Backups = &fleetfile.Backups{
+			To: p.Destination, Region: p.Region, KeyID: p.KeyID, Secret: x.secret(id, "backups.secret", p.Secret), Recipient: p.Recipient,
+			Every: durationText(p.Interval), Keep: p.Keep, KeepFor: durationText(p.KeepFor),
+		}
+	}
+	return doc
+}
+
+func (x *exporter) policy(p fleet.Policy) *client.Policy {
+	if samePolicy(p, fleet.Policy{}) {
+		return nil
+	}
+	settings := PolicySettings(p)
+	settings.Soak, settings.CanaryCluster = durationText(p.Soak), x.Clusters[p.CanaryCluster].Name
+	return &settings
+}
+
+// gateSettings returns the settings that NewGate turns into g, without the defaults.
+func gateSettings(g fleet.Gate) client.NewGate {
+	settings := field.Convert[client.NewGate](g)
+	settings.Check = ""
+	if inferred, _ := NewGate(g.Name, settings); inferred.Check != g.Check {
+		settings.Check = string(g.Check)
+	}
+	if g.StableFor != fleet.DefaultGateStableFor {
+		settings.For = durationText(g.StableFor)
+	}
+	if inferred, _ := NewGate(g.Name, settings); inferred.Timeout != g.Timeout {
+		settings.Within = durationText(g.Timeout)
+	}
+	if g.Status == 200 {
+		settings.Status = 0
+	}
+	return settings
+}
+
+// durationText formats d for fleet.ParseDuration, as people type it: "6h", "30d".
+func durationText(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return ""
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return strings.TrimSuffix(d.String(), "0s")
+	}
+	return d.String()
+}
+
+func (x *exporter) rule(r fleet.Rule) fleetfile.Rule {
+	_, header := x.register(kindRule, r.Name, r.ID)
+	doc := fleetfile.Rule{Header: header, Cluster: x.Clusters[r.ClusterID].Name, Match: r.Match, Labels: r.Labels, After: overriddenRules(r, x.rules)}
+	for _, t := range r.Taints {
+		doc.Taints = append(doc.Taints, t.String())
+	}
+	return doc
+}
+
+func (x *exporter) server(s fleet.Server) fleetfile.Server {
+	name := x.serverNames.nameOf(s.ID)
+	if name == "" { // it is being removed
+		name = s.Name
+	}
+	id, header := x.register(kindServer, name, s.ID)
+
+	a := s.Assignment
+	doc := field.Convert[fleetfile.Server](a)
+	doc.Header, doc.Layer = header, x.layer(id, fileLayer{fleet.ScopeServer, s.ID, ""})
+	doc.Cluster, doc.Config, doc.Schematic = x.Clusters[a.ClusterID].Name, x.configName(a.ConfigID), x.Schematics[a.SchematicID].Name
+	if a.Hostname == s.Name {
+		doc.Hostname = ""
+	}
+	if s.Provider != fleet.Manual {
+		return doc
+	}
+
+	doc.Address, doc.HostKey = s.ProviderID, s.HostKey
+	if s.SSHPort() == 22 {
+		doc.Address = s.Address()
+	}
+	if account := x.accounts[s.AccountID].Name; account != fleet.ManualAccount {
+		doc.Account = account
+	}
+	if s.Architecture != fleet.AMD64 {
+		doc.Architecture = string(s.Architecture)
+	}
+	return doc
+}
+
+func (x *exporter) notifier(n fleet.Notifier) fleetfile.Notifier {
+	id, header := x.register(kindNotifier, n.Name, n.ID)
+	return fleetfile.Notifier{
+		Header: header, Via: string(n.Kind), Address: x.secret(id, "address", n.Address), Quiet: n.QuietHours, TimeZone: n.TimeZone, UrgentOnly: n.UrgentOnly,
+	}
+}

@@ -1,0 +1,192 @@
+package manage
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// fleetState holds every record that files describe. Its maps are by ID.
+type fleetState struct {
+	*store.Records
+	accounts  map[string]fleet.Account
+	servers   map[string]fleet.Server
+	notifiers map[string]fleet.Notifier
+	rules     []fleet.Rule // in their order
+
+	policies map[string]fleet.Policy // this and the next two are by the cluster's ID
+	gates    map[string][]fleet.Gate
+	backups  map[string]fleet.BackupPlan
+
+	parts map[string]map[string]fleet.FilePart // by the record's ID, then by path
+}
+
+// loadState reads the records. All that machine configs depend on are at the state's Version or a later one.
+func (m *Manager) loadState(ctx context.Context) (st *fleetState, err error) {
+	st = &fleetState{parts: map[string]map[string]fleet.FilePart{}}
+	if st.Records, err = m.Store.Records(ctx, nil); err != nil {
+		return nil, err
+	}
+	if st.rules, err = m.Store.Rules(ctx, ""); err != nil {
+		return nil, err
+	}
+
+	accounts, err := m.Store.Accounts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	servers, err := m.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
+	if err != nil {
+		return nil, err
+	}
+	notifiers, err := m.Store.Notifiers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	st.accounts = keyBy(accounts, func(a fleet.Account) string { return a.ID })
+	st.servers = keyBy(servers, func(s fleet.Server) string { return s.ID })
+	st.notifiers = keyBy(notifiers, func(n fleet.Notifier) string { return n.ID })
+
+	parts, err := m.Store.FileParts(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range parts {
+		if st.parts[p.OwnerID] == nil {
+			st.parts[p.OwnerID] = map[string]fleet.FilePart{}
+		}
+		st.parts[p.OwnerID][p.Part] = p
+	}
+	return st, m.loadClusterSettings(ctx, st)
+}
+
+func (m *Manager) loadClusterSettings(ctx context.Context, st *fleetState) (err error) {
+	st.policies, st.gates, st.backups = map[string]fleet.Policy{}, map[string][]fleet.Gate{}, map[string]fleet.BackupPlan{}
+	for id := range st.Clusters {
+		if st.policies[id], err = m.Store.Policy(ctx, id); err != nil {
+			return err
+		}
+		if st.gates[id], err = m.Store.Gates(ctx, id); err != nil {
+			return err
+		}
+		if st.backups[id], err = m.Store.BackupPlan(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func keyBy[T any](all []T, key func(T) string) map[string]T {
+	m := make(map[string]T, len(all))
+	for _, v := range all {
+		m[key(v)] = v
+	}
+	return m
+}
+
+// findIn returns the record of a map that matches.
+func findIn[T any](all map[string]T, match func(T) bool) (none T, found bool) {
+	for _, v := range all {
+		if match(v) {
+			return v, true
+		}
+	}
+	return none, false
+}
+
+// clone returns a copy whose records may be replaced.
+func (st *fleetState) clone() *fleetState {
+	return &fleetState{
+		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
+		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
+		parts: maps.Clone(st.parts),
+	}
+}
+
+// nameIndex holds the names that files may use for servers or vSwitches, whose own names need not be unique.
+type nameIndex struct {
+	names map[string][]string // by ID, the plainest first
+	ids   map[string][]string // by name
+}
+
+func newNameIndex() nameIndex { return nameIndex{map[string][]string{}, map[string][]string{}} }
+
+func (x nameIndex) add(id string, names ...string) {
+	for _, name := range names {
+		if name != "" && !slices.Contains(x.names[id], name) {
+			x.names[id], x.ids[name] = append(x.names[id], name), append(x.ids[name], id)
+		}
+	}
+}
+
+// nameOf returns the plainest name that means only this record.
+func (x nameIndex) nameOf(id string) string {
+	for _, name := range x.names[id] {
+		if len(x.ids[name]) == 1 {
+			return name
+		}
+	}
+	return ""
+}
+
+// find returns the ID of the one record with this name.
+func (x nameIndex) find(kind, name string) (string, error) {
+	ids := x.ids[name]
+	if len(ids) == 0 {
+		return "", unknownNameError(kind, name, slices.Sorted(maps.Keys(x.ids)))
+	}
+	if len(ids) == 1 {
+		return ids[0], nil
+	}
+	var names []string
+	for _, id := range ids {
+		names = append(names, x.nameOf(id))
+	}
+	slices.Sort(names)
+	return "", fleet.Errorf(fleet.Invalid, "%q means more than one %s", name, kind).WithHint("write one of these: %s", fleet.JoinTruncated(names, 5))
+}
+
+func unknownNameError(kind, name string, known []string) *fleet.Error {
+	err := fleet.Errorf(fleet.Invalid, "no %s %q", kind, name)
+	if similar := fleet.SimilarWords(name, known); len(similar) > 0 {
+		return err.WithHint("did you mean %s?", similar[0])
+	}
+	return err
+}
+
+// serverNames indexes the servers, except those that are gone and in no cluster.
+func (st *fleetState) serverNames() nameIndex {
+	x := newNameIndex()
+	for _, s := range st.servers {
+		if s.MissingAt.IsZero() || s.Assignment.Assigned() {
+			st.addServerNames(x, s)
+		}
+	}
+	return x
+}
+
+func (st *fleetState) addServerNames(x nameIndex, s fleet.Server) {
+	account := st.accounts[s.AccountID].Name
+	if s.Name != "" {
+		x.add(s.ID, s.Name, account+"/"+s.Name)
+	}
+	x.add(s.ID, account+"/"+s.ProviderID, s.NodeUUID())
+}
+
+func (st *fleetState) vSwitchNames() nameIndex {
+	used := map[string]bool{}
+	for _, c := range st.Clusters {
+		used[c.VSwitchID] = true
+	}
+	x := newNameIndex()
+	for id, v := range st.VSwitches {
+		if account := st.accounts[v.AccountID].Name; v.MissingAt.IsZero() || used[id] {
+			x.add(id, v.Name, account+"/"+v.Name, account+"/"+v.ProviderID, strconv.Itoa(v.VLAN))
+		}
+	}
+	return x
+}

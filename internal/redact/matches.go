@@ -1,0 +1,39 @@
+package redact
+
+import (
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+)
+
+// Matches reports whether shown is text with some parts replaced by the placeholder. A placeholder stands for a part of one line,
+// or for the whole text if it is all that is shown.
+func Matches(shown, text string) bool {
+	if strings.TrimSpace(shown) == diff.Secret {
+		return true
+	}
+	shownLines, lines := strings.Split(strings.TrimSpace(shown), "\n"), strings.Split(strings.TrimSpace(text), "\n")
+	if len(shownLines) != len(lines) {
+		return false
+	}
+	for i, line := range lines {
+		if !lineMatches(strings.Split(shownLines[i], diff.Secret), line) {
+			return false
+		}
+	}
+	return true
+}
+
+// lineMatches reports whether line consists of the pieces, with anything between them.
+func lineMatches(pieces []string, line string) bool {
+	rest, found := strings.CutPrefix(line, pieces[0])
+	if len(pieces) == 1 {
+		return found && rest == ""
+	}
+	for _, piece := range pieces[1 : len(pieces)-1] {
+		if found {
+			_, rest, found = strings.Cut(rest, piece)
+		}
+	}
+	return found && strings.HasSuffix(rest, pieces[len(pieces)-1])
+}
