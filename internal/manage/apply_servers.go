@@ -203,7 +203,7 @@ func (a *applier) stageServer(ctx context.Context, s fleet.Server, doc fleetfile
 	return a.stageLayer(doc.Name, fileLayer{fleet.ScopeServer, s.ID, ""}, doc.Layer)
 }
 
-// assignmentOf returns the assignment that a document describes. If it leaves out what a running node cannot change, that stays.
+// assignmentOf returns the assignment that a document describes. If it leaves out what an install has settled, that stays.
 func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.Assignment, err error) {
 	clusterID, err := a.clusterID("cluster", doc.Cluster)
 	if err != nil || clusterID == "" {
@@ -214,6 +214,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 		return to, err
 	}
 
+	installed := s.State != fleet.Known
 	from, change := s.Assignment, field.Convert[client.AssignmentChange](doc)
 	change.Cluster, change.Config, change.Schematic = &clusterID, &configID, &schematicID
 	for _, f := range []struct {
@@ -225,7 +226,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 		{&change.InstallDisk, doc.InstallDisk, from.InstallDisk},
 		{&change.EphemeralDisk, doc.EphemeralDisk, from.EphemeralDisk},
 	} {
-		if *f.to = &f.given; f.given == "" && s.IsNode() {
+		if *f.to = &f.given; f.given == "" && installed {
 			*f.to = &f.stored
 		}
 	}
@@ -239,7 +240,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 	if after.Hostname() == s.Hostname() && from.Assigned() {
 		to.Hostname = from.Hostname
 	}
-	if doc.InstallDisk == from.InstallDisk || s.IsNode() && after.InstallDisk() == s.InstallDisk() && s.InstallDisk() != "" { // an install stores the disk that a rule chose
+	if doc.InstallDisk == from.InstallDisk || installed && after.InstallDisk() == s.InstallDisk() && s.InstallDisk() != "" { // an install stores the disk that a rule chose
 		to.InstallDisk = from.InstallDisk
 	}
 	return to, nil

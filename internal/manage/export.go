@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -12,8 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/sops"
 )
-
-var sealedKeys = regexp.MustCompile(`^values$`)
 
 // Export returns the fleet as files. With recipients it adds the secrets, encrypted to them, and audits that.
 func (m *Manager) Export(ctx context.Context, actor string, r client.ExportRequest) (out client.Export, err error) {
@@ -32,7 +29,7 @@ func (m *Manager) Export(ctx context.Context, actor string, r client.ExportReque
 	for name, s := range x.secrets {
 		secrets.Values[name] = s.value
 	}
-	sealed, err := sops.Encrypt(fleetfile.Write(fleetfile.Fleet{Secrets: []fleetfile.Secrets{secrets}}), sealedKeys, r.Recipients, m.Now())
+	sealed, err := sops.Encrypt(fleetfile.Write(fleetfile.Fleet{Secrets: []fleetfile.Secrets{secrets}}), fleetfile.SealedKeys, r.Recipients, m.Now())
 	if err != nil {
 		return client.Export{}, err
 	}

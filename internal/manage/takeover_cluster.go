@@ -237,6 +237,9 @@ func (ad *adoption) newServer(ctx context.Context, s *fleet.Server, n FoundNode)
 	if isTaken(name) {
 		name += "-" + ad.Cluster.Name
 	}
+	if err := fleet.CheckName("server", name); err != nil {
+		return err
+	}
 	server, _, err := newServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
 	if err != nil {
 		return err
