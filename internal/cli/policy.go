@@ -12,14 +12,15 @@ import (
 
 func (p *program) clusterPolicy() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "policy CLUSTER", Short: "Show or set how a cluster upgrades Talos by itself",
-		Long: `Show how a cluster upgrades Talos by itself, and what happens next. Flags change only what they name.
-In maintenance windows, it does what cluster upgrade does. When a window ends, the current node finishes; the next window continues. If a node
-or a gate fails, it stops and asks you. A stopped policy resumes when you set it again.`,
+		Use: "policy CLUSTER", Short: "Show or set what a cluster does by itself in maintenance windows",
+		Long: `Show what a cluster does by itself, and what happens next. Flags change only what they name.
+In maintenance windows, it does what cluster upgrade does, and with --apply what cluster apply does. When a window ends, the current node
+finishes; the next window continues. If a node or a gate fails, it stops and asks you. A stopped policy resumes when you set it again.`,
 		Example: `  talos-manager cluster policy prod
   talos-manager cluster policy prod --channel patch --window 'Sat 02:00-06:00' --time-zone Europe/Berlin
   talos-manager cluster policy prod --canary worker-1 --soak 72h --freeze 2026-12-20..2027-01-06
-  talos-manager cluster policy prod --channel off`, Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+  talos-manager cluster policy prod --apply --window 'Mon-Thu 22:00-04:00'
+  talos-manager cluster policy prod --channel off --apply=false`, Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
 	f.String("channel", "", "releases that it follows: patch, minor, pinned (none), or off")
@@ -56,7 +57,7 @@ func (p *program) showPolicy(s client.PolicyState) error {
 	return p.show(s, func(t *table) {
 		t.field("next", s.Next)
 		t.field("channel", cmp.Or(s.Channel, "off"))
-		if s.Channel != "" {
+		if s.Channel != "" || s.Apply {
 			t.structFields(s.Policy)
 		}
 	})

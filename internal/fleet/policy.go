@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Policy configures automatic Talos upgrades of a cluster. It is off if Channel is empty.
+// Policy configures what a cluster does by itself in maintenance windows: Talos upgrades, and applies of the saved settings.
 type Policy struct {
 	ClusterID string         `json:"-"`
 	Revision  int64          `json:"-"` // for optimistic locking: a write from an older revision fails
@@ -37,15 +37,27 @@ const (
 	PinnedChannel Channel = "pinned"
 )
 
-// PolicyProgress is the state of a policy's upgrade to one version.
+// PolicyProgress is the state of a policy's upgrade to one version, and of its apply.
 type PolicyProgress struct {
-	Talos           string    `json:"talos,omitempty"`   // target version
-	CanaryOperation string    `json:"canary,omitempty"`  // ID of the operation that upgrades the canary nodes
-	FullOperation   string    `json:"all,omitempty"`     // ID of the operation that upgrades all nodes
+	Talos string `json:"talos,omitempty"` // target version
+	PolicyRollouts
+	Notified string `json:"told,omitempty"` // why a person is needed, as already recorded in an event
+
+	// Earlier releases ignore these, so they never take an apply for an upgrade.
+	SettingsHash string         `json:"settings,omitempty"` // of the machine configs that Apply rolls out
+	Apply        PolicyRollouts `json:"apply,omitzero"`
+}
+
+// PolicyRollouts holds the roll-outs that a policy has started for one Talos version, or for one state of the settings.
+type PolicyRollouts struct {
+	CanaryOperation string    `json:"canary,omitempty"`  // ID of the operation on the canary nodes
+	FullOperation   string    `json:"all,omitempty"`     // ID of the operation on all nodes
 	LastAttempt     time.Time `json:"tried,omitzero"`    // when it last started an operation, or tried to
 	Problem         string    `json:"problem,omitempty"` // why that attempt failed
-	Notified        string    `json:"told,omitempty"`    // why a person is needed, as already recorded in an event
 }
+
+// Upgrades reports whether the policy upgrades Talos.
+func (p *Policy) Upgrades() bool { return p.Channel == PatchChannel || p.Channel == MinorChannel }
 
 // PolicyActor is the actor of the operations that a policy starts.
 const PolicyActor = "policy"
@@ -68,7 +80,7 @@ func (p *Policy) Validate() error {
 			return err
 		}
 	}
-	if (p.Channel == PatchChannel || p.Channel == MinorChannel) && len(p.Windows) == 0 {
+	if (p.Upgrades() || p.Apply) && len(p.Windows) == 0 {
 		return Errorf(Invalid, "the policy has no maintenance window").WithHint("say when the cluster may be worked on: Sat 02:00-06:00")
 	}
 	if p.Nodes < 0 || p.Soak < 0 {
@@ -134,11 +146,16 @@ func (s Span) Contains(now time.Time) bool { return !now.Before(s.From) && now.B
 
 // Summary describes the policy in one line.
 func (p *Policy) Summary() string {
-	switch p.Channel {
-	case NoChannel:
-		return "off"
-	case PinnedChannel:
+	windows := strings.Join(p.Windows, ", ")
+	switch {
+	case p.Upgrades() && p.Apply:
+		return string(p.Channel) + " releases and saved settings, " + windows
+	case p.Upgrades():
+		return string(p.Channel) + " releases, " + windows
+	case p.Apply:
+		return "saved settings, " + windows
+	case p.Channel == PinnedChannel:
 		return "pinned: it stays at its version"
 	}
-	return string(p.Channel) + " releases, " + strings.Join(p.Windows, ", ")
+	return "off"
 }

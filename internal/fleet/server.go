@@ -80,7 +80,8 @@ type Server struct {
 	// DriftedFields counts the fields in which the node's machine config differs from the settings. DriftedSince is when that began.
 	DriftedFields int
 	DriftedSince  time.Time
-	// ConfigHash is the hash of the rendered machine config that the node was last seen to run. It is "" if it was never seen to run one.
+	// ConfigHash is the hash of the rendered machine config that the node was last seen to run. It is "" if it was never seen to run one,
+	// and ChangedOnNode if the node has left that config while the settings stayed the same.
 	ConfigHash             string
 	ConfigHashWithoutImage string // of the same config without its installer image
 
@@ -106,6 +107,22 @@ type Server struct {
 	// be empty. See HostKeys.
 	HostKey    string
 	Assignment Assignment
+}
+
+// ChangedOnNode is the ConfigHash of a node whose machine config was changed by other means, such as talosctl.
+const ChangedOnNode = "changed"
+
+// ManualApplyReason returns why only a person may give a drifted node the saved settings, or "". The phrase follows its name.
+func (s *Server) ManualApplyReason() string {
+	switch {
+	case s.PendingReboot.Staged:
+		return "has a staged config"
+	case s.ConfigHash == ChangedOnNode:
+		return "was changed on the node"
+	case s.ConfigHash == "" && s.Installed.At.IsZero():
+		return "has differed since it was taken over"
+	}
+	return ""
 }
 
 // Address returns the server's IPv4 address, or its IPv6 address if it has none.

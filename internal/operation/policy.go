@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -22,14 +23,15 @@ type PolicyStatus struct {
 	Summary     string // one sentence
 	Talos       string // the target version; "" if the cluster stays as it is
 	At          time.Time
-	OperationID string // the upgrade that is running or has stopped the policy
+	OperationID string // the roll-out that is running or has stopped the policy
 	Stopped     bool   // a person must act
 
-	due        bool
-	canaryOnly bool // upgrade only the canary nodes
+	due          bool
+	canaryOnly   bool   // only the canary nodes are next
+	settingsHash string // what an apply rolls out; "" if no node needs one, or an upgrade is next
 }
 
-// policyRetryDelay is how long a policy waits after its roll-out was refused.
+// policyRetryDelay is how long a policy waits after it has started a roll-out, or tried to. Meanwhile, no other replica starts one.
 const policyRetryDelay = 10 * time.Minute
 
 // policyInputs holds the facts that a policy decides on.
@@ -43,37 +45,58 @@ type policyInputs struct {
 }
 
 func (r *Runner) PolicyStatus(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
-	if p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
-		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
-	}
-	if err := r.recoverUnrecordedRollout(ctx, &p); err != nil {
-		return PolicyStatus{}, err
-	}
-	return r.evaluatePolicy(ctx, c, p)
+	return r.evaluatePolicy(ctx, c, &p)
 }
 
-// evaluatePolicy is like PolicyStatus for a policy that recoverUnrecordedRollout has already updated.
-func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
-	inputs, err := r.loadPolicyInputs(ctx, c, p)
+// evaluatePolicy chooses between the next upgrade and the next apply, and brings p.Progress up to date. A roll-out that runs or
+// has stopped holds back both. If both are due, they take turns, so that neither starves.
+func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (PolicyStatus, error) {
+	if !p.Upgrades() && !p.Apply {
+		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
+	}
+	upgrade, err := r.evaluateUpgrade(ctx, c, p)
+	if err != nil || !p.Apply || upgrade.OperationID != "" {
+		return upgrade, err
+	}
+	apply, err := r.evaluateApply(ctx, c, p)
+	if err != nil || apply.OperationID != "" {
+		return apply, err
+	}
+
+	next := apply
+	if upgrade.due && (!apply.due || p.Progress.LastAttempt.Before(p.Progress.Apply.LastAttempt)) {
+		next = upgrade
+	}
+	next.Summary, next.Stopped = strings.TrimSpace(upgrade.Summary+" "+apply.Summary), upgrade.Stopped || apply.Stopped
+	return next, nil
+}
+
+func (r *Runner) evaluateUpgrade(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (PolicyStatus, error) {
+	if !p.Upgrades() {
+		return PolicyStatus{}, nil
+	}
+	if err := r.recoverUnrecordedRollout(ctx, p, verb.UpgradeCluster, &p.Progress.PolicyRollouts); err != nil {
+		return PolicyStatus{}, err
+	}
+	inputs, err := r.loadPolicyInputs(ctx, c, *p)
 	if err != nil {
 		return PolicyStatus{}, err
 	}
-	status := decidePolicy(c, p, inputs, r.Now())
+	status := decidePolicy(c, *p, inputs, r.Now())
 	if status.OperationID == "" {
 		status.Summary += JoinSentences([]string{inputs.heldBack})
 	}
 	return status, nil
 }
 
-// recoverUnrecordedRollout adds the policy's last roll-out to p if it was never recorded, because the program died right after
-// starting it or a person changed the policy at that moment. Otherwise the policy would start another one even if a person had
-// stopped the first.
-func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy) error {
-	progress := &p.Progress
+// recoverUnrecordedRollout adds the policy's last roll-out of verb v to progress if it was never recorded, because the program died
+// right after starting it or a person changed the policy at that moment. Otherwise the policy would start another one even if a
+// person had stopped the first.
+func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy, v verb.Verb, progress *fleet.PolicyRollouts) error {
 	if progress.LastAttempt.IsZero() || progress.FullOperation != "" {
 		return nil
 	}
-	all, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: verb.UpgradeCluster.Kind, Limit: 10})
+	all, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: v.Kind, Limit: 10})
 	i := slices.IndexFunc(all, func(op fleet.Operation) bool { return op.Actor == fleet.PolicyActor })
 	if i < 0 || all[i].ID == progress.CanaryOperation || all[i].CreatedAt.Before(progress.LastAttempt) {
 		return err
@@ -86,6 +109,16 @@ func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy) 
 	return err
 }
 
+// lastRollout returns the newest roll-out of progress, or the zero value if there is none.
+func (r *Runner) lastRollout(ctx context.Context, progress fleet.PolicyRollouts) (op fleet.Operation, err error) {
+	if id := cmp.Or(progress.FullOperation, progress.CanaryOperation); id != "" {
+		if op, err = r.Store.Operation(ctx, id); fleet.KindOf(err) == fleet.NotFound {
+			return op, nil
+		}
+	}
+	return op, err
+}
+
 func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
 	if inputs.newest, inputs.heldBack, err = r.newestOfChannel(ctx, c, p.Channel); err != nil {
 		return inputs, err
@@ -94,10 +127,8 @@ func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.
 	if inputs.active, err = r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
 		return inputs, err
 	}
-	if id := cmp.Or(p.Progress.FullOperation, p.Progress.CanaryOperation); id != "" {
-		if inputs.last, err = r.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
-			return inputs, err
-		}
+	if inputs.last, err = r.lastRollout(ctx, p.Progress.PolicyRollouts); err != nil {
+		return inputs, err
 	}
 	if p.CanaryCluster == "" {
 		return inputs, nil
@@ -148,21 +179,27 @@ func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, 
 	return "", err
 }
 
-func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
-	switch inputs.last.State {
-	case fleet.Failed, fleet.Cancelled:
-		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To continue: %s", p.Progress.Talos, inputs.last.State, fleet.Command("operation retry", inputs.last.ID))
-		return status
-	case fleet.Asking:
-		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Waits for your answer: %s", inputs.last.Question.Title)
-		return status
-	}
-	if len(inputs.active) > 0 {
-		status.OperationID, status.Summary = inputs.active[0].ID, "An upgrade is under way"
-		if waitingFor := inputs.active[0].WaitingFor; waitingFor != "" {
+// rolloutStatus returns the status of a policy whose last roll-out has stopped, or that waits for an active one. Otherwise it
+// returns the zero value. lastName and activeName describe the roll-outs in a sentence.
+func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operation, activeName string) (status PolicyStatus) {
+	switch {
+	case last.State == fleet.Failed || last.State == fleet.Cancelled:
+		status.Stopped, status.OperationID = true, last.ID
+		status.Summary = fmt.Sprintf("Stopped: %s %s. To continue: %s", lastName, last.State, fleet.Command("operation retry", last.ID))
+	case last.State == fleet.Asking:
+		status.Stopped, status.OperationID, status.Summary = true, last.ID, "Waits for your answer: "+last.Question.Title
+	case len(active) > 0:
+		status.OperationID, status.Summary = active[0].ID, activeName+" is under way"
+		if waitingFor := active[0].WaitingFor; waitingFor != "" {
 			status.Summary += ", and waits for " + waitingFor
 		}
 		status.Summary += "."
+	}
+	return status
+}
+
+func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
+	if status = rolloutStatus(inputs.last, "the upgrade to Talos "+p.Progress.Talos, inputs.active, "An upgrade"); status.OperationID != "" {
 		return status
 	}
 	if inputs.newest == "" && inputs.heldBack != "" {
@@ -195,21 +232,27 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 			readyAt = maxTime(readyAt, inputs.last.FinishedAt.Add(p.Soak))
 		}
 	}
+	status.schedule(p, readyAt, now, fmt.Sprintf("Talos %s becomes %s on %s", c.TalosVersion, inputs.newest, target), p.Progress.Problem)
+	return status
+}
+
+// schedule sets the time of a roll-out that may start at readyAt, and describes it. problem is why the last attempt failed, or "".
+func (status *PolicyStatus) schedule(p fleet.Policy, readyAt, now time.Time, change, problem string) {
+	readyAt = maxTime(readyAt, maxTime(p.Progress.LastAttempt, p.Progress.Apply.LastAttempt).Add(policyRetryDelay))
 	window, found := p.NextWindow(readyAt)
 	if !found {
 		status.Summary = "Waits for a maintenance window, and there is none within a year."
-		return status
+		return
 	}
 	status.At = maxTime(window.From, readyAt)
-	status.due = !readyAt.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= policyRetryDelay
-	status.Summary = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(status.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, inputs.newest, target)
+	status.due = !readyAt.After(now) && (window.Contains(now) || p.Approve)
+	status.Summary = fmt.Sprintf("%s (%s): %s.", fleet.FormatDayAndTime(status.At.In(window.From.Location())), window.From.Location(), change)
 	if status.canaryOnly && p.Soak > 0 {
 		status.Summary += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
 	}
-	if p.Progress.Problem != "" {
-		status.Stopped, status.Summary = true, "It could not begin: "+p.Progress.Problem+". Next try: "+status.Summary
+	if problem != "" {
+		status.Stopped, status.Summary = true, "It could not begin: "+problem+". Next try: "+status.Summary
 	}
-	return status
 }
 
 func maxTime(a, b time.Time) time.Time {
@@ -222,13 +265,11 @@ func maxTime(a, b time.Time) time.Time {
 // RunPolicy starts the roll-out that the cluster's policy has due, if any.
 func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 	p, err := r.Store.Policy(ctx, c.ID)
-	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
+	if err != nil {
 		return err
 	}
-	if err := r.recoverUnrecordedRollout(ctx, &p); err != nil {
-		return err
-	}
-	status, err := r.evaluatePolicy(ctx, c, p)
+	storedHash := p.Progress.SettingsHash
+	status, err := r.evaluatePolicy(ctx, c, &p)
 	if err != nil {
 		return err
 	}
@@ -239,37 +280,54 @@ func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 		}
 		return r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+status.Summary)
 	}
-	if !status.due {
-		return nil
+	if status.due {
+		return r.startPolicyRollout(ctx, c, p, status)
+	}
+	if p.Progress.SettingsHash != storedHash {
+		_, err = r.Store.SavePolicy(ctx, p)
+	}
+	return err
+}
+
+// startPolicyRollout records the attempt first, so that only one replica makes it.
+func (r *Runner) startPolicyRollout(ctx context.Context, c fleet.Cluster, p fleet.Policy, status PolicyStatus) error {
+	confirmation, nodes := verb.Confirmation{Yes: !p.Approve}, verb.RolloutOptions{}
+	if status.canaryOnly {
+		nodes.Nodes = p.Canary
+	}
+	v, progress := verb.UpgradeCluster, &p.Progress.PolicyRollouts
+	var options any = verb.UpgradeClusterOptions{Confirmation: confirmation, RolloutOptions: nodes, Talos: status.Talos}
+	current, target := &p.Progress.Talos, status.Talos
+	if status.settingsHash != "" {
+		v, progress = verb.ApplyCluster, &p.Progress.Apply
+		options = verb.ApplyClusterOptions{Confirmation: confirmation, RolloutOptions: nodes}
+		current, target = &p.Progress.SettingsHash, status.settingsHash
+	}
+	input, err := json.Marshal(options)
+	if err != nil {
+		return err
 	}
 
-	if p.Progress.Talos != status.Talos {
-		p.Progress = fleet.PolicyProgress{Talos: status.Talos}
+	if *current != target {
+		*current, *progress, p.Progress.Notified = target, fleet.PolicyRollouts{}, ""
 	}
-	p.Progress.LastAttempt, p.Progress.Problem = r.Now(), ""
+	progress.LastAttempt, progress.Problem = r.Now(), ""
 	if saved, err := r.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica is starting it
 		return err
 	}
 	p.Revision++
-	upgrade := verb.UpgradeClusterOptions{Confirmation: verb.Confirmation{Yes: !p.Approve}, Talos: status.Talos}
-	if status.canaryOnly {
-		upgrade.Nodes = p.Canary
-	}
-	options, err := json.Marshal(upgrade)
-	if err != nil {
-		return err
-	}
-	op, err := r.Start(ctx, fleet.PolicyActor, verb.UpgradeCluster.Kind, c.ID, options)
+
+	op, err := r.Start(ctx, fleet.PolicyActor, v.Kind, c.ID, input)
 	switch {
 	case err != nil:
-		p.Progress.Problem = err.Error()
+		progress.Problem = err.Error()
 		if err := r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
 			return err
 		}
 	case status.canaryOnly:
-		p.Progress.CanaryOperation = op.ID
+		progress.CanaryOperation = op.ID
 	default:
-		p.Progress.FullOperation = op.ID
+		progress.FullOperation = op.ID
 	}
 	_, err = r.Store.SavePolicy(ctx, p)
 	return err

@@ -178,9 +178,11 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 	return req, err
 }
 
+const confirmationStepName = "ask before it begins"
+
 // confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
 func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (fleet.Question, error)) workflow.Step {
-	return workflow.Step{Name: "ask before it begins", Do: func(ctx context.Context, run *workflow.Run) error {
+	return workflow.Step{Name: confirmationStepName, Do: func(ctx context.Context, run *workflow.Run) error {
 		req, err := r.RequestOf(ctx, run)
 		if err != nil {
 			return err

@@ -17,8 +17,8 @@ func (c ServerConfig) HashWithoutImage() string {
 	return hashText(bytes.ReplaceAll(c.YAML, []byte(c.Input.InstallImage), nil))
 }
 
-// runsOn reports whether a node was last seen to run the config. Earlier releases record only its Hash.
-func (c ServerConfig) runsOn(s fleet.Server) bool {
+// RunsOn reports whether a node was last seen to run the config. Earlier releases record only its Hash.
+func (c ServerConfig) RunsOn(s fleet.Server) bool {
 	return s.ConfigHash == c.Hash() || s.ConfigHashWithoutImage == c.HashWithoutImage()
 }
 
@@ -58,7 +58,7 @@ func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) (out Outdated
 	}
 	for i, outcome := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
 		s := nodes[i]
-		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.runsOn(s) {
+		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.RunsOn(s) {
 			out.Configs = append(out.Configs, s)
 		}
 	}

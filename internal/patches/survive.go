@@ -10,7 +10,7 @@ import (
 )
 
 // A valid config can still destroy a running node. Talos encrypts a volume when it creates it, and does not open an existing
-// volume with other settings. The manager never applies a config by itself, but a user may. So such a change is rejected unless
+// volume with other settings. A user or a policy may apply a config at any time. So such a change is rejected unless
 // it is marked for the next install.
 
 // checkSurvivable returns an error if a running node would not survive its next boot with the config after.

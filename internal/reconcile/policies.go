@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// StartDueUpgrades starts the upgrades that are due under the clusters' policies.
+// StartDueUpgrades starts the upgrades and applies that are due under the clusters' policies.
 func (r *Reconciler) StartDueUpgrades(ctx context.Context) error {
 	clusters, err := r.Store.Clusters(ctx)
 	if err != nil {

@@ -8,12 +8,15 @@ import (
 
 // SetConfigDrift records in how many fields a node's machine config differs from the settings. If there are none, it also stores
 // the hashes of the config that the node runs.
+// If the node differs from the config that it last ran, it stores fleet.ChangedOnNode instead.
 func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, hash, hashWithoutImage string) error {
 	return s.write(ctx, "note what the node on server "+id+" runs", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
-			UPDATE servers SET differs = $2, differs_since = CASE WHEN $2 = 0 THEN 0 WHEN differs > 0 THEN differs_since ELSE $3 END, runs = CASE WHEN $2 = 0 THEN $4 ELSE runs END,
-				runs_without_image = CASE WHEN $2 = 0 THEN $5 ELSE runs_without_image END
-			WHERE id = $1 AND (differs <> $2 OR ($2 = 0 AND (runs <> $4 OR runs_without_image <> $5)))`, id, fields, toMicros(s.now()), hash, hashWithoutImage))
+			UPDATE servers SET differs = $2, differs_since = CASE WHEN $2 = 0 THEN 0 WHEN differs > 0 THEN differs_since ELSE $3 END,
+				runs = CASE WHEN $2 = 0 THEN $4 WHEN runs = $4 OR runs_without_image = $5 THEN $6 ELSE runs END,
+				runs_without_image = CASE WHEN $2 = 0 THEN $5 WHEN runs = $4 OR runs_without_image = $5 THEN '' ELSE runs_without_image END
+			WHERE id = $1 AND (differs <> $2 OR ($2 = 0 AND (runs <> $4 OR runs_without_image <> $5)) OR ($2 > 0 AND (runs = $4 OR runs_without_image = $5)))`,
+			id, fields, toMicros(s.now()), hash, hashWithoutImage, fleet.ChangedOnNode))
 		if n > 0 {
 			t.markChangedForReaders("servers", id)
 		}

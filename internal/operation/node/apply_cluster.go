@@ -49,6 +49,9 @@ func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Req
 
 // previewApply describes what changes on a node. A node that already has its config is not rebooted.
 func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+	if s := req.Server; req.Actor == fleet.PolicyActor && (s.DriftedFields == 0 || s.ManualApplyReason() != "") {
+		return rollout.Change{UpToDate: s.DriftedFields == 0, Summary: "Left as it is: it " + s.ManualApplyReason() + "."}, nil
+	}
 	plan, err := o.planApply(ctx, req)
 	if err != nil {
 		return change, err

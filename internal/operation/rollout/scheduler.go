@@ -151,6 +151,11 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 		return false, err
 	}
 
+	if sc.isPolicyApply() && len(active) == 0 {
+		if skipped, err := sc.checkPolicyApply(ctx, s, pending); err != nil || skipped {
+			return skipped, err
+		}
+	}
 	if allowed, err := sc.isAllowedByWindow(ctx); err != nil || !allowed {
 		return false, err
 	}
@@ -226,7 +231,7 @@ func (sc *scheduler) chooseNonLeader(ctx context.Context, pending []int, next fl
 		return n, next, nil
 	}
 	other, err := sc.c.ops.Store.Server(ctx, sc.state.Nodes[pending[1]].ServerID)
-	if err != nil || !other.IsNode() || sc.control.SkipReasons[other.ID] != "" {
+	if err != nil || !other.IsNode() || sc.control.SkipReasons[other.ID] != "" || sc.isPolicyApply() && other.ManualApplyReason() != "" {
 		return n, next, nil //nolint:nilerr // the leader goes first then: that is no harm
 	}
 	return &sc.state.Nodes[pending[1]], other, nil

@@ -5,6 +5,10 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // isAllowedByWindow reports whether the policy that started the roll-out lets the next node start now: only in a maintenance
@@ -19,12 +23,14 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 	}
 	now := sc.c.ops.Now()
 	window, found := p.NextWindow(now)
-	if !found || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
+	if !found || !p.Upgrades() && !sc.isPolicyApply() {
 		sc.waitingFor, sc.pollInterval = "somebody to resume it: the policy is off", sc.c.ops.Paced(pausedPollInterval)
 		return false, nil
 	}
 	if usage := &sc.state.Window; !usage.From.Equal(window.From) {
-		usage.From, usage.NodesStarted = window.From, 0
+		if *usage, err = sc.earlierUsage(ctx, window.From); err != nil {
+			return false, err
+		}
 	}
 	why := ""
 	if window.Contains(now) {
@@ -39,5 +45,56 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 	}
 	sc.waitingFor = "the maintenance window on " + fleet.FormatDayAndTime(window.From) + why
 	sc.pollInterval = min(max(window.From.Sub(now), time.Second), sc.c.ops.Paced(pausedPollInterval))
+	return false, nil
+}
+
+// earlierUsage returns how many nodes the policy's earlier roll-outs have started in a window. Each of them counts on from the last.
+func (sc *scheduler) earlierUsage(ctx context.Context, from time.Time) (WindowUsage, error) {
+	usage := WindowUsage{From: from}
+	latest, err := sc.c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: sc.req.Cluster.ID, WholeCluster: true, Limit: 20})
+	for _, op := range latest {
+		if op.Actor != fleet.PolicyActor || !verb.ByKind(op.Kind).IsRollout() {
+			continue
+		}
+		state, err := sc.c.State(ctx, op.ID)
+		if err != nil {
+			return usage, err
+		}
+		if state.Window.From.Equal(from) {
+			usage.NodesStarted = max(usage.NodesStarted, state.Window.NodesStarted)
+		}
+	}
+	return usage, err
+}
+
+func (sc *scheduler) isPolicyApply() bool {
+	return sc.req.Actor == fleet.PolicyActor && sc.req.Kind == verb.ApplyCluster.Kind
+}
+
+// checkPolicyApply repeats the policy's checks before node s starts, because its apply may last for weeks. It reports whether it
+// has left out nodes. If s must wait, it returns a pause.
+func (sc *scheduler) checkPolicyApply(ctx context.Context, s fleet.Server, pending []int) (skipped bool, err error) {
+	p, err := sc.c.ops.Store.Policy(ctx, sc.req.Cluster.ID)
+	if err != nil {
+		return false, err
+	}
+	in, err := sc.c.ops.LoadApplyInputs(ctx, sc.req.Cluster, sc.run.ID())
+	switch {
+	case err != nil:
+		return false, err
+	case in.SettingsHash != p.Progress.SettingsHash: // new settings need their own approval and canaries
+		for _, i := range pending {
+			sc.state.Nodes[i].Status, sc.state.Nodes[i].Reason = NodeSkipped, "the settings or the policy have changed"
+		}
+		sc.run.Warn(ctx, "no other node starts: the settings or the policy have changed")
+		return true, sc.save(ctx)
+	case s.ManualApplyReason() != "" && sc.req.Options.(verb.ApplyClusterOptions).Nodes != "":
+		return false, fleet.Errorf(fleet.Refused, "%s goes first, but %s", s.Name, s.ManualApplyReason()).
+			WithHint("give it the settings: %s. Then: %s", fleet.Command("server apply", s.Ref()), operation.RetryCommand(sc.run))
+	case s.ManualApplyReason() != "":
+		return true, sc.skipNode(ctx, &sc.state.Nodes[pending[0]], "it "+s.ManualApplyReason())
+	case in.WaitsFor != "" && sc.control.WindowOverriddenBy == "":
+		return false, workflow.Wait(in.WaitsFor, sc.c.ops.Paced(time.Minute))
+	}
 	return false, nil
 }

@@ -39,7 +39,7 @@ func (s *Site) loadPolicyPart(r *http.Request, c fleet.Cluster) (part page.Part,
 		return part, err
 	}
 	d.Sentence = describePolicy(d.Policy, time.Now())
-	if d.Policy.Channel == fleet.PatchChannel || d.Policy.Channel == fleet.MinorChannel {
+	if d.Policy.Upgrades() || d.Policy.Apply {
 		d.Next = s.loadPolicyStatus(r, c, d.Policy)
 	}
 	return page.NewPart("cluster-policy", d, policyCard), nil
@@ -55,7 +55,7 @@ func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy
 
 	status, err := s.Operations.PolicyStatus(ctx, c, p)
 	if err != nil && page.IsStream(r) {
-		status.Summary = "The next upgrade is not known now: " + err.Error()
+		status.Summary = "The next step is not known now: " + err.Error()
 	}
 	status.Summary, _, _ = strings.Cut(status.Summary, " To continue:") // the card has a button instead of the command
 	status.At = time.Time{}                                             // it may be now, which would change the part's key on every load
@@ -64,10 +64,15 @@ func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy
 
 // describePolicy returns a sentence such as "Patch releases, Saturdays 02:00–06:00 UTC, next on 26 December."
 func describePolicy(p fleet.Policy, now time.Time) string {
-	switch p.Channel {
-	case fleet.NoChannel:
+	subject := page.OptionName(channelOptions(), string(p.Channel))
+	switch {
+	case p.Apply && p.Upgrades():
+		subject += " and saved settings"
+	case p.Apply:
+		subject = "Saved settings, no upgrades"
+	case p.Channel == fleet.NoChannel:
 		return "Off. Talos is upgraded only when you start an upgrade."
-	case fleet.PinnedChannel:
+	case p.Channel == fleet.PinnedChannel:
 		return "Pinned. The cluster stays at its Talos version."
 	}
 
@@ -76,14 +81,16 @@ func describePolicy(p fleet.Policy, now time.Time) string {
 		windows = append(windows, w.String())
 	}
 	zone, _ := time.LoadLocation(p.TimeZone) // validated when it was saved
-	text := page.OptionName(channelOptions(), string(p.Channel)) + ", " + strings.Join(windows, "; ") + " " + zone.String()
+	text := subject + ", " + strings.Join(windows, "; ") + " " + zone.String()
 	switch next, found := p.NextWindow(now); {
 	case found && next.Contains(now):
 		text += ", open now"
 	case found:
 		text += ", next on " + next.From.Format("2 January")
 	}
-	if p.Approve {
+	if p.Approve && p.Apply {
+		text += ". It asks first"
+	} else if p.Approve {
 		text += ". It asks before each version"
 	}
 	return text + "."
@@ -125,7 +132,7 @@ func readPolicy(r *http.Request) (client.Policy, error) {
 	for _, w := range readWindows(r.PostForm) {
 		settings.Windows = append(settings.Windows, w.policyWindows()...)
 	}
-	if channel := fleet.Channel(settings.Channel); settings.Windows == nil && (channel == fleet.PatchChannel || channel == fleet.MinorChannel) {
+	if p := (fleet.Policy{Channel: fleet.Channel(settings.Channel)}); settings.Windows == nil && (p.Upgrades() || settings.Apply) {
 		return settings, fleet.Errorf(fleet.Invalid, "the policy has no maintenance window").WithHint("tick at least one day")
 	}
 	return settings, nil
