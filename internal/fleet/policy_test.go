@@ -52,6 +52,7 @@ func TestAMalformedPolicyIsRejected(t *testing.T) {
 	t.Parallel()
 	for text, change := range map[string]func(*fleet.Policy){
 		"no channel":            func(p *fleet.Policy) { p.Channel = "nightly" },
+		"has no maintenance":    func(p *fleet.Policy) { p.Channel, p.Apply, p.Windows = fleet.NoChannel, true, nil },
 		"no time zone":          func(p *fleet.Policy) { p.TimeZone = "Berlin" },
 		"no maintenance window": func(p *fleet.Policy) { p.Windows = nil },
 		"it is none":            func(p *fleet.Policy) { p.Windows = []string{"at night"} },

@@ -206,6 +206,10 @@ func TestPolicyWindowsSurviveTheForm(t *testing.T) {
 			t.Errorf("%s was saved as %q, %v", test.windows, p.Windows, err)
 		}
 	}
+
+	_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Apply: true, Windows: []string{"Sat 02:00-06:00"}})
+	must(t, err)
+	l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/policy", nil, http.StatusOK).assertText(t, "Saved settings, no upgrades, Saturdays 02:00–06:00")
 }
 
 func TestActionsThatAreNotPossibleSayWhy(t *testing.T) {
