@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
-	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
@@ -207,47 +203,4 @@ func (a *applier) changeIdentity(ctx context.Context, c fleet.Cluster, doc fleet
 		err = atField(path, fleet.Errorf(fleet.Refused, "the %s of cluster %s cannot change by a file: %s", path, c.Name, reason).WithHint("%s", hint))
 	}
 	return c, err
-}
-
-// inUseReason is like InUseReason, and also counts the nodes that are not taken over yet.
-func (a *applier) inUseReason(ctx context.Context, c fleet.Cluster) (string, error) {
-	if s, found := findIn(a.before.servers, func(s fleet.Server) bool { return s.Assignment.ClusterID == c.ID && s.IsUnadopted() }); found {
-		return "server " + s.Name + " runs as its node", nil
-	}
-	return a.m.InUseReason(ctx, c)
-}
-
-// maxConcurrentProbes is high because most servers of a new cluster do not answer, and each then takes the whole timeout.
-const maxConcurrentProbes = 256
-
-// checkNewSecrets refuses to generate secrets for a new cluster whose servers already run as nodes. It does not count the nodes that
-// this manager installed, because it knows their clusters.
-func (a *applier) checkNewSecrets(ctx context.Context, docs []fleetfile.Cluster) {
-	running := map[string]*atomic.Pointer[string]{} // the name of one such server, by cluster ID
-	for _, doc := range docs {
-		if c, _ := a.findCluster(doc.Name); doc.Secrets == (fleetfile.Value{}) && a.before.Clusters[c.ID].ID == "" && a.m.RunsConfiguredTalos != nil {
-			running[c.ID] = new(atomic.Pointer[string])
-		}
-	}
-
-	var group errgroup.Group
-	group.SetLimit(maxConcurrentProbes)
-	for _, s := range a.after.servers {
-		if found := running[s.Assignment.ClusterID]; found != nil && !s.WasNode() {
-			group.Go(func() error {
-				if found.Load() == nil && a.m.RunsConfiguredTalos(ctx, s) {
-					found.Store(&s.Name)
-				}
-				return nil
-			})
-		}
-	}
-	_ = group.Wait()
-
-	for _, id := range slices.Sorted(maps.Keys(running)) {
-		if c, server := a.after.Clusters[id], running[id].Load(); server != nil {
-			a.refuse(a.sources[id].At(""), fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, *server).
-				WithHint("add the cluster's secrets to the files. To reinstall its servers with new ones, create it first: %s", fleet.Command("cluster create", c.Name, "--endpoint", c.Endpoint)))
-		}
-	}
 }

@@ -1,0 +1,74 @@
+package manage
+
+import (
+	"context"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+)
+
+// A manager that got its records from files does not know yet which servers run. So it asks them before it generates or forgets
+// the secrets of their cluster.
+
+// inUseReason is like InUseReason, and also counts the nodes that are not taken over yet.
+func (a *applier) inUseReason(ctx context.Context, c fleet.Cluster) (string, error) {
+	if reason, err := a.m.InUseReason(ctx, c); reason != "" || err != nil {
+		return reason, err
+	}
+	if name := a.findRunning(ctx, a.before, map[string]bool{c.ID: true})[c.ID]; name != "" {
+		return "server " + name + " runs as a node", nil
+	}
+	return "", nil
+}
+
+// checkNewSecrets refuses to generate secrets for a new cluster whose servers already run as nodes.
+func (a *applier) checkNewSecrets(ctx context.Context, docs []fleetfile.Cluster) {
+	generated := map[string]bool{}
+	for _, doc := range docs {
+		c, _ := a.findCluster(doc.Name)
+		_, exists := a.before.Clusters[c.ID]
+		generated[c.ID] = !exists && doc.Secrets == (fleetfile.Value{})
+	}
+
+	running := a.findRunning(ctx, a.after, generated)
+	for _, doc := range docs {
+		if c, _ := a.findCluster(doc.Name); running[c.ID] != "" {
+			err := fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, running[c.ID])
+			a.refuse(doc.Source.At(""), err.WithHint("add the cluster's secrets to the files. To install its servers anew, create it first: %s",
+				fleet.Command("cluster create", c.Name, "--endpoint", c.Endpoint)))
+		}
+	}
+}
+
+// maxConcurrentProbes is high because most servers of a new cluster do not answer, and each then takes the whole timeout.
+const maxConcurrentProbes = 256
+
+// findRunning returns the name of a server that runs as a node, for each of the clusters that has one. It does not probe the former
+// nodes of this manager, which a person has taken out of their clusters.
+func (a *applier) findRunning(ctx context.Context, st *fleetState, clusters map[string]bool) map[string]string {
+	var mu sync.Mutex
+	names := map[string]string{}
+
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentProbes)
+	for _, s := range st.servers {
+		if !clusters[s.Assignment.ClusterID] {
+			continue
+		}
+		group.Go(func() error {
+			if s.IsUnadopted() || !s.WasNode() && a.m.RunsConfiguredTalos != nil && a.m.RunsConfiguredTalos(ctx, s) {
+				mu.Lock()
+				defer mu.Unlock()
+				if first := names[s.Assignment.ClusterID]; first == "" || s.Name < first {
+					names[s.Assignment.ClusterID] = s.Name
+				}
+			}
+			return nil
+		})
+	}
+	_ = group.Wait()
+	return names
+}
