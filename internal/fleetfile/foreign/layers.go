@@ -1,7 +1,6 @@
 package foreign
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -53,42 +52,6 @@ func noBundle(file string, c fleetfile.Cluster) string {
 	return "there is no " + file + ": the secret " + c.Secrets.Secret + " has no value"
 }
 
-// readMain returns the document of a tool's main file, which must have the required fields.
-func (im *importer) readMain(path, tool string, required ...string) (*node, error) {
-	text, err := readText(path)
-	if err != nil {
-		return nil, err
-	}
-	root, err := im.parseOne(path, text)
-	for _, key := range required {
-		if err == nil && root.get(key).text() == "" {
-			err = errorAt(root.at, "%s is missing: is this a file of %s?", key, tool)
-		}
-	}
-	return root, err
-}
-
-// parseOne returns the fields of all documents of a text as one mapping.
-func (im *importer) parseOne(path, text string) (*node, error) {
-	root := im.newNode(path, &yaml.Node{Kind: yaml.MappingNode, Line: 1})
-	docs, err := im.parse(path, text)
-	for _, doc := range docs {
-		if !doc.is(yaml.MappingNode) {
-			return nil, errorAt(doc.at, "expected fields here, written as NAME: VALUE")
-		}
-		root.children = append(root.children, doc.children...)
-	}
-	return root, err
-}
-
-// atNode gives an error the position of n, unless it has one.
-func atNode(n *node, err error) error {
-	if _, ok := errors.AsType[fleetfile.Problems](err); ok || err == nil {
-		return err
-	}
-	return fleetfile.Problems{{At: n.at, Err: err}}
-}
-
 // addMember adds a node. Its first public and its first private address are carried over.
 func (l *nodeList) addMember(entry *node, hostname string, role fleet.Role, addresses string) *listedNode {
 	m := &listedNode{entry: entry, Server: fleetfile.Server{Cluster: l.cluster.Name, Role: string(role)}}
@@ -131,7 +94,7 @@ func (l *nodeList) add(p *listedPatch, members []*listedNode, render func(*liste
 		if err != nil {
 			return err
 		}
-		if len(touchedPaths(text)) > 0 {
+		if _, ok := l.parsePatch(p.at, variableRef.ReplaceAllString(text, "x")); ok && len(touchedPaths(text)) > 0 {
 			p.texts[m] = strings.Trim(strings.TrimPrefix(text, "---\n"), "\n")
 		}
 	}

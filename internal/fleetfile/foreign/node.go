@@ -43,6 +43,42 @@ func (im *importer) parse(file, text string) (docs []*node, err error) {
 	}
 }
 
+// readMain returns the document of a tool's main file, which must have the required fields.
+func (im *importer) readMain(path, tool string, required ...string) (*node, error) {
+	text, err := readText(path)
+	if err != nil {
+		return nil, err
+	}
+	root, err := im.parseOne(path, text)
+	for _, key := range required {
+		if err == nil && root.get(key).text() == "" {
+			err = errorAt(root.at, "%s is missing: is this a file of %s?", key, tool)
+		}
+	}
+	return root, err
+}
+
+// parseOne returns the fields of all documents of a text as one mapping.
+func (im *importer) parseOne(path, text string) (*node, error) {
+	root := im.newNode(path, &yaml.Node{Kind: yaml.MappingNode, Line: 1})
+	docs, err := im.parse(path, text)
+	for _, doc := range docs {
+		if !doc.is(yaml.MappingNode) {
+			return nil, errorAt(doc.at, "expected fields here, written as NAME: VALUE")
+		}
+		root.children = append(root.children, doc.children...)
+	}
+	return root, err
+}
+
+// atNode gives an error the position of n, unless it has one.
+func atNode(n *node, err error) error {
+	if _, ok := errors.AsType[fleetfile.Problems](err); ok || err == nil {
+		return err
+	}
+	return fleetfile.Problems{{At: n.at, Err: err}}
+}
+
 func (im *importer) newNode(file string, y *yaml.Node) *node {
 	if y.Kind == yaml.AliasNode {
 		return im.newNode(file, y.Alias)
