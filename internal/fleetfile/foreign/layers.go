@@ -73,6 +73,9 @@ func (l *nodeList) addMember(entry *node, hostname string, role fleet.Role, addr
 			entry.skip("%s: %s is left out: a server has one public and one private address", m.Name, text)
 		}
 	}
+	if m.Address == "" {
+		entry.skip("%s has no public address: give it one, unless an account lists a server of this name", m.Name)
+	}
 	l.members = append(l.members, m)
 	return m
 }

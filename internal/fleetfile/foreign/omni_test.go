@@ -92,7 +92,7 @@ func TestOmniConvertsOrNamesEachCase(t *testing.T) {
 		{"a patch that is no YAML", patch("{name: a, inline: 'a: ['}"), "not a YAML mapping"},
 		{"one ID twice", patch("{idOverride: a, inline: {debug: true}}, {idOverride: a, inline: {debug: false}}"), "has the ID a"},
 		{"a patch of the older form", patch("{name: a, inline: {machine: {kubelet: {extraArgs: {v: '2'}}}}}"), "configForm: v1.13"},
-		{"an encrypted template", "# sealed\n" + patch("{name: a, inline: {debug: true}}"), "secret: cluster/prod/patches/a"},
+		{"an encrypted template", "# sealed\n" + patch("{name: a, inline: {debug: true}}"), "secret: cluster/prod/patches.a"},
 		{"a serial number", disk(`disk.serial == "S675"`), "installDisk: rule:serial=S675"},
 		{"a size in bytes", disk("disk.size < 2000000000000u"), "installDisk: rule:size<2000000000000B"},
 		{"a star is no wildcard in CEL", disk(`disk.model == "A*"`), "no disk rule means the same"},

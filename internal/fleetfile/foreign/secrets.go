@@ -31,15 +31,15 @@ func (im *importer) setBundle(c *fleetfile.Cluster, bundle string) {
 func (im *importer) layers() map[string]*fleetfile.Layer {
 	layers := map[string]*fleetfile.Layer{}
 	for i := range im.Fleet.Configs {
-		layers["config/"+im.Fleet.Configs[i].Name] = &im.Fleet.Configs[i].Layer
+		layers["config/"+im.Fleet.Configs[i].Name+"/"] = &im.Fleet.Configs[i].Layer
 	}
 	for i := range im.Fleet.Clusters {
 		c := &im.Fleet.Clusters[i]
-		prefix := "cluster/" + label(c.Name)
-		layers[prefix], layers[prefix+"/controlplanes"], layers[prefix+"/workers"] = &c.Layer, &c.ControlPlanes, &c.Workers
+		prefix := "cluster/" + label(c.Name) + "/"
+		layers[prefix], layers[prefix+"controlPlanes."], layers[prefix+"workers."] = &c.Layer, &c.ControlPlanes, &c.Workers
 	}
 	for i := range im.Fleet.Servers {
-		layers["server/"+im.Fleet.Servers[i].Name] = &im.Fleet.Servers[i].Layer
+		layers["server/"+im.Fleet.Servers[i].Name+"/"] = &im.Fleet.Servers[i].Layer
 	}
 	return layers
 }
@@ -68,7 +68,7 @@ func (im *importer) redactPatches() {
 				shown = diff.Secret + "\n"
 			}
 			if shown != string(p.Patch) {
-				p.Secret = im.addSecret(prefix+"/patches/"+p.Name, string(p.Patch)).Secret
+				p.Secret = im.addSecret(prefix+"patches."+p.Name, string(p.Patch)).Secret
 				p.Patch = fleetfile.YAML(shown)
 			}
 		}
