@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // detectForeign returns an error that names the document if it belongs to another tool, and nil otherwise.
@@ -18,8 +20,8 @@ func detectForeign(root *yaml.Node) error {
 		return ""
 	}
 	section := func(key string) bool { return has(key) && lookup(root, key).Kind == yaml.MappingNode }
-	named := func(what, hint string) error {
-		return invalid("this is %s, not a document of the fleet", what).WithHint("%s", hint)
+	named := func(what, hint string, args ...any) error {
+		return invalid("this is %s, not a document of the fleet", what).WithHint(hint, args...)
 	}
 	const (
 		move    = "move it out of these files"
@@ -29,7 +31,7 @@ func detectForeign(root *yaml.Node) error {
 	switch kind := text("kind"); {
 	case slices.Contains([]string{"ControlPlane", "Workers", "Machine"}, kind) && !has("apiVersion"),
 		kind == "Cluster" && (section("talos") || section("kubernetes")):
-		return named("an Omni cluster template", "convert it with the command import omni")
+		return named("an Omni cluster template", "convert it: %s", fleet.Command("import omni", "PATH", "--to", "FOLDER"))
 	case has("apiVersion", "clusters"):
 		return named("a kubeconfig", move)
 	case text("apiVersion") == "v1alpha1" && !has("metadata") && !isKind(kind):
@@ -39,11 +41,9 @@ func detectForeign(root *yaml.Node) error {
 	case kind != "":
 		return nil
 	case has("clusterName", "clusterEndpoint"):
-		return named("a topf.yaml", "convert it with the command import topf")
+		return named("a topf.yaml", "convert it: %s", fleet.Command("import topf", "PATH", "--to", "FOLDER"))
 	case has("clusterName", "nodes"):
-		return named("a talconfig.yaml of talhelper", "convert it with the command import talhelper")
-	case has("terraform_version"):
-		return named("a Terraform state", "convert it with the command import terraform")
+		return named("a talconfig.yaml of talhelper", "convert it: %s", fleet.Command("import talhelper", "PATH", "--to", "FOLDER"))
 	case has("trustdinfo", "certs"):
 		return named("a Talos secrets bundle", "make it a value of a Secrets document, and name that in the Cluster: secrets: {secret: NAME}")
 	case has("context", "contexts"):
