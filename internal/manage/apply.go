@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -25,8 +26,8 @@ func (m *Manager) PlanFiles(ctx context.Context, r client.FleetFiles) (FilesPlan
 		if err != nil {
 			return FilesPlan{}, err
 		}
-		if len(a.refusals) == 0 && len(a.plan.Changes) > 0 { // only the database knows some conflicts
-			err = a.refuseIfProblem(m.Store.TryEdit(ctx, "plan files", func(e *store.Edit) error { return a.write(ctx, e) }))
+		if len(a.refusals) == 0 && len(a.plan.Changes) > 0 {
+			err = a.tryWrites(ctx)
 		}
 		if !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
 			return a.result(), err
@@ -40,6 +41,7 @@ const maxApplyAttempts = 4
 // ApplyFiles changes the records to what the files say, in one transaction. It touches no node. The error is fleetfile.Problems if
 // the files are refused, and store.ErrStale if the plan no longer has the request's fingerprint.
 func (m *Manager) ApplyFiles(ctx context.Context, actor string, r client.FleetFiles) (FilesPlan, error) {
+	tested := false
 	for attempt := 1; ; attempt++ {
 		a, err := m.stageFiles(ctx, actor, r)
 		switch {
@@ -51,12 +53,19 @@ func (m *Manager) ApplyFiles(ctx context.Context, actor string, r client.FleetFi
 			return a.result(), store.ErrStale
 		}
 
-		if attempt == 1 {
-			if a.runTests(ctx); len(a.refusals) > 0 {
+		if len(a.tests) > 0 && !tested {
+			if err = a.tryWrites(ctx); err == nil && len(a.refusals) == 0 {
+				a.runTests(ctx)
+				tested = true
+			}
+			if len(a.refusals) > 0 {
 				return a.result(), a.refusals
 			}
 		}
-		if err = a.save(ctx); !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
+		if err == nil {
+			err = a.save(ctx)
+		}
+		if !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
 			return a.result(), err
 		}
 	}
@@ -68,6 +77,7 @@ type applier struct {
 	actor   string
 	request client.FleetFiles
 	secrets map[string]string // that the files define
+	hidden  []string          // old and new values of the variables that the files keep secret
 
 	before, after *fleetState
 	redact        func(fleet.Contents) fleet.Contents
@@ -104,9 +114,7 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 		return a, a.refuseIfProblem(err)
 	}
 	for _, doc := range docs.Secrets {
-		for name, value := range doc.Values {
-			a.secrets[name] = value
-		}
+		maps.Copy(a.secrets, doc.Values)
 	}
 
 	if a.before, err = m.loadState(ctx); err != nil {
@@ -224,6 +232,11 @@ func (a *applier) addWrite(do func(ctx context.Context, e *store.Edit) error) {
 func (a *applier) addEvent(verb, subject, id, text string) {
 	text += " (" + a.current.At("").String() + ")"
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.Audit(ctx, a.actor, verb, subject, id, text) })
+}
+
+// tryWrites adds the refusals that only the database knows, such as an address that is taken. It saves nothing.
+func (a *applier) tryWrites(ctx context.Context) error {
+	return a.refuseIfProblem(a.m.Store.TryEdit(ctx, "plan files", func(e *store.Edit) error { return a.write(ctx, e) }))
 }
 
 func (a *applier) runTests(ctx context.Context) {

@@ -13,7 +13,7 @@ import (
 )
 
 // stagePolicy leaves an equal policy alone, because setting it again would forget what had stopped it.
-func (a *applier) stagePolicy(c fleet.Cluster, settings *client.Policy) (err error) {
+func (a *applier) stagePolicy(ctx context.Context, c fleet.Cluster, settings *client.Policy) (err error) {
 	old := a.before.policies[c.ID]
 	var p fleet.Policy
 	if settings != nil {
@@ -30,6 +30,10 @@ func (a *applier) stagePolicy(c fleet.Cluster, settings *client.Policy) (err err
 	}
 	if samePolicy(p, old) || settings == nil && a.keepsPart(c.ID, c.Name, "policy") {
 		return nil
+	}
+
+	if err := a.m.Store.CheckUnambiguous(ctx, c.ID, p.Canary); err != nil {
+		return atField("policy.canary", err)
 	}
 
 	p.ClusterID, p.Revision = c.ID, old.Revision

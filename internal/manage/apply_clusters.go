@@ -81,10 +81,10 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		a.claimPart(c.ID, "secrets", true)
 	}
 
-	if old, exists := a.before.Clusters[c.ID]; exists {
-		err = a.changeCluster(ctx, old, c, doc)
+	if old, exists := a.before.Clusters[c.ID]; exists { // the policy first, because it decides what the version means
+		err = cmp.Or(a.stagePolicy(ctx, c, doc.Policy), a.changeCluster(ctx, old, c, doc))
 	} else {
-		err = a.createCluster(ctx, c, doc)
+		err = cmp.Or(a.createCluster(ctx, c, doc), a.stagePolicy(ctx, c, doc.Policy))
 	}
 	if err != nil {
 		return "", err
@@ -93,7 +93,6 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		a.stageLayer(c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer),
 		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes),
 		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
-		a.stagePolicy(c, doc.Policy),
 		a.stageGates(c, doc.Gates),
 		a.stageBackups(c, doc.Backups),
 	)

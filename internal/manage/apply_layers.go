@@ -97,8 +97,14 @@ func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old 
 		if c.Variables[key], err = a.resolve(path, value, old.Variables[key]); err != nil {
 			return c, err
 		}
+		if value.Secret != "" {
+			a.hidden = append(a.hidden, c.Variables[key], old.Variables[key])
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(old.Variables)) {
+		if a.before.parts[l.recordID][l.variablePath(key)].Secret {
+			a.hidden = append(a.hidden, old.Variables[key])
+		}
 		if _, inFile := doc.Variables[key]; !inFile && a.keepsPart(l.recordID, name, l.variablePath(key)) {
 			c.Variables[key] = old.Variables[key]
 		}

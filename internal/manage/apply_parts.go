@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -69,12 +68,6 @@ func (a *applier) stageAbsent(ctx context.Context) {
 		return !inFiles && x.isExported(id)
 	})
 
-	// A record is removed before the records that it refers to.
-	order := []string{kindNotifier, kindRule, kindServer, kindCluster, kindConfig, kindSchematic, kindAccount}
-	absent := slices.SortedFunc(maps.Keys(x.ids), func(a, b documentID) int {
-		return cmp.Or(cmp.Compare(slices.Index(order, a.kind), slices.Index(order, b.kind)), fleet.CompareNames(a.name, b.name))
-	})
-
 	inventory := a.after.parts
 	a.after.parts = map[string]map[string]fleet.FilePart{} // without the records that are gone
 	for id := range a.sources {
@@ -82,7 +75,7 @@ func (a *applier) stageAbsent(ctx context.Context) {
 	}
 
 	a.current = fleetfile.Source{}
-	for _, doc := range absent {
+	for _, doc := range slices.Backward(slices.SortedFunc(maps.Keys(x.ids), documentID.compare)) { // a record goes before what it refers to
 		id := x.ids[doc]
 		last, prunable := inventory[id][""]
 		if prunable && a.request.Prune {
@@ -96,6 +89,9 @@ func (a *applier) stageAbsent(ctx context.Context) {
 		a.after.parts[id] = inventory[id]
 		a.plan.NotInFiles = append(a.plan.NotInFiles, client.KeptRecord{Kind: doc.kind, Name: doc.name, Prunable: prunable})
 	}
+	slices.SortStableFunc(a.plan.NotInFiles, func(a, b client.KeptRecord) int {
+		return documentID{a.Kind, a.Name}.compare(documentID{b.Kind, b.Name})
+	})
 }
 
 // prune removes a record. The store refuses to remove one that is still in use.

@@ -18,7 +18,7 @@ import (
 
 // planMachineConfigs tries the staged records on every server that they affect.
 func (a *applier) planMachineConfigs(ctx context.Context) (err error) {
-	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall}
+	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall, Secrets: a.hidden}
 	for _, id := range slices.Sorted(maps.Keys(a.after.servers)) {
 		after := a.after.servers[id]
 		before, known := a.before.servers[id]
@@ -75,8 +75,9 @@ func (a *applier) locate(locations []fleet.PatchLocation, s fleet.Server) fleetf
 func (a *applier) planRecords() {
 	before, after := a.m.newExporter(a.before, a.after), a.m.newExporter(a.after, a.after)
 	before.sealed, after.sealed = true, true
-	include := func(id string) bool { return a.changed[id] }
-	changes, _ := fleetfile.Diff(before.documents(include), after.documents(func(id string) bool {
+	after.formerSecrets = before.secrets
+	oldDocs := before.documents(func(id string) bool { return a.changed[id] })
+	changes, _ := fleetfile.Diff(oldDocs, after.documents(func(id string) bool {
 		_, inFiles := a.sources[id]
 		return a.changed[id] && inFiles
 	}))
@@ -104,6 +105,10 @@ func (a *applier) planRecords() {
 			addField(documentID{kindConfig, c.Name}, client.FieldChange{Path: "name", Old: old.Name, New: c.Name})
 		}
 	}
+
+	slices.SortFunc(changes, func(a, b client.RecordChange) int {
+		return documentID{a.Kind, a.Name}.compare(documentID{b.Kind, b.Name})
+	})
 
 	a.plan.Unchanged = len(after.ids)
 	for i := range changes {

@@ -64,6 +64,9 @@ func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, e
 		}
 		r.Taints = append(r.Taints, taint)
 	}
+	if r.Match == "" || len(r.Labels)+len(r.Taints) == 0 { // Validate would name flags
+		return "", fleet.Errorf(fleet.Invalid, "rule %s does nothing", r.Name).WithHint("give it a match, and labels or taints")
+	}
 	return r.ID, r.Validate()
 }
 

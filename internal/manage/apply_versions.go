@@ -15,10 +15,7 @@ import (
 
 // changeVersions sets the versions and the form. Left out, they stay: their defaults would start an upgrade.
 func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fleetfile.Cluster) (c fleet.Cluster, err error) {
-	channel := a.before.policies[old.ID].Channel
-	if doc.Policy != nil {
-		channel = fleet.Channel(doc.Policy.Channel)
-	}
+	channel := a.after.policies[old.ID].Channel
 	upgrades := channel == fleet.PatchChannel || channel == fleet.MinorChannel
 
 	var change client.ClusterChange

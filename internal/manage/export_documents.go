@@ -1,7 +1,9 @@
 package manage
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +29,16 @@ const (
 // documentID identifies a document.
 type documentID struct{ kind, name string }
 
+// compare orders documents as an export does: each comes after the kinds that it may refer to.
+func (d documentID) compare(other documentID) int {
+	kinds := []string{kindAccount, kindSchematic, kindConfig, kindCluster, kindRule, kindServer, kindNotifier}
+	return cmp.Or(cmp.Compare(slices.Index(kinds, d.kind), slices.Index(kinds, other.kind)), fleet.CompareNames(d.name, other.name))
+}
+
+func (d documentID) secretName(path string) string {
+	return strings.ToLower(d.kind) + "/" + d.name + "/" + path
+}
+
 // exporter turns records into documents without defaults and without secrets.
 type exporter struct {
 	*fleetState
@@ -39,6 +51,9 @@ type exporter struct {
 
 	ids     map[documentID]string   // of the records behind the documents
 	secrets map[string]secretRecord // that the documents refer to, by name
+
+	// formerSecrets keeps a variable secret in a plan that removes the patch that made it one.
+	formerSecrets map[string]secretRecord
 }
 
 // secretRecord is the value of a secret, and its place.
@@ -109,7 +124,7 @@ func (x *exporter) secret(doc documentID, path, value string) fleetfile.Value {
 	if value == "" {
 		return fleetfile.Value{}
 	}
-	name := strings.ToLower(doc.kind) + "/" + doc.name + "/" + path
+	name := doc.secretName(path)
 	x.secrets[name] = secretRecord{doc, path, value}
 	return fleetfile.Value{Secret: name}
 }
@@ -160,7 +175,8 @@ func (x *exporter) layer(doc documentID, l fileLayer) (out fleetfile.Layer) {
 	out.Variables = map[string]fleetfile.Value{}
 	for name, value := range contents.Variables {
 		out.Variables[name] = fleetfile.Value{Text: value}
-		if path := l.variablePath(name); shown.Variables[name] != value || parts[path].Secret {
+		path := l.variablePath(name)
+		if shown.Variables[name] != value || parts[path].Secret || x.formerSecrets[doc.secretName(path)].value == value {
 			out.Variables[name] = x.secret(doc, path, value)
 		}
 	}

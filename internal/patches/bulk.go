@@ -16,12 +16,13 @@ type BulkChange struct {
 	Before, After *store.Records
 	Servers       []ServerChange // all servers, changed or not; only Before and After are used
 	NextInstall   bool           // as in SaveOptions
+	Secrets       []string       // to redact, beside those that are recognized
 }
 
 // BulkTrial returns the trial of a change, with the servers that it affects.
 func (ls *Layers) BulkTrial(c BulkChange) *Trial {
 	t := ls.newTrial(ls.Renderer.newSnapshot(c.After), "this change")
-	t.before, t.nextInstall, t.noDraft = ls.Renderer.newSnapshot(c.Before), c.NextInstall, true
+	t.before, t.nextInstall, t.noDraft, t.secrets = ls.Renderer.newSnapshot(c.Before), c.NextInstall, true, c.Secrets
 
 	stage := func(layer resolvedLayer) {
 		if contents := t.after.contents(layer.scope, layer.owner); !contents.Equal(t.before.contents(layer.scope, layer.owner)) {

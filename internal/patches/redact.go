@@ -78,6 +78,7 @@ func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
 		return r
 	}
 	secrets := t.after.newSecretSet()
+	secrets.AddValues(t.secrets...)
 	t.after.addClusterSecrets(secrets, c)
 	for _, layer := range t.layers {
 		secrets.AddContents(t.before.contents(layer.scope, layer.owner))

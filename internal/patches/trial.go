@@ -36,6 +36,8 @@ type Trial struct {
 	nextInstall    bool // running nodes keep their config
 	skipNewConfigs bool // a plan does not list the fields of a server's first config
 
+	secrets []string // more values to redact
+
 	mu          sync.Mutex
 	redactors   map[string]*diff.Redactor // by cluster ID
 	volumeCache map[string][]byte         // by server ID; see observedVolumes

@@ -45,6 +45,15 @@ func (s *SecretSet) AddBundles(texts ...[]byte) {
 	}
 }
 
+// AddValues adds values that are known to be secret.
+func (s *SecretSet) AddValues(values ...string) {
+	for _, v := range values {
+		if v != "" {
+			s.found = append(s.found, v)
+		}
+	}
+}
+
 // AddContents adds the secrets in a layer's patches and variables.
 func (s *SecretSet) AddContents(c fleet.Contents) {
 	for _, p := range c.Patches {
