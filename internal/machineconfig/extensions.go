@@ -1,7 +1,7 @@
 package machineconfig
 
 import (
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // ExtensionSupport lists the parts of a machine config that extension services wait for.
@@ -12,7 +12,7 @@ type ExtensionSupport struct {
 
 // ReadExtensionSupport returns the zero value if the config cannot be parsed.
 func ReadExtensionSupport(config []byte) (support ExtensionSupport) {
-	c, err := configloader.NewFromBytes(config)
+	c, err := parse.Config(config)
 	if err != nil {
 		return support
 	}

@@ -7,11 +7,11 @@ import (
 	"crypto/sha256"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // Input holds everything that determines a machine config.
@@ -52,7 +52,7 @@ type Patch struct {
 func Render(in Input) ([]byte, error) { return newRenderer().render(&in, sha256.Sum256(in.Secrets)) }
 
 func loadConfig(text []byte) (config.Provider, error) {
-	p, err := configloader.NewFromBytes(text)
+	p, err := parse.Config(text)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "machine config: %s", stripYAMLValues(err.Error()))
 	}

@@ -83,12 +83,12 @@ func (n *Node) readKernelArgs(ctx context.Context, b *BootInfo) error {
 	}
 	b.KernelArgs = strings.Fields(string(text))
 
-	running, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.ActiveID)
+	running, err := n.getConfig(ctx, config.ActiveID)
 	if err != nil {
 		return n.wrapError("machine config", err)
 	}
 	//lint:ignore SA1019 configs from before Talos 1.14 have it
-	if c := running.Provider().RawV1Alpha1(); c != nil && c.MachineConfig != nil && c.MachineConfig.MachineInstall != nil {
+	if c := running.RawV1Alpha1(); c != nil && c.MachineConfig != nil && c.MachineConfig.MachineInstall != nil {
 		//lint:ignore SA1019 as above
 		b.ConfigKernelArgs = c.MachineConfig.MachineInstall.InstallExtraKernelArgs
 	}

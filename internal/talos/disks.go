@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 
-	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/meta"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
@@ -15,7 +14,7 @@ import (
 // RunsBootConfig reports whether the node still runs the machine config that it booted with. Talos creates the "persistent"
 // resource only once another config is applied (AcquireController).
 func (n *Node) RunsBootConfig(ctx context.Context) (bool, error) {
-	_, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
+	_, err := n.getConfig(ctx, config.PersistentID)
 	if state.IsNotFoundError(err) {
 		return true, nil
 	}

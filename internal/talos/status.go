@@ -171,11 +171,11 @@ func (n *Node) Shutdown(ctx context.Context) error {
 
 // MachineConfig returns the active machine config, including secrets, and not a staged one. It needs the admin role.
 func (n *Node) MachineConfig(ctx context.Context) ([]byte, error) {
-	running, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.ActiveID)
+	running, err := n.getConfig(ctx, config.ActiveID)
 	if err != nil {
 		return nil, n.wrapError("machine config", err)
 	}
-	text, err := running.Container().Bytes()
+	text, err := running.Bytes()
 	if err != nil {
 		return nil, n.wrapError("machine config", err)
 	}
@@ -212,7 +212,7 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 	if running, err = n.MachineConfig(ctx); err != nil {
 		return nil, nil, err
 	}
-	stored, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
+	stored, err := n.getConfig(ctx, config.PersistentID)
 	if state.IsNotFoundError(err) {
 		persistent, err = n.readConfigOnDisk(ctx, running)
 		return running, persistent, err
@@ -220,7 +220,7 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 	if err != nil {
 		return nil, nil, n.wrapError("machine config", err)
 	}
-	if persistent, err = stored.Container().Bytes(); err != nil {
+	if persistent, err = stored.Bytes(); err != nil {
 		return nil, nil, n.wrapError("machine config", err)
 	}
 	return running, persistent, nil
@@ -230,7 +230,7 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 // no "persistent" resource until a config is applied after boot (AcquireController in Talos). Without it, a config that is being
 // tried cannot be told from the stored one.
 func (n *Node) EnsurePersistentConfig(ctx context.Context) error {
-	_, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
+	_, err := n.getConfig(ctx, config.PersistentID)
 	if err == nil {
 		return nil
 	}

@@ -17,7 +17,6 @@ import (
 
 	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	talossecrets "github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"go.yaml.in/yaml/v4"
@@ -25,6 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -133,7 +133,7 @@ func (l *Lab) configVariants(t testing.TB, name string) (all []config.Provider) 
 				t.Fatal(err)
 			}
 		}
-		config, err := configloader.NewFromBytes(patched)
+		config, err := parse.Config(patched)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -294,7 +294,7 @@ func (l *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	config, err := configloader.NewFromBytes(rendered.YAML)
+	config, err := parse.Config(rendered.YAML)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	configs "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
@@ -28,6 +27,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -179,7 +179,7 @@ func (svc *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty)
 }
 
 func (svc *machineService) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	cfg, err := configloader.NewFromBytes(in.GetData())
+	cfg, err := parse.Config(in.GetData())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
@@ -248,7 +248,7 @@ func (svc *stateService) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alp
 }
 
 func marshalResource(r resource.Resource) (*v1alpha1.Resource, error) {
-	p, err := protobuf.FromResource(r)
+	p, err := protobuf.FromResource(r, protobuf.WithoutYAML())
 	if err != nil {
 		return nil, err
 	}
