@@ -115,7 +115,6 @@ func (o ServerFilter) filter() filter {
 	for _, equal := range []struct{ column, value string }{
 		{"account_id", o.AccountID},
 		{clusterColumn, o.ClusterID},
-		{"role", string(o.Role)},
 		{"location", o.Location},
 		{"architecture", string(o.Architecture)},
 		{"lost_cluster_id", o.LostFrom},
@@ -125,6 +124,11 @@ func (o ServerFilter) filter() filter {
 		}
 	}
 
+	if o.Role == fleet.ControlPlane { // a parameter that may select a partial index makes SQLite compile the statement at each run
+		f.and("role = 'controlplane'")
+	} else if o.Role != "" {
+		f.and("role = $?", string(o.Role))
+	}
 	whereIn(&f, "state", o.States)
 	whereIDIn(&f, "id", o.IDs)
 	if o.ConfigID != "" { // COALESCE makes SQLite scan servers_configs instead of reading each row
