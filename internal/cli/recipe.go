@@ -21,12 +21,14 @@ to do. You need a manager only to save them in a layer.`,
 		p.recipeList(), p.recipeShow(), p.recipeApply())
 }
 
-func recipeNames() []string {
-	var out []string
+// completeRecipes loads the catalogue only when a shell asks, because that would slow the start of every command.
+func completeRecipes(_ *cobra.Command, args []string, prefix string) (names []cobra.Completion, _ cobra.ShellCompDirective) {
 	for _, r := range recipe.List() {
-		out = append(out, r.Name)
+		if len(args) == 0 && strings.HasPrefix(r.Name, prefix) {
+			names = append(names, r.Name)
+		}
 	}
-	return out
+	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
 func (p *program) recipeList() *cobra.Command {
@@ -47,7 +49,7 @@ func (p *program) recipeList() *cobra.Command {
 func (p *program) recipeShow() *cobra.Command {
 	return &cobra.Command{
 		Use: "show RECIPE", Short: "Show a recipe and its parameters", Example: "  talos-manager recipe show kubespan", Args: expectArgs("RECIPE"),
-		ValidArgs: recipeNames(),
+		ValidArgsFunction: completeRecipes,
 		RunE: func(_ *cobra.Command, args []string) error {
 			r, err := recipe.Get(args[0])
 			if err != nil {
@@ -164,7 +166,7 @@ to the schematic and what else to do. --layer saves the patches in a layer of th
 use. The Talos version then comes from the clusters that use the layer.`,
 		Example: "  talos-manager recipe apply kubespan --talos-version v1.13.9 --set mtu=1320\n" +
 			"  talos-manager recipe apply registry-auth --layer cluster/prod --set registry=registry.example.com --set username=ci --set password=@password",
-		Args: expectArgs("RECIPE"), ValidArgs: recipeNames(),
+		Args: expectArgs("RECIPE"), ValidArgsFunction: completeRecipes,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			params, err := p.parseSetFlags(set)
 			if err != nil {
