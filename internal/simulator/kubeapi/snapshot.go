@@ -39,6 +39,7 @@ func (s *store) restore(snapshotID int) {
 	}
 	from := s.snapshots[snapshotID]
 	s.objects, s.history, s.snapshotIsCurrent = cloneObjects(from.objects), nil, false
+	clear(s.sorted)
 	s.version, s.compactedTo = from.version, from.version
 	for res := range s.lastChange {
 		s.lastChange[res] = s.version

@@ -2,9 +2,9 @@ package kubeapi
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -55,6 +55,7 @@ type store struct {
 	version      uint64
 	objects      map[*resource]map[string]*storedObject // by "namespace/name"
 	lastChange   map[*resource]uint64                   // version of each resource's last change
+	sorted       map[*resource][]*storedObject          // objects in key order; a change drops its entry
 	history      []change                               // consecutive versions, ending at version
 	compactedTo  uint64                                 // changes up to this version are no longer in history
 	changed      chan struct{}                          // closed at the next change
@@ -68,7 +69,7 @@ type store struct {
 func newStore(notifyChange func(change)) *store {
 	return &store{
 		version: 1, compactedTo: 1, objects: map[*resource]map[string]*storedObject{}, lastChange: map[*resource]uint64{},
-		changed: make(chan struct{}), restored: make(chan struct{}), notifyChange: notifyChange,
+		sorted: map[*resource][]*storedObject{}, changed: make(chan struct{}), restored: make(chan struct{}), notifyChange: notifyChange,
 	}
 }
 
@@ -85,16 +86,16 @@ func (s *store) getStored(res *resource, namespace, name string) *storedObject {
 func (s *store) listStored(res *resource, namespace string) ([]*storedObject, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keys := make([]string, 0, len(s.objects[res]))
-	for k := range s.objects[res] {
-		if namespace == "" || strings.HasPrefix(k, namespace+"/") {
-			keys = append(keys, k)
+	sorted, ok := s.sorted[res]
+	if !ok {
+		for _, k := range slices.Sorted(maps.Keys(s.objects[res])) {
+			sorted = append(sorted, s.objects[res][k])
 		}
+		s.sorted[res] = sorted
 	}
-	slices.Sort(keys)
-	all := make([]*storedObject, len(keys))
-	for i, k := range keys {
-		all[i] = s.objects[res][k]
+	all := slices.Clone(sorted)
+	if namespace != "" {
+		all = slices.DeleteFunc(all, func(e *storedObject) bool { return e.object.GetNamespace() != namespace })
 	}
 	return all, s.version
 }
@@ -185,6 +186,7 @@ func (s *store) commitChange(c change) {
 	s.snapshotIsCurrent = false
 	c.version = s.version
 	s.lastChange[c.res] = c.version
+	delete(s.sorted, c.res)
 	s.history = append(s.history, c)
 	if len(s.history) > 2*historySize {
 		s.compactedTo = s.history[len(s.history)-historySize-1].version
@@ -212,6 +214,7 @@ func (s *store) dropAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.objects, s.history, s.snapshotIsCurrent = map[*resource]map[string]*storedObject{}, nil, false
+	clear(s.sorted)
 	s.version += 10
 	s.compactedTo = s.version
 	for res := range s.lastChange {

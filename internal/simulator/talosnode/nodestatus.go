@@ -1,11 +1,13 @@
 package talosnode
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	stdx509 "crypto/x509"
 	"encoding/json"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -22,6 +24,7 @@ type nodeStatus struct {
 	ready, unschedulable bool
 	labels, annotations  map[string]string
 	podCIDRs             []netip.Prefix
+	source               []byte // the Node as JSON
 }
 
 // watchNodeStatus keeps the node's Kubernetes status and discovery data up to date. Like Talos' NodeStatusController, it queries
@@ -145,11 +148,21 @@ func (k *kubeRuntime) fetchNodeStatus(ctx context.Context, client *http.Client) 
 	if resp.StatusCode != http.StatusOK {
 		return nil, errAPIUnavailable
 	}
-	return decodeNode(json.NewDecoder(resp.Body))
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	k.mu.Lock()
+	last := k.status
+	k.mu.Unlock()
+	if last != nil && bytes.Equal(body, last.source) { // most polls find no change
+		return last, nil
+	}
+	return decodeNode(body)
 }
 
 // decodeNode decodes the few Node fields that Talos shows.
-func decodeNode(d *json.Decoder) (*nodeStatus, error) {
+func decodeNode(text []byte) (*nodeStatus, error) {
 	var o struct {
 		Metadata struct {
 			Labels      map[string]string `json:"Labels"`
@@ -166,11 +179,11 @@ func decodeNode(d *json.Decoder) (*nodeStatus, error) {
 			} `json:"Conditions"`
 		} `json:"Status"`
 	}
-	if err := d.Decode(&o); err != nil {
+	if err := json.Unmarshal(text, &o); err != nil {
 		return nil, err
 	}
 
-	s := &nodeStatus{unschedulable: o.Spec.Unschedulable, labels: o.Metadata.Labels, annotations: o.Metadata.Annotations}
+	s := &nodeStatus{unschedulable: o.Spec.Unschedulable, labels: o.Metadata.Labels, annotations: o.Metadata.Annotations, source: text}
 	for _, c := range o.Status.Conditions {
 		s.ready = s.ready || c.Type == "Ready" && c.Status == "True"
 	}

@@ -2,6 +2,7 @@ package talosnode
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -166,19 +167,18 @@ func (n *node) serviceProblems() []string {
 	if n.isControlPlane() {
 		required = append(required, "etcd", "trustd")
 	}
+	sm := n.services
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
 	var problems []string
-	running := map[string]bool{}
-	for _, s := range n.services.listProtos() {
-		if s.GetState() != "Running" {
-			continue
-		}
-		running[s.GetId()] = true
-		if !s.GetHealth().GetUnknown() && !s.GetHealth().GetHealthy() {
-			problems = append(problems, s.GetId()+" not healthy")
+	for _, s := range sm.services {
+		if s.isRunning() && !s.healthUnknown && !s.healthy {
+			problems = append(problems, s.id+" not healthy")
 		}
 	}
+	slices.Sort(problems)
 	for _, id := range required {
-		if !running[id] {
+		if !slices.ContainsFunc(sm.services, func(s *service) bool { return s.id == id && s.isRunning() }) {
 			problems = append(problems, id+" not running")
 		}
 	}
