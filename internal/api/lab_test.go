@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -68,7 +69,7 @@ func newLab(t *testing.T) *lab {
 	robot := l.serve(hetzner.NewRobot(w, hetzner.RobotOptions{Logins: []hetzner.Login{{User: "#ws+lab", Password: "secret"}}}))
 	images := l.serve(factory.New(w, factory.Options{}))
 	settings, err := app.Read(map[string]string{
-		"data-dir": t.TempDir(), "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
+		"data-dir": storetest.DataDir(t), "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": cloud.URL + "/v1", "robot-url": robot.URL, "factory-url": images.URL, "pace": "1000",
 	}, func(string) string { return "" }, "")
 	if err != nil {

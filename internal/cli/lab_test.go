@@ -28,6 +28,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/wait"
@@ -105,6 +106,9 @@ func newTestApp(cleanup func(func()), sim *simulator.Simulator) (*app.App, error
 		return nil, err
 	}
 	cleanup(func() { os.RemoveAll(dir) })
+	if err := storetest.InitDataDir(dir); err != nil {
+		return nil, err
+	}
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(), "pace": "50",

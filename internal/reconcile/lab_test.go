@@ -24,6 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
 const (
@@ -82,7 +83,7 @@ func newLab(t *testing.T) *lab {
 	}
 
 	settings, err := app.Read(map[string]string{
-		"data-dir": t.TempDir(), "password": "x", "host": "http://manager.sim", "pace": "120",
+		"data-dir": storetest.DataDir(t), "password": "x", "host": "http://manager.sim", "pace": "120",
 		"robot-url": sim.RobotURL(), "cloud-url": sim.CloudURL(), "factory-url": sim.FactoryURL(),
 	}, func(string) string { return "" }, "")
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -59,7 +60,7 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 	}
 
 	t.Cleanup(sim.Close)
-	dir := t.TempDir()
+	dir := storetest.DataDir(t)
 	seedMirrorImages(t, dir)
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1",

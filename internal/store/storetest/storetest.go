@@ -6,6 +6,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,14 +46,36 @@ func EachUnmigrated(t *testing.T, run func(t *testing.T, d Database)) {
 func SQLite(t testing.TB) Database {
 	t.Helper()
 	d := UnmigratedSQLite(t)
-	file, err := migratedTemplate()
-	if err == nil {
-		err = os.WriteFile(filepath.Join(d.Options.DataDir, store.FileName), file, 0o600)
-	}
-	if err != nil {
+	if err := copyTemplate(d.Options.DataDir); err != nil {
 		t.Fatal(err)
 	}
 	return d
+}
+
+// DataDir returns a temporary directory that InitDataDir has filled.
+func DataDir(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := InitDataDir(dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// InitDataDir writes a migrated database and a new seal key, as a manager does at its first start.
+func InitDataDir(dir string) error {
+	if _, err := seal.LoadOrCreate(filepath.Join(dir, "seal.key")); err != nil {
+		return err
+	}
+	return copyTemplate(dir)
+}
+
+func copyTemplate(dir string) error {
+	file, err := migratedTemplate()
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, store.FileName), file, 0o600)
 }
 
 // UnmigratedSQLite is like SQLite, but the database has no tables yet.
@@ -72,7 +95,8 @@ var migratedTemplate = sync.OnceValues(func() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Close(); err != nil {
+	_, err = s.SQLite().Exec(`DELETE FROM settings`) // the only setting ties the database to its seal key
+	if err := errors.Join(err, s.Close()); err != nil {
 		return nil, err
 	}
 	return os.ReadFile(filepath.Join(dir, store.FileName))
