@@ -259,7 +259,7 @@ func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 		readyAfter := func(seconds int) {
 			t.Helper()
 			patch := fmt.Appendf(nil, `{"spec": {"template": {"spec": {"containers": [{"name": "kube-proxy", "readinessProbe": {"initialDelaySeconds": %d}}]}}}}`, seconds)
-			if _, err := l.Clientset(t).AppsV1().DaemonSets("kube-system").Patch(t.Context(), "kube-proxy", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
+			if _, err := l.Clientset(t).Apps.DaemonSets("kube-system").Patch(t.Context(), "kube-proxy", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -319,7 +319,7 @@ func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 func startService(t *testing.T, l *operationtest.Lab) *answers.Counter {
 	t.Helper()
 	admin, two, own := l.Clientset(t), int32(2), map[string]string{"app": "web"}
-	_, err := admin.AppsV1().Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: appsv1.DeploymentSpec{
+	_, err := admin.Apps.Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: appsv1.DeploymentSpec{
 		Replicas: &two, Selector: &metav1.LabelSelector{MatchLabels: own},
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: own}, Spec: corev1.PodSpec{Containers: []corev1.Container{{
 			Name: "c", Image: "nginx", Ports: []corev1.ContainerPort{{ContainerPort: 80}},
@@ -332,10 +332,10 @@ func startService(t *testing.T, l *operationtest.Lab) *answers.Counter {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := admin.CoreV1().Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ServiceSpec{
+	if _, err := admin.Core.Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ServiceSpec{
 		Selector: own, Ports: []corev1.ServicePort{{Port: 80}},
 	}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	return answers.StartCounter(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), l.Sim.World.Net.DialContext, "web", 2*l.WorldSecond())
+	return answers.StartCounter(t.Context(), admin.Discovery.EndpointSlices("default"), l.Sim.World.Net.DialContext, "web", 2*l.WorldSecond())
 }

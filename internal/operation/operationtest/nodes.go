@@ -9,7 +9,10 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/client-go/kubernetes"
+	apps "k8s.io/client-go/kubernetes/typed/apps/v1"
+	core "k8s.io/client-go/kubernetes/typed/core/v1"
+	discovery "k8s.io/client-go/kubernetes/typed/discovery/v1"
+	policy "k8s.io/client-go/kubernetes/typed/policy/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/internal/kube"
@@ -99,8 +102,16 @@ func (l *Lab) KubeNode(t *testing.T, name string) kube.Node {
 	return n
 }
 
+// Clientset has the API groups that tests need. The full one of client-go adds a tenth to every test program that links it.
+type Clientset struct {
+	Core      core.CoreV1Interface
+	Apps      apps.AppsV1Interface
+	Discovery discovery.DiscoveryV1Interface
+	Policy    policy.PolicyV1Interface
+}
+
 // Clientset returns a client-go client, for calls that the manager never makes.
-func (l *Lab) Clientset(t *testing.T) kubernetes.Interface {
+func (l *Lab) Clientset(t *testing.T) Clientset {
 	t.Helper()
 	c, err := l.Store.Cluster(t.Context(), "prod")
 	if err != nil {
@@ -118,11 +129,7 @@ func (l *Lab) Clientset(t *testing.T) kubernetes.Interface {
 		t.Fatal(err)
 	}
 	config.Dial = l.Dial
-	clientset, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return clientset
+	return Clientset{core.NewForConfigOrDie(config), apps.NewForConfigOrDie(config), discovery.NewForConfigOrDie(config), policy.NewForConfigOrDie(config)}
 }
 
 // RunPod starts a pod on a node. A pod with labels also gets a disruption budget that forbids its eviction.
@@ -131,14 +138,14 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 	clientset := l.Clientset(t)
 	if labels != nil {
 		minAvailable := intstr.FromInt32(1)
-		if _, err := clientset.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
+		if _, err := clientset.Policy.PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
 			ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: policyv1.PodDisruptionBudgetSpec{MinAvailable: &minAvailable, Selector: &metav1.LabelSelector{MatchLabels: labels}},
 		}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	isController := true
-	if _, err := clientset.CoreV1().Pods("default").Create(t.Context(), &corev1.Pod{
+	if _, err := clientset.Core.Pods("default").Create(t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: name, UID: "1", Controller: &isController}},
 		},
@@ -148,13 +155,13 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 	}
 
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(50 * time.Millisecond) {
-		p, err := clientset.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
+		p, err := clientset.Core.Pods("default").Get(t.Context(), name, metav1.GetOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		counted := labels == nil
 		if !counted {
-			b, err := clientset.PolicyV1().PodDisruptionBudgets("default").Get(t.Context(), name, metav1.GetOptions{})
+			b, err := clientset.Policy.PodDisruptionBudgets("default").Get(t.Context(), name, metav1.GetOptions{})
 			counted = err == nil && b.Status.CurrentHealthy == 1
 		}
 		if p.Status.Phase == corev1.PodRunning && counted {
