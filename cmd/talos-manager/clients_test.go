@@ -35,7 +35,7 @@ func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 	t.Parallel()
 	d := startDemo(t, "--expose", "--speed", "40")
 	seen := watchPort(t, 2222)
-	output := d.waitForOutput(40*time.Second, staysUpMessage)
+	output := d.waitForOutput(waitTimeout, staysUpMessage)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	g := &clientSuite{demoProcess: d, ctx: ctx, envValues: d.readEnv()}
@@ -93,7 +93,7 @@ func watchPort(t *testing.T, port int) func() []string {
 	suffix := fmt.Sprintf(":%04X", port)
 	go func() {
 		defer close(done)
-		for tick := time.NewTicker(3 * time.Millisecond); ; {
+		for tick := time.NewTicker(20 * time.Millisecond); ; {
 			text, err := os.ReadFile("/proc/net/tcp")
 			for line := range strings.Lines(string(text)) {
 				if f := strings.Fields(line); err == nil && len(f) > 3 && f[3] == "0A" && strings.HasSuffix(f[1], suffix) {

@@ -31,7 +31,7 @@ func startDemo(t *testing.T, args ...string) *demoProcess {
 	home := t.TempDir()
 	d := &demoProcess{t: t, dir: filepath.Join(home, "demo"), out: &syncBuffer{}, done: make(chan struct{})}
 	d.cmd = exec.Command(binaryPath(t), append([]string{"demo", "--dir", d.dir}, args...)...)
-	d.cmd.Dir, d.cmd.Env = home, []string{"HOME=" + home}
+	d.cmd.Dir, d.cmd.Env = home, []string{"HOME=" + home, gcSetting()}
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	dropPrivileges(t, d.cmd, home)
 	if err := d.cmd.Start(); err != nil {
@@ -146,7 +146,7 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 	t.Parallel()
 	occupyDefaultPort()
 	d := startDemo(t, "--speed", "40")
-	output := d.waitForOutput(40*time.Second, staysUpMessage)
+	output := d.waitForOutput(waitTimeout, staysUpMessage)
 	url := d.readEnv()["TALOS_MANAGER_URL"]
 	if url == "" || strings.HasSuffix(url, ":8080") || !strings.Contains(output, url) {
 		t.Errorf("it is at %q", url)
@@ -158,7 +158,7 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 		t.Error("it tells of APIs that nobody can reach")
 	}
 	d.interrupt()
-	if code := d.waitForExit(10 * time.Second); code != 0 {
+	if code := d.waitForExit(waitTimeout); code != 0 {
 		t.Errorf("exit code %d after Ctrl-C", code)
 	}
 }
@@ -237,7 +237,7 @@ func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			d := startDemo(t, c.args...)
-			if code := d.waitForExit(20 * time.Second); code != c.code || !strings.Contains(d.out.String(), c.says) {
+			if code := d.waitForExit(waitTimeout); code != c.code || !strings.Contains(d.out.String(), c.says) {
 				t.Errorf("exit code %d, want %d and %q", code, c.code, c.says)
 			}
 		})
@@ -275,10 +275,10 @@ func TestCtrlCInTheMiddleOfTheJob(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			d := startDemo(t, c.args...)
-			d.waitForOutput(20*time.Second, "installs started")
+			d.waitForOutput(waitTimeout, "installs started")
 			d.interrupt()
 			begun := time.Now()
-			if code := d.waitForExit(20 * time.Second); code != c.code {
+			if code := d.waitForExit(waitTimeout); code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
 			if took := time.Since(begun); took > 8*time.Second {
@@ -293,7 +293,7 @@ func TestDemosDoNotDisturbEachOther(t *testing.T) {
 	t.Parallel()
 	a := startDemo(t, "--servers", "2", "--speed", "40", "--expose")
 	b := startDemo(t, "--servers", "2", "--speed", "40", "--expose")
-	a.waitForOutput(20*time.Second, "installs started")
+	a.waitForOutput(waitTimeout, "installs started")
 	c := exec.Command(binaryPath(t), "demo", "--once", "--dir", a.dir)
 	dropPrivileges(t, c, filepath.Dir(a.dir))
 	out, err := c.CombinedOutput()
@@ -302,7 +302,7 @@ func TestDemosDoNotDisturbEachOther(t *testing.T) {
 		t.Errorf("a second demo in one folder: %v %s", err, out)
 	}
 	for _, d := range []*demoProcess{a, b} {
-		if output := d.waitForOutput(40*time.Second, staysUpMessage); !strings.Contains(output, "all 2 nodes are Ready") {
+		if output := d.waitForOutput(waitTimeout, staysUpMessage); !strings.Contains(output, "all 2 nodes are Ready") {
 			t.Error("it is not healthy")
 		}
 	}

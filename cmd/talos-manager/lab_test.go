@@ -14,6 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -99,7 +100,11 @@ const clusterName = "prod"
 func (l *lab) startInstalls(ctx context.Context, c *client.Client) []client.Operation {
 	l.t.Helper()
 	name := clusterName
-	if _, err := c.CreateCluster(ctx, client.NewCluster{Name: name, Endpoint: "https://" + l.machines[0].IPv4.String() + ":6443"}); err != nil {
+	secrets, err := managetest.Secrets() // the manager would take a second for its RSA key
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	if _, err := c.CreateCluster(ctx, client.NewCluster{Name: name, Endpoint: "https://" + l.machines[0].IPv4.String() + ":6443", Secrets: string(secrets)}); err != nil {
 		l.t.Fatal(err)
 	}
 

@@ -61,7 +61,7 @@ func startShell(t *testing.T, env ...string) *shell {
 	cmd := exec.Command("bash", "--norc", "--noprofile", "--noediting", "-o", "pipefail", "-i")
 	cmd.Dir = sh.home
 	cmd.Env = append([]string{
-		"HOME=" + sh.home, "PATH=" + linkReaderPrograms(t), "TERM=xterm", "LANG=C.UTF-8", "HISTFILE=",
+		"HOME=" + sh.home, "PATH=" + linkReaderPrograms(t), "TERM=xterm", "LANG=C.UTF-8", "HISTFILE=", gcSetting(),
 		"PS0=" + startMark, "PS1=<<exit $?>>", "PS2=",
 		"http_proxy=" + proxy, "https_proxy=" + proxy, "no_proxy=localhost,127.0.0.1,127.0.0.0/8",
 	}, env...)

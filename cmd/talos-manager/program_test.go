@@ -57,6 +57,9 @@ func binaryPath(t *testing.T) string {
 	return path
 }
 
+// gcSetting passes GOGC of scripts/test.sh on to programs that get a minimal environment.
+func gcSetting() string { return "GOGC=" + os.Getenv("GOGC") }
+
 // managerProcess is talos-manager running as a separate process.
 type managerProcess struct {
 	t      *testing.T
