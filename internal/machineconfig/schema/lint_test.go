@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -211,11 +212,11 @@ func TestHostileTextsEndSoon(t *testing.T) {
 		"a long name":                  "machine:\n  " + strings.Repeat("a", 100_000) + ": 1\n",
 		"a variable that does not end": strings.Repeat("${", 100_000),
 	}) {
-		start := time.Now()
+		start := processorTime(t)
 		schema.Lint([]byte(text), "v1.14")
 		schema.Complete([]byte(text), 2, 3, "v1.14")
 		schema.Hover([]byte(text), 2, 3, "v1.14")
-		if took := time.Since(start); took > 5*time.Second {
+		if took := processorTime(t) - start; took > 5*time.Second {
 			t.Errorf("%s: %v", name, took)
 		}
 	}
@@ -226,4 +227,13 @@ func BenchmarkLint(b *testing.B) {
 	for b.Loop() {
 		schema.Lint(text, "v1.14")
 	}
+}
+
+// processorTime returns how long the process has computed. Unlike the clock, it stands still while other programs run.
+func processorTime(t *testing.T) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
