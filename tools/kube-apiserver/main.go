@@ -110,12 +110,24 @@ func runAPIServer(dir, etcd string) error {
 	return fmt.Errorf("kube-apiserver ended with code %d", cli.Run(cmd))
 }
 
-// freeURL returns a loopback URL with an unused port.
-func freeURL() (*url.URL, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
+// portLocks keeps the locks of freeURL open until the process ends.
+var portLocks []net.PacketConn
+
+// freeURL returns a loopback URL with an unused port. The kernel may give an ephemeral port to any connection before we listen, so
+// the range lies below those, and above that of package freeport. The UDP port of the same number is a lock across processes.
+func freeURL() (u *url.URL, err error) {
+	for port := 30000; port < 32768; port++ {
+		address := fmt.Sprint("127.0.0.1:", port)
+		var lock net.PacketConn
+		if lock, err = net.ListenPacket("udp", address); err != nil {
+			continue
+		}
+		var l net.Listener
+		if l, err = net.Listen("tcp", address); err == nil {
+			portLocks = append(portLocks, lock)
+			return &url.URL{Scheme: "http", Host: address}, l.Close()
+		}
+		lock.Close()
 	}
-	defer l.Close()
-	return &url.URL{Scheme: "http", Host: l.Addr().String()}, nil
+	return nil, err
 }
