@@ -174,7 +174,7 @@ func (a *applier) changeManualServer(f *serverFinder, old, wanted fleet.Server, 
 	account := a.after.accounts[old.AccountID].Name
 	if doc.Account != "" && doc.Account != account || doc.Architecture != "" && wanted.Architecture != old.Architecture {
 		return old, fleet.Errorf(fleet.Invalid, "server %s is in account %s and has the architecture %s, which cannot change", old.Name, account, old.Architecture).
-			WithHint("correct the file, or remove the server first: %s", fleet.Command("server delete", old.Ref()))
+			WithHint("correct the file, or remove the server first: %s", fleet.Command("server remove", old.Ref()))
 	}
 	if wanted.ProviderID == old.ProviderID && wanted.HostKey == old.HostKey {
 		return old, nil

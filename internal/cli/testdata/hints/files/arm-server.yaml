@@ -1,0 +1,1 @@
+{kind: Server, name: rack-9, address: 198.51.100.9, architecture: arm64}

@@ -1,0 +1,1 @@
+{kind: Server, name: rented-today}
