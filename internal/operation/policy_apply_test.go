@@ -152,7 +152,7 @@ func TestAPolicyLeavesWhatIsOnlyOnANode(t *testing.T) {
 		l.WaitSuccess(t, l.Start(t, verb.Apply, "control-plane-1", `{"yes": true, "mode": "try"}`).ID)
 		l.runAt("2000-01-01T02:10:00Z", 0)
 		l.wantStatus("wait for the trial on control-plane-1 to end")
-		time.Sleep(2 * talos.TryTimeout)
+		time.Sleep(l.Ops.Paced(2 * talos.TryTimeout))
 
 		l.wantRollout(l.runAt("2000-01-01T02:30:00Z", 1), "worker-1 left out, worker-2 left out, control-plane-1 done")
 		l.runAt("2000-01-08T02:10:00Z", 1)
