@@ -200,6 +200,7 @@ func (s *site) generalActions() map[string]page.Handler {
 		"POST /notifiers/{ref}/test":   s.settings.TestNotifier,
 		"POST /notifiers/{ref}/remove": s.settings.RemoveNotifier,
 
+		"GET /settings/fleet.yaml":           s.settings.DownloadFleet,
 		"POST /settings/tokens":              s.settings.CreateToken,
 		"POST /settings/tokens/{ref}/revoke": s.settings.RevokeToken,
 	}

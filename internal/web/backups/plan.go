@@ -34,6 +34,7 @@ type planForm struct {
 	Cluster               fleet.Cluster
 	Plan                  fleet.BackupPlan
 	Where, Folder, Bucket string
+	Files                 page.FileParts
 }
 
 func (s *Site) newPlanForm(r *http.Request, c fleet.Cluster, plan fleet.BackupPlan) planForm {
@@ -126,7 +127,9 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	if plan.Destination == "" {
 		return s.LoadBackupPage(r)
 	}
-	return newView(c, "/backup-plan", "Backup plan", planPage(s.newPlanForm(r, c, plan)), planCommand(c)), nil
+	f := s.newPlanForm(r, c, plan)
+	f.Files, err = s.Store.FileParts(r.Context(), c.ID)
+	return newView(c, "/backup-plan", "Backup plan", planPage(f), planCommand(c)), err
 }
 
 // ChangePlan saves a plan. A new destination or key gets its first backup at once.

@@ -16,6 +16,7 @@ import (
 type gatesData struct {
 	ClusterID string
 	Gates     []gateRow
+	FileNote  page.FileNote
 }
 
 type gateRow struct {
@@ -24,7 +25,7 @@ type gateRow struct {
 }
 
 // loadGatesPart reads the cluster's gates. With ?ask=gates it also tests them.
-func (s *Site) loadGatesPart(r *http.Request, c fleet.Cluster) (page.Part, error) {
+func (s *Site) loadGatesPart(r *http.Request, c fleet.Cluster, files page.FileParts) (page.Part, error) {
 	gates, err := s.Store.Gates(r.Context(), c.ID)
 	if err != nil {
 		return page.Part{}, err
@@ -34,7 +35,7 @@ func (s *Site) loadGatesPart(r *http.Request, c fleet.Cluster) (page.Part, error
 		results, err = s.Rollouts.TestGates(r.Context(), c.ID)
 	}
 
-	d := gatesData{ClusterID: c.ID}
+	d := gatesData{ClusterID: c.ID, FileNote: files.ListNote(c.ID, "gates")}
 	for _, g := range gates {
 		row := gateRow{Gate: g}
 		if i := slices.IndexFunc(results, func(result rollout.GateResult) bool { return result.Gate.Name == g.Name }); i >= 0 {

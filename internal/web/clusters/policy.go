@@ -27,11 +27,12 @@ type policyData struct {
 	Sentence  string
 	Next      operation.PolicyStatus
 	Clusters  []page.Option // candidates for the cluster that goes first
+	FileNote  page.FileNote
 }
 
-func (s *Site) loadPolicyPart(r *http.Request, c fleet.Cluster) (part page.Part, err error) {
+func (s *Site) loadPolicyPart(r *http.Request, c fleet.Cluster, files page.FileParts) (part page.Part, err error) {
 	ctx := r.Context()
-	d := policyData{ClusterID: c.ID}
+	d := policyData{ClusterID: c.ID, FileNote: files.Note(c.ID, "policy")}
 	if d.Policy, err = s.Store.Policy(ctx, c.ID); err != nil {
 		return part, err
 	}

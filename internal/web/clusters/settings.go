@@ -28,6 +28,7 @@ type settingsData struct {
 	Versions        manage.VersionChoices
 	VersionsLocked  string     // why the versions cannot be changed now, or ""
 	Proposed        url.Values // the change that is being previewed; the forms show it instead of the record
+	Files           page.FileParts
 }
 
 // changePreview is the effect of a proposed change on the machine configs.
@@ -53,10 +54,10 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	if cards.unapplied, err = s.loadUnappliedPart(r, f); err != nil {
 		return page.View{}, err
 	}
-	if cards.policy, err = s.loadPolicyPart(r, f.Cluster); err != nil {
+	if cards.policy, err = s.loadPolicyPart(r, f.Cluster, d.Files); err != nil {
 		return page.View{}, err
 	}
-	if cards.gates, err = s.loadGatesPart(r, f.Cluster); err != nil {
+	if cards.gates, err = s.loadGatesPart(r, f.Cluster, d.Files); err != nil {
 		return page.View{}, err
 	}
 	if cards.layers, err = s.loadLayersPart(r.Context(), f); err != nil {
@@ -94,6 +95,9 @@ func (s *Site) loadSettings(r *http.Request, f frame) (d settingsData, err error
 		}
 	}
 
+	if d.Files, err = s.Store.FileParts(ctx, c.ID); err != nil {
+		return d, err
+	}
 	if d.EndpointWarning, err = s.Manager.EndpointWarning(ctx, c); err != nil {
 		return d, err
 	}

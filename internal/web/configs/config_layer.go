@@ -34,7 +34,8 @@ type layerInfo struct {
 	ServerOptions []page.Option    // the first of those servers, for a select field
 	Versions      []string         // targeted Talos versions, oldest first
 	Clusters      []page.Option    // clusters that contain those servers or assign the config
-	checks        layerChecks      // unexported to keep it out of the keys of parts, so that its arrival replaces no form
+	Files         page.FileParts
+	checks        layerChecks // unexported to keep it out of the keys of parts, so that its arrival replaces no form
 }
 
 // layerChecks holds the findings that need the machine config of every server that uses a layer.
@@ -84,6 +85,9 @@ func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) 
 	if err := s.resolveOwner(ctx, &h); err != nil {
 		return h, err
 	}
+	if h.Files, err = s.Store.FileParts(ctx, h.Ref.Owner); err != nil {
+		return h, err
+	}
 	usage, err := s.Manager.Usage(ctx, ref, maxServerOptions)
 	if err != nil {
 		return h, err
@@ -117,6 +121,30 @@ func (s *Site) resolveOwner(ctx context.Context, h *layerInfo) error {
 	c, err := s.Store.Cluster(ctx, h.Ref.Owner)
 	h.Ref.Owner, h.Name = c.ID, c.Name
 	return err
+}
+
+// filePath returns the path of one of the layer's fields in its owner's document.
+func (h layerInfo) filePath(field string) string {
+	switch {
+	case h.Ref.Scope != fleet.ScopeRole:
+		return field
+	case h.Ref.Role == fleet.ControlPlane:
+		return "controlPlanes." + field
+	}
+	return "workers." + field
+}
+
+// fileNote returns the note about what the current tab changes.
+func (h layerInfo) fileNote() page.FileNote {
+	switch h.Tab {
+	case "":
+		return h.Files.ListNote(h.Ref.Owner, h.filePath("patches"))
+	case "/variables":
+		return h.Files.ListNote(h.Ref.Owner, h.filePath("variables"))
+	case "/settings":
+		return h.Files.Note(h.Ref.Owner, "")
+	}
+	return ""
 }
 
 func (h layerInfo) pageURL(path string) string { return page.LayerURL(h.Ref, path, nil) }

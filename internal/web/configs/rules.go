@@ -92,6 +92,7 @@ func formValues(r *http.Request) url.Values {
 
 type ruleData struct {
 	Rule     ruleRow
+	Files    page.FileParts
 	Clusters []page.Option
 	Draft    ruleDraft
 }
@@ -119,6 +120,9 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 	}
 	d := ruleData{Draft: parseRuleDraft(form, servers)}
 	d.Draft.ID = v.ID
+	if d.Files, err = s.Store.FileParts(ctx, v.ID); err != nil {
+		return page.View{}, err
+	}
 
 	for _, row := range rows {
 		if row.ID == v.ID {

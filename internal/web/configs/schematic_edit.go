@@ -32,6 +32,7 @@ type schematicEditData struct {
 	Extensions    []extensionOption
 	Overlays      []page.Option
 	FactoryError  string // why the list could not be fetched
+	Files         page.FileParts
 }
 
 // extensionOption is an extension that the factory offers, or a selected extension that it lacks.
@@ -54,6 +55,9 @@ func (s *Site) LoadEditSchematicPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := schematicEditData{ID: v.ID, Name: v.Name, YAML: v.YAML}
+	if d.Files, err = s.Store.FileParts(r.Context(), v.ID); err != nil {
+		return page.View{}, err
+	}
 	if id, err := s.Manager.Factory.SchematicID(v.YAML); err == nil {
 		d.BaseFactoryID = id
 	}

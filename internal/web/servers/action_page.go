@@ -32,6 +32,7 @@ type actionData struct {
 	Losses          []string        // if set, the server's name must be typed
 	Problem         string          // why the action is impossible; the page then has no form
 	Command         page.Command
+	FileNote        page.FileNote
 }
 
 func (s *Site) loadActionTarget(r *http.Request) (t actionTarget, err error) {

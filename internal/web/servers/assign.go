@@ -24,6 +24,7 @@ type assignForm struct {
 	actionTarget
 	Patch                         string // the server's own patch, redacted
 	Clusters, Configs, Schematics []page.Option
+	Files                         page.FileParts
 }
 
 func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
@@ -38,6 +39,7 @@ func (s *Site) loadAssignPage(r *http.Request) (page.View, error) {
 		Steps:    []string{"Its machine config is made and checked. If it has an error, nothing is saved.", "The next install uses this assignment."},
 		Refusals: []string{"An unknown disk is refused, and so is a rule that chooses no disk or several."},
 		Command:  f.command(),
+		FileNote: f.Files.Note(f.ID, ""),
 	}
 	if f.Assignment.Assigned() {
 		d.Title = "Change the assignment of " + f.Name
@@ -67,6 +69,9 @@ func (s *Site) loadAssignForm(r *http.Request) (f assignForm, err error) {
 		return f, err
 	}
 	if f.Schematics, err = s.SchematicOptions(ctx, inherited); err != nil {
+		return f, err
+	}
+	if f.Files, err = s.Store.FileParts(ctx, f.ID); err != nil {
 		return f, err
 	}
 

@@ -32,6 +32,7 @@ type serverConfigData struct {
 	Running      *runningComparison     // nil if the node was not queried
 	Unapplied    []fleet.Server         // holds the server if its node does not run the saved settings yet
 	Upgrades     []fleet.PendingUpgrade // unless the header shows it
+	Files        page.FileParts
 }
 
 // configSource is a patch or other origin of config lines.
@@ -168,6 +169,9 @@ func (s *Site) loadOwnLayer(ctx context.Context, d *serverConfigData) (err error
 		return err
 	}
 	if _, err = s.Manager.RedactContents(ctx, &d.OwnLayer.Contents, &d.Draft); err != nil {
+		return err
+	}
+	if d.Files, err = s.Store.FileParts(ctx, d.Server.ID); err != nil {
 		return err
 	}
 	d.Blame, err = s.Manager.Blame(ctx, ref)

@@ -32,6 +32,7 @@ type accountRow struct {
 	User            string // Robot webservice user; "" for the Cloud
 	Checked, Synced time.Time
 	Budgets         []budgetRow
+	FileNote        page.FileNote
 }
 
 // budgetRow is the rate limit of one group of provider API calls.
@@ -58,12 +59,18 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
+	files, err := s.Store.FilePartsOfKind(r.Context(), "Account")
+	if err != nil {
+		return page.View{}, err
+	}
+
 	d := accountsData{Key: records.PublicSSHKey(s.RescueKey)}
 	for _, a := range all {
 		row, err := s.loadAccountRow(r.Context(), a)
 		if err != nil {
 			return page.View{}, err
 		}
+		row.FileNote = page.FileParts(files).Note(a.ID, "")
 		d.Rows = append(d.Rows, row)
 	}
 

@@ -13,12 +13,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
+type notifiersData struct {
+	All   []fleet.Notifier
+	Files page.FileParts
+}
+
 func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 	all, err := s.Store.Notifiers(r.Context())
+	if err != nil {
+		return page.View{}, err
+	}
+	d := notifiersData{All: all}
+	d.Files, err = s.Store.FilePartsOfKind(r.Context(), "Notifier")
 	return page.View{
 		Title: "Alert channels", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
-		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(all) },
-		Parts: []page.Part{page.NewPart("notifiers", all, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
+		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(d) },
+		Parts: []page.Part{page.NewPart("notifiers", d, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "notifiers", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
 			for _, n := range all {

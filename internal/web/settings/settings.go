@@ -8,6 +8,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -60,6 +61,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 			{Label: "Create an API token", CLI: "token create NAME", API: `POST /api/v1/tokens {"name": "NAME"}`},
 			{Label: "Create one that expires", CLI: "token create NAME --expires 90d", API: `POST /api/v1/tokens {"name": "NAME", "expiresAt": "2030-01-31T00:00:00Z"}`},
 			{Label: "Revoke an API token", CLI: "token delete NAME", API: "DELETE /api/v1/tokens/NAME"},
+			{Label: "Export the fleet", CLI: "export", API: "POST /api/v1/fleet/export {}"},
 			{Label: "List what happened", CLI: "event list", API: "GET /api/v1/events"},
 		},
 	}
@@ -72,6 +74,16 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		v.ReloadOn = nil
 	}
 	return v, nil
+}
+
+// DownloadFleet sends the export without secrets.
+func (s *Site) DownloadFleet(w http.ResponseWriter, r *http.Request) error {
+	export, err := s.Manager.Export(r.Context(), access.Actor(r.Context()), client.ExportRequest{})
+	if err != nil {
+		return err
+	}
+	page.ServeDownload(w, "application/yaml", "fleet.yaml", []byte(export.Fleet))
+	return nil
 }
 
 func tokenSheet(rows []tokenRow) page.Sheet {
