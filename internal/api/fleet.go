@@ -52,6 +52,7 @@ func (a *api) applyFiles(ctx context.Context, in *body[client.FleetFiles]) (*bod
 func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
 	out := p.FleetPlan
 	out.Configs = toPlan(p.MachineConfigs)
+	out.Refusals, out.Warnings = convertSliceOrNil(out.Refusals, redactFileProblem), convertSliceOrNil(out.Warnings, redactFileProblem)
 	if out.Changes == nil {
 		out.Changes = []client.RecordChange{}
 	}
@@ -59,6 +60,11 @@ func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
 }
 
 func toFileProblem(p fleetfile.Problem) client.FileProblem {
-	err := patternRedactor.Error(p.Err)
-	return client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: err.Error(), Hint: fleet.HintOf(err)}
+	return redactFileProblem(client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: p.Err.Error(), Hint: fleet.HintOf(p.Err)})
+}
+
+// redactFileProblem removes what looks like a secret, as for every error.
+func redactFileProblem(p client.FileProblem) client.FileProblem {
+	p.Message, p.Hint = patternRedactor.String(p.Message), patternRedactor.String(p.Hint)
+	return p
 }

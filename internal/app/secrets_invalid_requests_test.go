@@ -1,7 +1,10 @@
 package app_test
 
 import (
+	"strconv"
 	"strings"
+
+	"filippo.io/age"
 
 	"github.com/talos-manager/talos-manager/client"
 )
@@ -41,11 +44,46 @@ func (l *lab) sendInvalidRequests() {
 		l.rawRequest("POST", "/api/v1/plan", client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: client.LayerRef{Scope: "cluster", Owner: "prod"}, ConfigContents: configWithPatch(text)}}})
 		l.assertRejected(why, "PATCH", "/api/v1/servers/metal-cp-1/assignment", client.AssignmentChange{Patch: &text})
 		l.assertRejected(why, "POST", "/api/v1/configs", client.NewConfig{Name: "mistake", ConfigContents: configWithPatch(text)})
+		l.sendInvalidFile(why, "kind: Server\nname: worker-1\ncluster: prod\nrole: worker\npatches: [{name: mistake, patch: "+strconv.Quote(text)+"}]\n")
 	}
 
 	l.sendMalformedRequests(secretValue)
 	l.sendWrongCredentials(secretValue)
 	l.sendDryRuns()
+	l.sendFleetFiles(secretValue)
+}
+
+func (l *lab) sendInvalidFile(why, text string) {
+	l.Helper()
+	files := client.FleetFiles{Files: []client.File{{Name: "mistake.yaml", Text: text}}}
+	l.rawRequest("POST", "/api/v1/fleet/plan", files)
+	l.assertRejected(why, "POST", "/api/v1/fleet/apply", files)
+}
+
+// sendFleetFiles exports the fleet, plans a copy of a config, and sends files with a secret in each place that takes one.
+func (l *lab) sendFleetFiles(secretValue string) {
+	l.Helper()
+	identity, err := age.GenerateX25519Identity()
+	l.must(err)
+	e, err := l.Export(l.Context(), client.ExportRequest{Recipients: []string{identity.Recipient().String()}})
+	l.must(err)
+	l.output.add("the export", e.Fleet+e.Secrets+strings.Join(e.Notes, "\n"))
+	changed := strings.ReplaceAll(e.Fleet, "name: base\n", "name: copy\n")
+	l.rawRequest("POST", "/api/v1/fleet/plan", client.FleetFiles{Files: []client.File{{Name: "fleet.yaml", Text: changed}}})
+
+	for _, text := range []string{
+		"{kind: Account, name: x, provider: hetzner_cloud, token: SECRET}",
+		"{kind: Account, name: x, provider: hetzner_cloud, token: [SECRET]}",
+		"{kind: Account, name: x, provider: hetzner_cloud, tokn: SECRET}",
+		"{kind: Cluster, name: x, endpoint: 'https://203.0.113.5:6443', secrets: 'cluster: {id: [SECRET]}'}",
+		"{kind: Cluster, name: x, endpoint: 'ftp://u:SECRET@203.0.113.5:6443'}",
+		"{kind: Config, name: x, variables: {hostname: SECRET}}",
+		"{kind: Notifier, name: x, via: slack, address: SECRET}",
+		"{kind: Secrets, name: x, values: {a: \"SECRET}}",
+	} {
+		l.sendInvalidFile(text, strings.ReplaceAll(text, "SECRET", secretValue))
+	}
+	l.assertRejected("a map instead of a file", "POST", "/api/v1/fleet/apply", `{"files": [{"name": "x", "text": {"token": "`+secretValue+`"}}]}`)
 }
 
 func configWithPatch(text string) client.ConfigContents {

@@ -160,7 +160,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		approved := in.request
 		approved.Fingerprint = plan.Fingerprint
 		saved, applyErr := c.ApplyFiles(ctx, approved)
-		if e, ok := errors.AsType[*client.Error](applyErr); !ok || e.Kind != client.Conflict || confirmed && attempt == maxUnattendedPlans {
+		if e, ok := errors.AsType[*client.Error](applyErr); !ok || e.Kind != client.Conflict {
 			return saved, applyErr
 		}
 
@@ -169,6 +169,9 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		}
 		if plan.Fingerprint == approved.Fingerprint && len(plan.Refusals) == 0 { // another kind of conflict
 			return plan, applyErr
+		}
+		if confirmed && attempt == maxUnattendedPlans {
+			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet changed after each of %d plans", attempt).WithHint("try again")
 		}
 		if more := addedRemovals(first, plan); confirmed && len(more) > 0 {
 			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet has changed, and the new plan also removes %s", summarizeNames(more)).
@@ -239,7 +242,9 @@ func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan
 	if len(plan.Changes) > 0 {
 		p.notef("saved %s", formatCount(len(plan.Changes), "change"))
 		p.printOutdatedClusters(ctx, c, plan.Configs)
-		p.printPendingUpgrades(plan.Configs.Upgrades)
+		for _, u := range plan.Configs.Upgrades {
+			p.noteWrapped(fmt.Sprintf("to bring the new image to %s: %s", formatCount(len(u.Servers), "node"), u.Command))
+		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}
 	if p.output == "table" {
@@ -250,7 +255,7 @@ func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan
 
 // printOutdatedClusters names the command for each cluster whose nodes differ from the saved settings.
 func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, plan client.Plan) {
-	changed := changedNodes(plan)
+	changed, _ := changedNodes(plan)
 	if len(changed) == 0 {
 		return
 	}

@@ -34,12 +34,14 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 		fmt.Fprintln(p.out)
 	}
 	p.printConfigEffects(plan.Configs)
+	if len(plan.Refusals) > 0 { // the plan is incomplete, so a list of the rest or a sum would mislead
+		p.printFileWarnings(plan.Warnings)
+		writeFileProblems(p.out, "", plan.Refusals)
+		return
+	}
 	writeKeptRecords(p.out, plan.NotInFiles)
 	p.printFileWarnings(plan.Warnings)
-	writeFileProblems(p.out, "", plan.Refusals)
-	if len(plan.Refusals) == 0 {
-		p.noteWrapped(formatFleetPlanSummary(plan))
-	}
+	p.noteWrapped(formatFleetPlanSummary(plan))
 }
 
 // groupBy groups items by key, in the order of their first appearance.
@@ -97,8 +99,8 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 	}
 }
 
-// formatFieldChange returns a line for the field, and those of a diff if its values are long. A new record gets no diff, because
-// its file has the text.
+// formatFieldChange returns a line for the field, and those of a diff if its values are long. Long values of a new record are
+// left out, because its file has them.
 func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 	before, after := strings.TrimSuffix(f.Old, "\n"), strings.TrimSuffix(f.New, "\n")
 	title, value := "~ "+f.Path+":", before+" -> "+after
@@ -114,7 +116,7 @@ func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 		return []string{title + " (secret)"}
 	case !strings.Contains(value, "\n") && (before == "" || after == "" || len("    "+title+" "+value) <= maxTextWidth):
 		return []string{title + " " + value}
-	case newRecord:
+	case newRecord && strings.Count(after, "\n") >= maxPlanItems:
 		return []string{fmt.Sprintf("%s (%d lines)", title, strings.Count(after, "\n")+1)}
 	}
 	lines := diff.Lines(before, after)
@@ -127,11 +129,13 @@ func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 // printConfigEffects prints how existing machine configs change. A new server's whole config would hide the rest of the plan.
 func (p *program) printConfigEffects(plan client.Plan) {
 	groups := slices.DeleteFunc(slices.Clone(plan.Groups), func(g client.PlanGroup) bool { return g.From == "nothing" })
+	rank := map[bool]int{true: 0, false: 1} // reboots come first, so that they are not cut
+	slices.SortStableFunc(groups, func(a, b client.PlanGroup) int { return rank[needsReboot(a)] - rank[needsReboot(b)] })
 	shown := min(len(groups), maxPlanItems)
 	if shown > 0 {
 		fmt.Fprintln(p.out, "Machine configs:")
 	}
-	p.printPlanDetails(client.Plan{Groups: groups[:shown], Upgrades: plan.Upgrades, Warnings: plan.Warnings[:min(len(plan.Warnings), maxPlanItems)]})
+	p.printPlanDetails(client.Plan{Groups: groups[:shown], Warnings: plan.Warnings[:min(len(plan.Warnings), maxPlanItems)]})
 
 	var rest []client.PlanServer
 	for _, g := range groups[shown:] {
@@ -141,15 +145,23 @@ func (p *program) printConfigEffects(plan client.Plan) {
 		fmt.Fprintln(p.out)
 		writeIndented(p.out, "", summarizePlanServers(rest)+": other changes; -o yaml shows them")
 	}
-	if shown+len(plan.Upgrades) > 0 {
+	if shown > 0 {
 		fmt.Fprintln(p.out)
 	}
+	for _, u := range plan.Upgrades {
+		writeIndented(p.out, "", formatPendingUpgrade(u))
+		fmt.Fprintln(p.out)
+	}
+}
+
+func needsReboot(g client.PlanGroup) bool {
+	return g.Verdict != nil && (g.Verdict.Reboots || g.Verdict.Pending)
 }
 
 func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
 	for _, section := range groupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
 		if section[0].Prunable {
-			fmt.Fprintln(w, "No longer in the files; --prune would remove:")
+			fmt.Fprintln(w, "No longer in the files, and kept unless you add --prune:")
 		} else {
 			fmt.Fprintln(w, "Not in the files, and left alone:")
 		}
@@ -207,21 +219,27 @@ func formatFleetPlanSummary(plan client.FleetPlan) string {
 	}
 
 	text := fmt.Sprintf("%s, %d unchanged", strings.Join(parts, ", "), plan.Unchanged)
-	if nodes := len(changedNodes(plan.Configs)); nodes > 0 {
-		text += fmt.Sprintf("; %s will differ, %d would reboot", formatCount(nodes, "node"), plan.Configs.Reboots)
+	if nodes, reboots := changedNodes(plan.Configs); len(nodes) > 0 {
+		text += fmt.Sprintf("; affects %s, %d with a reboot", formatCount(len(nodes), "node"), reboots)
 	}
 	return text
 }
 
-// changedNodes returns the IDs of the running nodes whose machine configs change.
-func changedNodes(plan client.Plan) map[string]bool {
-	ids := map[string]bool{}
+// changedNodes returns the IDs of the running nodes that can get a new machine config, and how many of them would reboot.
+func changedNodes(plan client.Plan) (ids map[string]bool, reboots int) {
+	ids = map[string]bool{}
 	for _, g := range plan.Groups {
+		if g.Verdict == nil || g.Verdict.Refused != "" { // a first config, or one for the next install
+			continue
+		}
 		for _, s := range g.Servers {
-			if s.Node && g.From != "nothing" {
+			if s.Node {
 				ids[s.ID] = true
+			}
+			if s.Node && needsReboot(g) {
+				reboots++
 			}
 		}
 	}
-	return ids
+	return ids, reboots
 }

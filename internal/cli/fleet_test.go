@@ -49,9 +49,11 @@ func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 		plan.NotInFiles = append(plan.NotInFiles, client.KeptRecord{Kind: "Server", Name: "other-" + name, Prunable: i%2 == 0})
 		plan.Configs.Groups = append(plan.Configs.Groups, client.PlanGroup{
 			Servers: []client.PlanServer{{Ref: client.Ref{ID: name, Name: name}, Node: i%2 == 0}},
-			From:    []string{"records", "nothing"}[i%2], ConfigDiff: client.ConfigDiff{Text: []string{"~ a change\n", "+ a whole config\n"}[i%2]},
+			From:    []string{"records", "nothing"}[i%2], ConfigDiff: client.ConfigDiff{Text: []string{"~ a change\n", "+ a whole config\n"}[i%2], Verdict: &client.Verdict{}},
 		})
 	}
+	plan.Configs.Groups[998].Verdict.Reboots = true
+	plan.Configs.Groups[0].Verdict.Refused = "it is for the next install"
 	for i := range 30 {
 		plan.Changes = append(plan.Changes, client.RecordChange{Op: "remove", Kind: "Rule", Name: fmt.Sprint("rule-", i)})
 	}
@@ -63,8 +65,8 @@ func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 	text := out.String()
 	for _, want := range []string{
 		"+ Server new-worker-0 (fleet.yaml:1)\n    + privateIP: 10.0.0.0\n", "and 980 more\n    in privateIP; -o yaml",
-		"and 990 more\n    ~ config: a -> b\n", "rule-15,", "rule-29\n", "and 461 more lines", "and 484 more:\n  other changes",
-		"--prune would remove:\n  Server other-worker-0,", "1000 to create, 1001 to change, 30 to remove, 0 unchanged; 500 nodes",
+		"and 990 more\n    ~ config: a -> b\n", "Machine configs:\nworker-998:", "rule-15,", "rule-29\n", "and 461 more lines", "and 484 more:\n  other changes",
+		"add --prune:\n  Server other-worker-0,", "1000 to create, 1001 to change, 30 to remove, 0 unchanged; affects 499 nodes, 1\nwith a reboot",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing", want)
