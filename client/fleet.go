@@ -40,7 +40,7 @@ type RecordChange struct {
 	Name   string        `json:"name"`
 	File   string        `json:"file,omitempty"`
 	Line   int           `json:"line,omitempty"`
-	Fields []FieldChange `json:"fields,omitempty" doc:"the fields that differ; absent if the record is removed"`
+	Fields []FieldChange `json:"fields,omitempty" doc:"the fields that differ; absent if the record is removed, or the plan has refusals"`
 }
 
 // FieldChange is the difference in one field of a document.
