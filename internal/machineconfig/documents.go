@@ -2,7 +2,6 @@ package machineconfig
 
 import (
 	"errors"
-	"reflect"
 	"slices"
 
 	coreconfig "github.com/siderolabs/talos/pkg/machinery/config"
@@ -10,6 +9,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // documents holds the documents of a config under construction. It patches like the library's configpatcher, but copies on
@@ -17,6 +18,8 @@ import (
 type documents struct {
 	list []document
 	memo *encodeMemo // nil if the documents may still change after encoding
+
+	unchecked bool // see Input.SkipValidation
 }
 
 type document struct {
@@ -53,66 +56,9 @@ func documentName(d config.Document) (name string, named bool) {
 // mutableAt returns document i for writing. It copies a shared document first.
 func (d *documents) mutableAt(i int) config.Document {
 	if d.list[i].shared != nil {
-		d.list[i] = document{Document: cloneDocument(d.list[i].Document)}
+		d.list[i] = document{Document: parse.Clone(d.list[i].Document)}
 	}
 	return d.list[i].Document
-}
-
-// cloneDocument returns a deep copy of d. The library's Clone of a v1alpha1 document shares the endpoint and other fields, so a
-// merge would modify the configs of all servers.
-func cloneDocument(d config.Document) config.Document {
-	old, ok := d.(*v1alpha1.Config)
-	if !ok {
-		return d.Clone()
-	}
-	clone := *old
-	deepCopyInPlace(reflect.ValueOf(&clone).Elem())
-	return &clone
-}
-
-// deepCopyInPlace replaces everything that v refers to with a copy.
-func deepCopyInPlace(v reflect.Value) {
-	switch v.Kind() {
-	case reflect.Pointer, reflect.Interface:
-		if v.IsNil() {
-			return
-		}
-		clone := reflect.New(v.Elem().Type())
-		clone.Elem().Set(v.Elem())
-		deepCopyInPlace(clone.Elem())
-		if v.Kind() == reflect.Interface {
-			clone = clone.Elem()
-		}
-		v.Set(clone)
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if f := v.Field(i); f.CanSet() {
-				deepCopyInPlace(f)
-			}
-		}
-	case reflect.Slice:
-		if v.IsNil() {
-			return
-		}
-		clone := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
-		reflect.Copy(clone, v)
-		for i := 0; i < clone.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			deepCopyInPlace(clone.Index(i))
-		}
-		v.Set(clone)
-	case reflect.Map:
-		if v.IsNil() {
-			return
-		}
-		clone := reflect.MakeMapWithSize(v.Type(), v.Len())
-		for key, value := range v.Seq2() {
-			item := reflect.New(v.Type().Elem()).Elem()
-			item.Set(value)
-			deepCopyInPlace(item)
-			clone.SetMapIndex(key, item)
-		}
-		v.Set(clone)
-	}
 }
 
 // mutableDocument returns the first document of type D for writing, or the zero value.
@@ -149,7 +95,7 @@ func (d *documents) merge(patch []config.Document) error {
 		switch {
 		case i < 0 && deletes:
 		case i < 0:
-			d.list = append(d.list, document{Document: cloneDocument(doc)})
+			d.list = append(d.list, document{Document: parse.Clone(doc)})
 		case deletes:
 			err := deletion.ApplyTo(d.mutableAt(i))
 			if errors.Is(err, configloader.ErrZeroedDocument) {
@@ -159,7 +105,7 @@ func (d *documents) merge(patch []config.Document) error {
 			}
 		default:
 			// Copy the patch: merging adopts its pointers, and later patches write through them.
-			if err := mergeInto(d.mutableAt(i), cloneDocument(doc)); err != nil {
+			if err := mergeInto(d.mutableAt(i), parse.Clone(doc)); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,9 @@
 package machineconfig
 
 import (
+	"net/netip"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
@@ -9,6 +11,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
@@ -47,8 +50,52 @@ func TestACopyOfADocumentSharesNothing(t *testing.T) {
 	}
 	for _, d := range all {
 		populate(reflect.ValueOf(d))
-		for _, path := range sharedPaths(reflect.ValueOf(d), reflect.ValueOf(cloneDocument(d)), d.Kind()) {
+		for _, path := range sharedPaths(reflect.ValueOf(d), reflect.ValueOf(parse.Clone(d)), d.Kind()) {
 			t.Error(path)
+		}
+	}
+}
+
+func TestTwoLoadsOfAConfigShareNothing(t *testing.T) {
+	t.Parallel()
+	for _, talos := range []string{"v1.13.9", "v1.14.1"} {
+		text, err := Render(newInput(t, talos, "v1.36.3", fleet.ControlPlane, Patch{"pod", "machine: {pods: [{metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}]}"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var earlier []config.Document
+		for range 3 {
+			c, err := loadConfig(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, d := range earlier {
+				for _, path := range sharedPaths(reflect.ValueOf(d), reflect.ValueOf(c.Documents()[i]), d.Kind()) {
+					t.Error(talos, path)
+				}
+			}
+			earlier = c.Documents()
+			if _, same, err := WithEndpoint(text, "https://other.example.com"); err != nil || same {
+				t.Errorf("%s: the config has the other endpoint already: %t, %v", talos, same, err)
+			}
+		}
+	}
+}
+
+func TestAValueThatTalosCannotCopyIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"{since: 2026-01-01}", "{80: http}"} {
+		patch := "machine:\n  pods:\n    - metadata:\n        annotations: " + value + "\n"
+		in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"pod", patch})
+		if _, err := Render(in); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "line 4") {
+			t.Errorf("a patch with %s: %v", value, err)
+		}
+		in.SkipValidation = true
+		if _, err := Render(in); err != nil {
+			t.Errorf("a backup of a saved patch with %s: %v", value, err)
+		}
+		if _, err := Redact([]byte("version: v1alpha1\n" + patch)); fleet.KindOf(err) != fleet.Invalid {
+			t.Errorf("a node's config with %s: %v", value, err)
 		}
 	}
 }
@@ -80,6 +127,9 @@ func populate(v reflect.Value) {
 
 // sharedPaths returns the paths at which a and b refer to the same memory.
 func sharedPaths(a, b reflect.Value, path string) (all []string) {
+	if a.Kind() == reflect.Slice && a.Cap() == 0 || a.Type() == reflect.TypeFor[netip.Addr]() { // neither can be written to
+		return nil
+	}
 	switch a.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		if !a.IsNil() && a.Pointer() == b.Pointer() && a.Type().Elem().Size() > 0 {
@@ -87,7 +137,7 @@ func sharedPaths(a, b reflect.Value, path string) (all []string) {
 		}
 	}
 	switch a.Kind() {
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		if !a.IsNil() {
 			return sharedPaths(a.Elem(), b.Elem(), path)
 		}

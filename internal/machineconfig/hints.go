@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // hintForError returns a fix for the library's error text, or "" if none is known. These errors typically come from patches
@@ -21,7 +23,7 @@ func hintForError(text string, contract *config.VersionContract) string {
 	switch {
 	case has(errNull.Error()):
 		return "leave it out, or give it a value"
-	case has(errNotJSON.Error()):
+	case has(parse.ErrNotJSON.Error()):
 		return "write it in quotes"
 	case has("can't be overridden"):
 		return "leave it out: Talos sets it itself"

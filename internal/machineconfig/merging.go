@@ -14,20 +14,6 @@ import (
 // settings, that already has a value.
 var errNull = errors.New("null cannot take the place of what the config has there")
 
-// errNotJSON reports a YAML value without a JSON equivalent in a free-form section. The library panics when it copies such a section.
-var errNotJSON = errors.New("a date, or a key that is not a string, cannot be used here")
-
-// recoverCopyPanic turns the library's deep copy panic into errNotJSON. It must be deferred.
-func recoverCopyPanic(err *error) {
-	switch r := recover(); {
-	case r == nil:
-	case strings.HasPrefix(fmt.Sprint(r), "cannot deep copy "):
-		*err = errNotJSON
-	default:
-		panic(r)
-	}
-}
-
 func runMergeSafely(do func() error) (err error) {
 	defer func() {
 		if recover() != nil {

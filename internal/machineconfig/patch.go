@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // parsedPatch is a patch parsed as far as possible without a server's variables. It is shared and must not be modified.
@@ -151,13 +152,15 @@ func loadExpandedPatch(nodes []*yaml.Node, text func() (string, error)) (*expand
 	return expanded, nil
 }
 
-func (p *expandedPatch) apply(d *documents) (err error) {
-	defer recoverCopyPanic(&err)
+func (p *expandedPatch) apply(d *documents) error {
 	if p.ops != nil {
 		return d.applyJSONPatch(p.ops)
 	}
 	if len(p.merge) == 0 {
 		return nil
+	}
+	if err := parse.CheckCopyable(p.merge); err != nil && !d.unchecked {
+		return err
 	}
 	return d.merge(p.merge)
 }

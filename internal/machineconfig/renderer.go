@@ -172,7 +172,7 @@ func (rd *renderer) renderContext(ctx context.Context, in *Input, secretsHash Ke
 
 // baseDocuments returns a copy-on-write view of the generated config.
 func (r *rendering) baseDocuments() *documents {
-	d := &documents{list: make([]document, len(r.base.documents), len(r.base.documents)+8), memo: &r.base.memo}
+	d := &documents{list: make([]document, len(r.base.documents), len(r.base.documents)+8), memo: &r.base.memo, unchecked: r.in.SkipValidation}
 	for i, e := range r.base.documents {
 		d.list[i] = document{Document: e.document, shared: e}
 	}

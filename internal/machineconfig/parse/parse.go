@@ -5,7 +5,8 @@ package parse
 import (
 	"bytes"
 	"crypto/sha256"
-	"reflect"
+	"errors"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
@@ -19,27 +20,33 @@ const (
 	maxCachedSize = 128 << 10
 )
 
-// recent maps the SHA-256 of a text to its config.Provider.
+// recent maps the SHA-256 of a text to its config.Provider. Callers get only copies.
 var recent = lru.New(maxCached)
 
-// Config is like configloader.NewFromBytes. The result shares no memory with the results of other calls.
+// ErrNotJSON is the error for a free-form field, such as a static pod, with a value that makes Talos and its library panic.
+var ErrNotJSON = errors.New("a date, or a key that is not a string, cannot be used here")
+
+// Config is like configloader.NewFromBytes, but refuses a config that the library cannot copy. The result shares no memory with
+// the results of other calls.
 func Config(text []byte) (config.Provider, error) {
 	key := sha256.Sum256(text)
-	if cached, ok := recent.Get(key); ok {
-		return container.NewReadonly(bytes.Clone(text), cached.(config.Provider).Clone().Documents()...)
-	}
-	decoded, err := configloader.NewFromBytes(text)
-	if err == nil && len(text) <= maxCachedSize {
-		if c, ok := clone(decoded); ok {
-			recent.Add(key, c)
+	cached, ok := recent.Get(key)
+	if !ok {
+		decoded, err := configloader.NewFromBytes(text)
+		if err == nil {
+			err = CheckCopyable(decoded.Documents())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if cached = decoded; len(text) <= maxCachedSize {
+			recent.Add(key, cached)
 		}
 	}
-	return decoded, err
-}
 
-// clone returns a copy of c and reports whether it is exact. The library panics on some values in free-form fields, such as dates.
-func clone(c config.Provider) (copied config.Provider, ok bool) {
-	defer func() { _ = recover() }()
-	copied = c.Clone()
-	return copied, reflect.DeepEqual(copied.Documents(), c.Documents())
+	documents := slices.Clone(cached.(config.Provider).Documents())
+	for i, d := range documents {
+		documents[i] = Clone(d)
+	}
+	return container.NewReadonly(bytes.Clone(text), documents...)
 }

@@ -26,11 +26,3 @@ func TestCallersDoNotShareAConfig(t *testing.T) {
 		}
 	}
 }
-
-func TestAConfigThatTheLibraryCannotCopyIsDecoded(t *testing.T) {
-	for call := range 2 {
-		if _, err := Config([]byte("version: v1alpha1\nmachine: {pods: [{since: 2026-01-01, ports: {80: http}}]}\n")); err != nil {
-			t.Fatalf("call %d: %v", call, err)
-		}
-	}
-}
