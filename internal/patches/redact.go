@@ -80,14 +80,24 @@ func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
 	secrets := t.after.newSecretSet()
 	secrets.AddValues(t.secrets...)
 	t.after.addClusterSecrets(secrets, c)
-	for _, layer := range t.layers {
-		secrets.AddContents(t.before.contents(layer.scope, layer.owner))
-		secrets.AddContents(t.after.contents(layer.scope, layer.owner))
-	}
+	secrets.AddSet(t.changedLayerSecrets())
 	r := secrets.Redactor()
 	if t.redactors == nil {
 		t.redactors = map[string]*diff.Redactor{}
 	}
 	t.redactors[c.ID] = r
 	return r
+}
+
+// changedLayerSecrets returns the secrets of the layers that the trial changes. It parses each layer once, because files may change
+// thousands of layers in many clusters. The caller holds t.mu.
+func (t *Trial) changedLayerSecrets() *redact.SecretSet {
+	if t.layerSecrets == nil {
+		t.layerSecrets = t.after.newSecretSet()
+		for _, layer := range t.layers {
+			t.layerSecrets.AddContents(t.before.contents(layer.scope, layer.owner))
+			t.layerSecrets.AddContents(t.after.contents(layer.scope, layer.owner))
+		}
+	}
+	return t.layerSecrets
 }

@@ -38,9 +38,10 @@ type Trial struct {
 
 	secrets []string // more values to redact
 
-	mu          sync.Mutex
-	redactors   map[string]*diff.Redactor // by cluster ID
-	volumeCache map[string][]byte         // by server ID; see observedVolumes
+	mu           sync.Mutex
+	redactors    map[string]*diff.Redactor // by cluster ID
+	layerSecrets *redact.SecretSet         // see changedLayerSecrets
+	volumeCache  map[string][]byte         // by server ID; see observedVolumes
 }
 
 // trialServer is a server before and after the change. Both point to the same value if the server itself does not change.
@@ -55,7 +56,7 @@ func (ls *Layers) newTrial(snap *snapshot, subject string) *Trial {
 
 func (t *Trial) stageLayer(layer resolvedLayer, c fleet.Contents) {
 	t.after.stagedLayers[layer.key()] = c
-	t.layers = append(t.layers, layer)
+	t.layers, t.layerSecrets = append(t.layers, layer), nil
 }
 
 func (t *Trial) stageClusterRecord(c fleet.Cluster) { t.after.stagedClusters[c.ID] = c }

@@ -54,6 +54,9 @@ func (s *SecretSet) AddValues(values ...string) {
 	}
 }
 
+// AddSet adds the secrets that another set has found.
+func (s *SecretSet) AddSet(other *SecretSet) { s.found = append(s.found, other.found...) }
+
 // AddContents adds the secrets in a layer's patches and variables.
 func (s *SecretSet) AddContents(c fleet.Contents) {
 	for _, p := range c.Patches {
