@@ -185,7 +185,7 @@ func (a *applier) changeIdentity(ctx context.Context, c fleet.Cluster, doc fleet
 	}
 	if strings.TrimSuffix(doc.Endpoint, "/") != strings.TrimSuffix(c.Endpoint, "/") {
 		hint = fmt.Sprintf("write %s, or move the nodes first: %s", c.Endpoint, fleet.Command("cluster endpoint", c.Name, doc.Endpoint))
-		c.Endpoint, path = doc.Endpoint, "endpoint"
+		c.Endpoint, c.Issuer, path = doc.Endpoint, cmp.Or(doc.Issuer, c.Issuer), "endpoint"
 	}
 	if !fleetfile.SameYAML(fleetfile.YAML(bundle), fleetfile.YAML(c.Secrets)) {
 		c.Secrets, path, hint = []byte(bundle), "secrets", "its nodes have others. If its CAs were rotated, export again with --seal"

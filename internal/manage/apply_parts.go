@@ -89,9 +89,28 @@ func (a *applier) stageAbsent(ctx context.Context) {
 		a.after.parts[id] = inventory[id]
 		a.plan.NotInFiles = append(a.plan.NotInFiles, client.KeptRecord{Kind: doc.kind, Name: doc.name, Prunable: prunable})
 	}
+	a.pruneEmptiedAccounts(ctx)
 	slices.SortStableFunc(a.plan.NotInFiles, func(a, b client.KeptRecord) int {
 		return documentID{a.Kind, a.Name}.compare(documentID{b.Kind, b.Name})
 	})
+}
+
+// pruneEmptiedAccounts removes the manual accounts that lose their last server and have no document. They came from their servers.
+func (a *applier) pruneEmptiedAccounts(ctx context.Context) {
+	emptied := map[string]bool{}
+	for id, s := range a.before.servers {
+		if _, stays := a.after.servers[id]; !stays && s.Provider == fleet.Manual {
+			emptied[s.AccountID] = true
+		}
+	}
+	for _, s := range a.after.servers {
+		delete(emptied, s.AccountID)
+	}
+	for _, id := range slices.Sorted(maps.Keys(emptied)) {
+		if _, inFiles := a.sources[id]; !inFiles {
+			a.changed[id] = a.prune(ctx, documentID{kindAccount, a.before.accounts[id].Name}, id) == nil
+		}
+	}
 }
 
 // prune removes a record. The store refuses to remove one that is still in use.
@@ -162,7 +181,10 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 		}
 	}
 	for _, c := range a.after.Clusters {
-		if c.ConfigID == id || c.SchematicID == id || a.after.VSwitches[c.VSwitchID].AccountID == id || a.after.policies[c.ID].CanaryCluster == id {
+		_, inFiles := a.sources[c.ID]
+		_, wasInFiles := a.before.parts[c.ID][""]
+		waits := a.after.policies[c.ID].CanaryCluster == id && (inFiles || !wasInFiles) // not if both are pruned
+		if c.ConfigID == id || c.SchematicID == id || a.after.VSwitches[c.VSwitchID].AccountID == id || waits {
 			users = append(users, "cluster "+c.Name)
 		}
 	}

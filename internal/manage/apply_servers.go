@@ -176,6 +176,9 @@ func (a *applier) changeManualServer(f *serverFinder, old, wanted fleet.Server, 
 		return old, fleet.Errorf(fleet.Invalid, "server %s is in account %s and has the architecture %s, which cannot change", old.Name, account, old.Architecture).
 			WithHint("correct the file, or remove the server first: %s", fleet.Command("server remove", old.Ref()))
 	}
+	if !slices.Contains(f.names.names[old.ID], doc.Name) {
+		a.warn("name", fleet.Errorf(fleet.Invalid, "the server at %s keeps its name %s: files do not rename servers", old.Address(), old.Name))
+	}
 	if wanted.ProviderID == old.ProviderID && wanted.HostKey == old.HostKey {
 		return old, nil
 	}

@@ -182,12 +182,13 @@ func TestOnlyWhatFilesHadIsRemoved(t *testing.T) {
 	parts := "change Cluster prod: variables.zone patches.first gates.nodes"
 	l.assertPlan("without prune, only parts go", files(prodFile), parts)
 	l.assertPlan("with prune", pruning(prodFile),
-		"remove Schematic plain", "remove Config test", parts, "remove Cluster test", "remove Rule test", "remove Server db-2", "remove Server vm", "remove Notifier ops")
+		"remove Account manual", "remove Schematic plain", "remove Config test", parts, "remove Cluster test", "remove Rule test",
+		"remove Server db-2", "remove Server vm", "remove Notifier ops")
 	l.assertRefused("a config in use", pruning(prodFile[strings.Index(prodFile, "---"):]), "Config base was in f.yaml and cannot be pruned: it is used by cluster prod")
 
 	ok(l.ApplyFiles(ctx, "test", pruning(prodFile)))(t)
 	p := l.plan(pruning(prodFile))
-	const want = "[{Account manual  false} {Account robot  false} {Config clicked  false} {Cluster prod policy false} {Cluster prod patches.clicked false} {Cluster prod gates.etcd false}]"
+	const want = "[{Account robot  false} {Config clicked  false} {Cluster prod policy false} {Cluster prod patches.clicked false} {Cluster prod gates.etcd false}]"
 	if got := fmt.Sprint(p.NotInFiles); got != want || len(p.Changes) > 0 {
 		t.Errorf("what stays is %s, and the plan is %q", got, summarize(p))
 	}

@@ -19,8 +19,8 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 	upgrades := channel == fleet.PatchChannel || channel == fleet.MinorChannel
 
 	var change client.ClusterChange
-	path := ""
-	if form := machineconfig.ReleaseTag(doc.ConfigForm); form != "" && !sameMinor(form, old.ConfigFormVersion()) {
+	path, form := "", machineconfig.ReleaseTag(doc.ConfigForm)
+	if form != "" && !sameMinor(form, old.ConfigFormVersion()) {
 		change.ConfigForm, path = &form, "configForm"
 	}
 	if v := kubernetesVersion(doc.KubernetesVersion, old.NextKubernetes()); v != old.NextKubernetes() {
@@ -28,6 +28,9 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 	}
 	if v := a.talosVersion(ctx, doc.TalosVersion, old.NextTalos(), upgrades); v != old.NextTalos() {
 		change.TalosVersion, path = &v, "talosVersion"
+		if form != "" && old.BootstrappedAt.IsZero() { // or else the form would follow the version
+			change.ConfigForm = &form
+		}
 	}
 	if path == "" {
 		return old, nil

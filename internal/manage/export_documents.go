@@ -221,7 +221,9 @@ func (x *exporter) policy(p fleet.Policy) *client.Policy {
 		return nil
 	}
 	settings := PolicySettings(p)
-	settings.Soak, settings.CanaryCluster = durationText(p.Soak), x.Clusters[p.CanaryCluster].Name
+	settings.Soak = durationText(p.Soak)
+	// A deleted cluster stays as its ID, which an apply refuses. Left out, it would let the policy upgrade without a canary.
+	settings.CanaryCluster = cmp.Or(x.Clusters[p.CanaryCluster].Name, p.CanaryCluster)
 	return &settings
 }
 
@@ -288,7 +290,7 @@ func (x *exporter) server(s fleet.Server) fleetfile.Server {
 	}
 
 	doc.Address, doc.HostKey = s.ProviderID, s.HostKey
-	if s.SSHPort() == 22 {
+	if s.SSHPort() == 0 {
 		doc.Address = s.Address()
 	}
 	if account := x.accounts[s.AccountID].Name; account != fleet.ManualAccount {

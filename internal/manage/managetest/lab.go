@@ -45,7 +45,7 @@ type Lab struct {
 }
 
 // New returns a lab that is closed when the test ends.
-func New(t *testing.T) *Lab {
+func New(t testing.TB) *Lab {
 	t.Helper()
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: 60, Seed: 1},
@@ -58,13 +58,22 @@ func New(t *testing.T) *Lab {
 	t.Cleanup(sim.Close)
 	l := &Lab{Sim: sim, http: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: sim.Dial}}}
 	t.Cleanup(l.http.CloseIdleConnections)
-	factory, err := imagefactory.New(sim.FactoryURL(), l.http)
+	return l.Another(t, storetest.SQLite(t))
+}
+
+// Another returns a second manager on the same simulator.
+func (l *Lab) Another(t testing.TB, d storetest.Database) *Lab {
+	t.Helper()
+	factory, err := imagefactory.New(l.Sim.FactoryURL(), l.http)
 	if err != nil {
 		t.Fatal(err)
 	}
-	renderer := patches.NewRenderer(storetest.SQLite(t).Open(t), factory, 1<<24)
-	l.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: l, Factory: factory, Log: slog.New(slog.DiscardHandler), Now: time.Now, QuickSecrets: true}
-	return l
+	other := &Lab{Sim: l.Sim, http: l.http}
+	other.Manager = &manage.Manager{
+		Layers: patches.New(patches.NewRenderer(d.Open(t), factory, 1<<24)), Drivers: other, Factory: factory,
+		Log: slog.New(slog.DiscardHandler), Now: time.Now, QuickSecrets: true,
+	}
+	return other
 }
 
 // Driver implements manage.Drivers.
