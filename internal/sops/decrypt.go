@@ -75,7 +75,8 @@ func (d *document) errorf(line int, format string, args ...any) *fleet.Error {
 
 const restoreHint = "restore the file, and change it only with: sops edit FILE"
 
-func pipeHint() string {
+// PipeHint returns the command that hints suggest for the files that only sops can decrypt.
+func PipeHint() string {
 	return "sops decrypt FILE | " + fleet.Command("apply", "", "-f", "-").Command
 }
 
@@ -141,9 +142,9 @@ func decryptFile(docs []*document, keys func() ([]age.Identity, error)) error {
 func (d *document) decryptDataKey(keys func() ([]age.Identity, error)) (dataCipher, error) {
 	switch {
 	case len(d.meta.KeyGroups) > 0:
-		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for key groups, which only sops can combine").WithHint("%s", pipeHint())
+		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for key groups, which only sops can combine").WithHint("%s", PipeHint())
 	case len(d.meta.Age) == 0:
-		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for PGP or a key service, and for no age or SSH key").WithHint("%s", pipeHint())
+		return dataCipher{}, d.errorf(d.root.Line, "the file is encrypted for PGP or a key service, and for no age or SSH key").WithHint("%s", PipeHint())
 	}
 	identities, err := keys()
 	if err != nil {
@@ -160,7 +161,7 @@ func (d *document) decryptDataKey(keys func() ([]age.Identity, error)) (dataCiph
 		}
 	}
 	return dataCipher{}, d.errorf(d.root.Line, "found no secret key for the file's recipients: %s", fleet.JoinTruncated(recipients, 5)).
-		WithHint("set SOPS_AGE_KEY_FILE to the file with the key. Keys are also read from %s. For a key with a passphrase, plugin or command: %s", otherKeyPlaces, pipeHint())
+		WithHint("set SOPS_AGE_KEY_FILE to the file with the key. Keys are also read from %s. For a key with a passphrase, plugin or command: %s", otherKeyPlaces, PipeHint())
 }
 
 // decrypt replaces the document's text, and writes its values to mac.
@@ -173,6 +174,9 @@ func (d *document) decrypt(c dataCipher, mac io.Writer) (err error) {
 		if len(n.Content) > 0 || n == d.root {
 			paths = append(paths, joinPath(path))
 			return
+		}
+		if n.Kind == yaml.AliasNode && err == nil { // the MAC would cover its name instead of its value
+			err = d.errorf(n.Line, "the file was changed after it was encrypted: sops writes no aliases").WithHint(restoreHint)
 		}
 		if !ciphertextPattern.MatchString(n.Value) {
 			if !d.meta.MACOnlyEncrypted {
@@ -197,14 +201,14 @@ func (d *document) decrypt(c dataCipher, mac io.Writer) (err error) {
 	// A comment is bound to the mapping around it, which the parser does not tell reliably.
 	decryptComment := func(ciphertext string) string {
 		for _, path := range paths {
-			if v, ok := c.decrypt(ciphertext, path); ok {
+			if v, ok := c.decrypt(ciphertext, path); ok && v.kind == "comment" {
 				return v.text
 			}
 		}
 		return ""
 	}
 	if !d.removeMetadata() || !d.replaceCiphertexts(values, decryptComment) {
-		return d.errorf(d.root.Line, "the file is not laid out as sops writes it").WithHint("%s", pipeHint())
+		return d.errorf(d.root.Line, "the file is not laid out as sops writes it").WithHint("%s", PipeHint())
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func Keys(getenv func(string) string) (all []age.Identity, err error) {
 		identities, err := agekey.ParseIdentities(key)
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "%s has no usable key: %v", variable, err).
-				WithHint("correct it. For a key with a passphrase or plugin: %s", pipeHint())
+				WithHint("correct it. For a key with a passphrase or plugin: %s", PipeHint())
 		}
 		all = append(all, identities...)
 	}

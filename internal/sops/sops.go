@@ -124,5 +124,21 @@ func (c dataCipher) decrypt(ciphertext, additionalData string) (v value, ok bool
 		return value{}, false
 	}
 	text, err := c.aead.Open(nil, nonce, append(data, tag...), []byte(additionalData))
-	return value{string(text), match[4]}, err == nil
+	v = value{string(text), match[4]}
+	return v, err == nil && v.fitsKind()
+}
+
+var unquotedSyntax = map[string]*regexp.Regexp{
+	"int":     regexp.MustCompile(`^-?\d+$`),
+	"float":   regexp.MustCompile(`^([-\d.]+|[+-]Inf|NaN)$`),
+	"bool":    regexp.MustCompile(`^(?i:true|false)$`),
+	"time":    regexp.MustCompile(`^\d[\d:.TZ+-]+$`),
+	"comment": regexp.MustCompile(`^[^\r\n\x{85}\x{2028}\x{2029}]*$`),
+}
+
+// fitsKind reports whether the text can be of its kind. Nothing authenticates the kind, and a string under another kind would be
+// written without quotes, where it could add fields.
+func (v value) fitsKind() bool {
+	syntax, unquoted := unquotedSyntax[v.kind]
+	return !unquoted || syntax.MatchString(v.text)
 }

@@ -268,6 +268,8 @@ func TestErrorsNameTheLineAndNoValue(t *testing.T) {
 		{"time edited", edit(`lastmodified: (.)2`, "lastmodified: ${1}1"), "f.yaml:3: the file was changed", "sops edit"},
 		{"key renamed", edit("  b: ", "  c: "), "f.yaml:6: the encrypted value was changed or moved", "sops edit"},
 		{"nonce cut", edit("iv:....", "iv:"), "f.yaml:5: the encrypted value was changed or moved", "sops edit"},
+		{"type edited", edit("type:str", "type:int"), "f.yaml:5: the encrypted value was changed or moved", "sops edit"},
+		{"plain value replaced by an alias of its name", strings.NewReplacer("a: E", "a: &x E", "z: x", "z: *x").Replace(u.encrypt(t, plain+"z: x\n")), "f.yaml:7: the file was changed", "sops edit"},
 		{"metadata removed", edit("(?s)sops:.*", ""), "f.yaml:5: the value is encrypted, but", "sops edit"},
 		{"merge conflict", edit("  b: ", "\t<<<<<<< hunter2\n  b: "), "f.yaml:6: the encrypted document is not valid YAML", "sops edit"},
 		{"escaped ciphertext", edit("  b: E(.*)", `  b: "\x45$1"`), "f.yaml:3: the file is not laid out", "sops decrypt"},
@@ -293,6 +295,15 @@ func TestMACOnlyEncryptedAllowsEditsOfPlainValues(t *testing.T) {
 	}
 	if _, err := Decrypt("f.yaml", regexp.MustCompile("token: ENC.*").ReplaceAll([]byte(encrypted), []byte("token: other")), u.keys); err == nil {
 		t.Error("an encrypted value was replaced by a plain one")
+	}
+}
+
+func TestAValueCopiedIntoACommentAddsNoFields(t *testing.T) {
+	u := newUser(t)
+	text := u.encrypt(t, "values:\n  - \"a\\nadded: 1\"\n")
+	copied := strings.Replace(regexp.MustCompile(`ENC\[.*`).FindString(text), "type:str", "type:comment", 1)
+	if got := u.decrypt(t, "#"+copied+"\n"+text); len(load(t, got)[0]) != 1 {
+		t.Errorf("got:\n%s", got)
 	}
 }
 
