@@ -36,14 +36,23 @@ type Result struct {
 type importer struct {
 	Options
 	Result
-	fields map[*node]bool // the fields of every mapping that was looked into, and whether they were read
+	main      string          // the path of the tool's main file
+	files     map[string]file // read so far, by path
+	fields    map[*node]bool  // the fields of every mapping that get was called on, and whether they were read
+	envValues map[string]bool // taken from the environment
+}
+
+// file is the text of a file, decrypted if it was sealed by SOPS.
+type file struct {
+	text   string
+	sealed bool
 }
 
 func newImporter(o Options) *importer {
-	return &importer{Options: o, fields: map[*node]bool{}}
+	return &importer{Options: o, files: map[string]file{}, fields: map[*node]bool{}, envValues: map[string]bool{}}
 }
 
-// finish reports the fields that nobody read, moves patches with secrets to the Secrets document, and returns the result.
+// finish reports the unread fields, moves patches with secrets to the Secrets document, and returns the result.
 func (im *importer) finish() Result {
 	for field, read := range im.fields {
 		if !read {
@@ -69,19 +78,21 @@ func errorAt(at fleetfile.Position, format string, args ...any) error {
 	return fleetfile.Problems{{At: at, Err: fleet.Errorf(fleet.Invalid, format, args...)}}
 }
 
-// mainFile returns path if it is a file, or else the first of names that the folder has.
-func mainFile(path string, names ...string) (string, error) {
+// findMain sets the main file: path if it is a file, or else the first of names that the folder has.
+func (im *importer) findMain(path string, names ...string) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return "", fleet.Errorf(fleet.Invalid, "%w", err)
+		return fleet.Errorf(fleet.Invalid, "%w", err)
 	}
-	if !info.IsDir() {
-		return path, nil
+	im.main = path
+	if info.IsDir() {
+		found := existing(path, names...)
+		if len(found) == 0 {
+			return fleet.Errorf(fleet.Invalid, "the folder %s has no %s", path, strings.Join(names, " or ")).WithHint("name the file itself")
+		}
+		im.main = found[0]
 	}
-	if found := existing(path, names...); len(found) > 0 {
-		return found[0], nil
-	}
-	return "", fleet.Errorf(fleet.Invalid, "the folder %s has no %s", path, strings.Join(names, " or ")).WithHint("name the file itself")
+	return nil
 }
 
 // existing returns the paths of the named files that folder has.
@@ -94,22 +105,38 @@ func existing(folder string, names ...string) (paths []string) {
 	return paths
 }
 
-// beside resolves a path that file mentions.
-func beside(file, path string) string {
+// resolve resolves a path that the main file mentions.
+func (im *importer) resolve(path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(filepath.Dir(file), path)
+	return filepath.Join(filepath.Dir(im.main), path)
 }
 
-// read returns a file as UTF-8, decrypted if it was sealed by SOPS.
-func (im *importer) read(path string) (text string, sealed bool, err error) {
+// read returns a file, and reports it if it is outside the folder of the main file.
+func (im *importer) read(path string) (file, error) {
+	if f, ok := im.files[path]; ok {
+		return f, nil
+	}
 	raw, err := readText(path)
 	if err != nil {
-		return "", false, err
+		return file{}, err
 	}
+	if below, _ := filepath.Rel(realPath(filepath.Dir(im.main)), realPath(path)); path != im.main && !filepath.IsLocal(below) {
+		im.skip(fleetfile.Position{File: path, Line: 1}, "the import read this file, which is outside the folder of %s", filepath.Base(im.main))
+	}
+
 	plain, err := im.Decrypt(path, []byte(raw))
-	return string(plain), string(plain) != raw, err
+	if err == nil {
+		im.files[path] = file{string(plain), string(plain) != raw}
+	}
+	return im.files[path], err
+}
+
+func realPath(path string) string {
+	path, _ = filepath.Abs(path)
+	target, _ := filepath.EvalSymlinks(path)
+	return cmp.Or(target, path)
 }
 
 func readText(path string) (string, error) {
@@ -121,19 +148,39 @@ func readText(path string) (string, error) {
 	return file.Text, err
 }
 
-// escape keeps the renderer from taking a ${ in text for a variable.
-func escape(text string) string { return strings.ReplaceAll(text, "${", "$${") }
-
-// addPatch appends a patch under a name that is unique in the layer, and returns it. Foreign text must be escaped already.
-func addPatch(layer *fleetfile.Layer, name, text string) *fleetfile.Patch {
-	name = uniqueName(name, func(name string) bool {
-		return slices.ContainsFunc(layer.Patches, func(p fleetfile.Patch) bool { return p.Name == name })
-	})
-	if !strings.HasSuffix(text, "\n") {
-		text += "\n"
+// environment returns a variable of the environment. It reports the use, because it cannot tell whether the value is secret.
+func (im *importer) environment(at fleetfile.Position, name string) string {
+	value := im.Getenv(name)
+	if value != "" {
+		im.envValues[value] = true
+		im.skip(at, "%s comes from the environment: check that the output may show its value", name)
 	}
-	layer.Patches = append(layer.Patches, fleetfile.Patch{Name: name, Patch: fleetfile.YAML(text)})
-	return &layer.Patches[len(layer.Patches)-1]
+	return value
+}
+
+// clusterName returns the name in n as a DNS label, and reports if that changes it.
+func clusterName(n *node) string {
+	if fleet.CheckName("cluster", n.text()) == nil {
+		return n.text()
+	}
+	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), label(n.text()))
+	return label(n.text())
+}
+
+func (im *importer) hasServer(name string) bool {
+	return slices.ContainsFunc(im.Fleet.Servers, func(s fleetfile.Server) bool { return s.Name == name })
+}
+
+// describeFields returns the fields that put a server into the same group as s.
+func describeFields(s fleetfile.Server) string {
+	fields := "cluster: " + s.Cluster + ", role: " + s.Role
+	if s.Config != "" {
+		fields += ", config: " + s.Config
+	}
+	if s.Schematic != "" {
+		fields += ", schematic: " + s.Schematic
+	}
+	return fields
 }
 
 // addSchematic returns the name of the Schematic document with this meaning. If there is none, it adds one, named like name.

@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -8,24 +9,26 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 // nodeList is a cluster from a tool that lists its nodes, and applies patches to each of them in an order of its own.
 type nodeList struct {
 	*importer
+	root    *node // the main file, not decrypted
 	cluster fleetfile.Cluster
-	members []*listedNode
+	nodes   []*member
+	// future stands for the control planes and the workers that are added later. They get only the patches of shared layers.
+	future  map[fleet.Role]*member
 	patches []*listedPatch // in the tool's order
 }
 
-// listedNode is a member of a nodeList.
-type listedNode struct {
+// member is a node of a nodeList, or a future server.
+type member struct {
 	fleetfile.Server
-	entry *node // nil for the stand-in of a role without nodes
+	entry *node // nil for a future server
 }
 
 // level is a layer. Higher levels win.
@@ -37,30 +40,70 @@ const (
 	serverLevel
 )
 
-// listedPatch is a patch with its text for each member that gets it.
+// listedPatch is a patch whose text may differ between its members.
 type listedPatch struct {
-	name   string
-	at     fleetfile.Position
-	level  level
-	sealed bool
-	texts  map[*listedNode]string
+	name     string
+	at       fleetfile.Position
+	level    level
+	members  []*member
+	sealed   bool
+	rendered map[*member]patch // without the members that do not get it
 }
 
-const otherFactory = "the manager has one image factory for all clusters"
+const (
+	otherFactory = "the manager has one image factory for all clusters"
+	chosenImage  = "the manager chooses the image that suits the server"
+)
 
-func noBundle(file string, c fleetfile.Cluster) string {
-	return "there is no " + file + ": the secret " + c.Secrets.Secret + " has no value"
+// openNodeList reads the main file of a tool. path is the file or its folder.
+func openNodeList(path string, o Options, tool, stem, endpointKey string) (*nodeList, error) {
+	l := &nodeList{importer: newImporter(o), future: map[fleet.Role]*member{}}
+	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
+		l.future[role] = &member{Server: fleetfile.Server{Role: string(role)}}
+	}
+	if err := l.findMain(path, stem+".yaml", stem+".yml"); err != nil {
+		return nil, err
+	}
+	text, err := readText(l.main)
+	if err != nil {
+		return nil, err
+	}
+	if l.root, err = l.parseOne(l.main, text); err != nil {
+		return nil, err
+	}
+
+	for _, key := range []string{"clusterName", endpointKey} {
+		if l.root.get(key).text() == "" {
+			return nil, errorAt(l.root.at, "%s is missing: is this a file of %s?", key, tool)
+		}
+	}
+	return l, checkNotEncrypted("data", l.root)
 }
 
-// addMember adds a node. Its first public and its first private address are carried over.
-func (l *nodeList) addMember(entry *node, hostname string, role fleet.Role, addresses string) *listedNode {
-	m := &listedNode{entry: entry, Server: fleetfile.Server{Cluster: l.cluster.Name, Role: string(role)}}
+func (l *nodeList) readCluster(endpointKey string) {
+	l.cluster.Name, l.cluster.Endpoint = plain(l.root.get("clusterName")), plain(l.root.get(endpointKey))
+	l.cluster.TalosVersion = machineconfig.NormalizeVersion(plain(l.root.get("talosVersion")))
+	l.cluster.KubernetesVersion = machineconfig.NormalizeVersion(plain(l.root.get("kubernetesVersion")))
+	l.setBundle(&l.cluster, "")
+}
+
+func (l *nodeList) skipBundle(file string) {
+	l.root.skip("there is no %s: the secret %s has no value", file, l.cluster.Secrets.Secret)
+}
+
+// addNode adds a node. Its first public and its first private address are carried over.
+func (l *nodeList) addNode(entry *node, hostname string, role fleet.Role, addresses string) (*member, error) {
+	m := &member{entry: entry, Server: fleetfile.Server{Cluster: l.cluster.Name, Role: string(role)}}
 	if m.Name = hostname; !strings.Contains(hostname, "${") {
 		m.Name = fleet.NodeName(hostname)
 	}
 	if m.Hostname = m.Name; m.Name != hostname {
 		entry.skip("the hostname %q is not a DNS label, so the node is called %s", hostname, m.Name)
 	}
+	if i := slices.IndexFunc(l.nodes, func(other *member) bool { return other.Name == m.Name }); i >= 0 {
+		return nil, errorAt(entry.at, "the node in line %d is also called %s: give them names that differ before the first dot", l.nodes[i].entry.at.Line, m.Name)
+	}
+
 	for _, text := range strings.Fields(strings.ReplaceAll(addresses, ",", " ")) {
 		switch ip, err := netip.ParseAddr(text); {
 		case err != nil:
@@ -76,29 +119,35 @@ func (l *nodeList) addMember(entry *node, hostname string, role fleet.Role, addr
 	if m.Address == "" {
 		entry.skip("%s has no public address: give it one, unless an account lists a server of this name", m.Name)
 	}
-	l.members = append(l.members, m)
-	return m
+	l.nodes = append(l.nodes, m)
+	return m, nil
 }
 
-// withRole returns the members with a role, or all for "". If there are none it returns a stand-in, so that their patches are kept.
-func (l *nodeList) withRole(role fleet.Role) []*listedNode {
-	members := slices.DeleteFunc(slices.Clone(l.members), func(m *listedNode) bool { return role != "" && m.Role != string(role) })
-	if len(members) == 0 {
-		return []*listedNode{{Server: fleetfile.Server{Role: string(role)}}}
-	}
-	return members
+// withRole returns the nodes and then the future server of a role, or of both roles for "".
+func (l *nodeList) withRole(role fleet.Role) []*member {
+	all := slices.Concat(l.nodes, []*member{l.future[fleet.ControlPlane], l.future[fleet.Worker]})
+	return slices.DeleteFunc(all, func(m *member) bool { return role != "" && m.Role != string(role) })
 }
 
-// add appends p with the text that render returns for each member. An empty text means that the member does not get it.
-func (l *nodeList) add(p *listedPatch, members []*listedNode, render func(*listedNode) (string, error)) error {
-	p.texts = map[*listedNode]string{}
-	for _, m := range members {
+var variableRef = regexp.MustCompile(`\$\{[^}\n]*\}`)
+
+// add appends p with the escaped text that render returns for each member. An empty text means that the member does not get it.
+func (l *nodeList) add(p *listedPatch, render func(*member) (string, error)) error {
+	p.rendered = map[*member]patch{}
+	byText := map[string]patch{}
+	for _, m := range p.members {
 		text, err := render(m)
 		if err != nil {
 			return err
 		}
-		if _, ok := l.parsePatch(p.at, variableRef.ReplaceAllString(text, "x")); ok && len(touchedPaths(text)) > 0 {
-			p.texts[m] = strings.Trim(strings.TrimPrefix(text, "---\n"), "\n")
+		parsed, ok := byText[text]
+		if !ok {
+			parsed, _ = l.parsePatch(p.at, variableRef.ReplaceAllString(text, "x")) // YAML would read the braces as a mapping
+			parsed.text = strings.Trim(strings.TrimPrefix(text, "---\n"), "\n")
+			byText[text] = parsed
+		}
+		if len(parsed.paths) > 0 {
+			p.rendered[m], p.name = parsed, cmp.Or(p.name, parsed.subject())
 		}
 	}
 	l.patches = append(l.patches, p)
@@ -110,18 +159,16 @@ func (l *nodeList) result() Result {
 	for i, p := range l.patches {
 		l.raise(p, l.patches[:i])
 		done := map[*fleetfile.Layer]bool{}
-		for m, text := range p.texts {
+		for m, rendered := range p.rendered {
 			if layer := l.layerOf(m, p.level); !done[layer] {
 				done[layer] = true
-				if added := addPatch(layer, p.name, text); p.sealed {
-					added.Secret = sealedPatch
-				}
+				addPatches(layer, patch{name: p.name, text: rendered.text, sealed: p.sealed})
 			}
 		}
 	}
 
-	shared := len(l.members) > 0 && !slices.ContainsFunc(l.members, func(m *listedNode) bool { return m.Schematic != l.members[0].Schematic })
-	for _, m := range l.members {
+	shared := !slices.ContainsFunc(l.nodes, func(m *member) bool { return m.Schematic != l.nodes[0].Schematic })
+	for _, m := range l.nodes {
 		if shared {
 			l.cluster.Schematic, m.Schematic = m.Schematic, ""
 		}
@@ -131,7 +178,7 @@ func (l *nodeList) result() Result {
 	return l.finish()
 }
 
-func (l *nodeList) layerOf(m *listedNode, at level) *fleetfile.Layer {
+func (l *nodeList) layerOf(m *member, at level) *fleetfile.Layer {
 	switch {
 	case at == clusterLevel:
 		return &l.cluster.Layer
@@ -146,67 +193,27 @@ func (l *nodeList) layerOf(m *listedNode, at level) *fleetfile.Layer {
 // raise moves p up until it comes after the earlier patches that it overrides, and all members of its layer have the same text. It
 // is moved rather than repeated, because a patch that is applied twice adds the items of its lists twice.
 func (l *nodeList) raise(p *listedPatch, earlier []*listedPatch) {
-	from, reason := p.level, "it differs between nodes"
+	if p.level == serverLevel {
+		return
+	}
+	reason := "it differs between nodes"
 	for _, e := range earlier {
-		for m, text := range e.texts {
-			if e.level > p.level && p.texts[m] != "" && overlap(text, p.texts[m]) {
+		for m, rendered := range e.rendered {
+			if e.level > p.level && rendered.overlaps(p.rendered[m]) {
 				p.level, reason = e.level, fmt.Sprintf("it must win over %s:%d", filepath.Base(e.at.File), e.at.Line)
 			}
 		}
 	}
-	for m, text := range p.texts {
-		for _, other := range l.members {
-			if p.texts[other] != text && other.Role == m.Role {
-				p.level = serverLevel
-			} else if p.texts[other] != text {
-				p.level = max(p.level, roleLevel)
-			}
+
+	if p.rendered[l.future[fleet.ControlPlane]].text != p.rendered[l.future[fleet.Worker]].text {
+		p.level = max(p.level, roleLevel)
+	}
+	for _, m := range l.nodes {
+		if p.rendered[m].text != p.rendered[l.future[fleet.Role(m.Role)]].text {
+			p.level = serverLevel
 		}
 	}
-	if from < serverLevel && p.level == serverLevel {
+	if p.level == serverLevel {
 		l.skip(p.at, "%s is copied to the servers, because %s; a new server does not get it", p.name, reason)
 	}
-}
-
-// overlap reports whether the order of two patches may matter.
-func overlap(a, b string) bool {
-	others := touchedPaths(b)
-	return slices.ContainsFunc(touchedPaths(a), func(x string) bool {
-		return slices.ContainsFunc(others, func(y string) bool { return strings.HasPrefix(x, y) || strings.HasPrefix(y, x) })
-	})
-}
-
-var variableRef = regexp.MustCompile(`\$\{[^}\n]*\}`)
-
-// touchedPaths returns the paths of the values that a patch sets or deletes. The path "" stands for all.
-func touchedPaths(text string) (paths []string) {
-	var walk func(path string, n *node)
-	walk = func(path string, n *node) {
-		if !n.is(yaml.MappingNode) || n.find("$patch") != nil {
-			paths = append(paths, path)
-			return
-		}
-		for _, field := range n.children {
-			walk(path+field.key+"/", field)
-		}
-	}
-	im := newImporter(Options{})
-	docs, err := im.parse("", variableRef.ReplaceAllString(text, "x"))
-	if err != nil {
-		return []string{""}
-	}
-	for _, doc := range docs {
-		switch {
-		case doc.is(yaml.SequenceNode): // RFC 6902; an operation may fail if another patch has not made its parent yet
-			for _, op := range doc.children {
-				parts := strings.Split(op.find("path").text(), "/")
-				paths = append(paths, strings.Join(parts[:min(len(parts), 3)], "/"))
-			}
-		case doc.find("kind") != nil:
-			paths = append(paths, doc.find("kind").text()+" "+doc.find("name").text()+"/")
-		default:
-			walk("/", doc)
-		}
-	}
-	return paths
 }

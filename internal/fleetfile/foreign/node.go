@@ -1,8 +1,10 @@
 package foreign
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 )
 
-// node is a YAML value with its aliases and merge keys resolved. A nil node stands for a field that is absent, and has every
-// method but skip. Once get has looked into a mapping, the importer reports its fields that nobody gets.
+// node is a YAML value with its aliases and merge keys resolved. A nil node is an absent field, and can be read like an
+// empty one. Once get was called on a mapping, the importer reports the fields that stay unread.
 type node struct {
 	im       *importer
 	at       fleetfile.Position
@@ -20,6 +22,9 @@ type node struct {
 	yaml     *yaml.Node
 	children []*node // fields or items
 }
+
+// quotedValue matches a value in a message of the YAML library. It may be a secret that begins with * or !.
+var quotedValue = regexp.MustCompile("(?s)`.*`|'.{2,}' referenced")
 
 // parse returns the documents of a YAML or JSON text that are not empty.
 func (im *importer) parse(file, text string) (docs []*node, err error) {
@@ -31,11 +36,10 @@ func (im *importer) parse(file, text string) (docs []*node, err error) {
 		if errors.Is(err, io.EOF) {
 			return docs, nil
 		}
-		if e, ok := errors.AsType[*yaml.LoadError](err); ok {
-			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "no YAML: %s", e.Message)
-		}
 		if err != nil {
-			return nil, errorAt(fleetfile.Position{File: file, Line: 1}, "no YAML: %v", err)
+			e, _ := errors.AsType[*yaml.LoadError](err)
+			e = cmp.Or(e, &yaml.LoadError{Message: err.Error()})
+			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "no YAML: %s", quotedValue.ReplaceAllString(e.Message, "…"))
 		}
 		if root := doc.Content[0]; root.Tag != "!!null" {
 			docs = append(docs, im.newNode(file, root))
@@ -43,19 +47,18 @@ func (im *importer) parse(file, text string) (docs []*node, err error) {
 	}
 }
 
-// readMain returns the document of a tool's main file, which must have the required fields.
-func (im *importer) readMain(path, tool string, required ...string) (*node, error) {
-	text, err := readText(path)
-	if err != nil {
-		return nil, err
-	}
-	root, err := im.parseOne(path, text)
-	for _, key := range required {
-		if err == nil && root.get(key).text() == "" {
-			err = errorAt(root.at, "%s is missing: is this a file of %s?", key, tool)
+// checkNotEncrypted refuses encrypted values outside the fields with the given key, because the output would show them.
+func checkNotEncrypted(except string, nodes ...*node) (err error) {
+	for _, n := range nodes {
+		if n.key == except || n.key == "sops" {
+			continue
 		}
+		if strings.HasPrefix(n.yaml.Value, "ENC[") {
+			return errorAt(n.at, "%s is encrypted, and this field cannot be secret: import a decrypted copy of the file", n.name())
+		}
+		err = cmp.Or(err, checkNotEncrypted(except, n.children...))
 	}
-	return root, err
+	return err
 }
 
 // parseOne returns the fields of all documents of a text as one mapping.
@@ -122,24 +125,38 @@ func (n *node) find(key string) *node {
 	return nil
 }
 
-// get returns a field and marks it as read. It returns nil if the field is absent or null.
-func (n *node) get(key string) *node {
-	if !n.is(yaml.MappingNode) {
-		if n != nil {
-			n.skip("%s: expected fields here", n.name())
-		}
+// lookup returns a nested field without marking anything as read. It returns nil if the field is absent or null.
+func (n *node) lookup(path ...string) *node {
+	for _, key := range path {
+		n = n.find(key)
+	}
+	if n == nil || n.yaml.Tag == "!!null" {
 		return nil
 	}
-	for _, field := range n.children {
-		n.im.fields[field] = n.im.fields[field] || field.key == key
-	}
-	if field := n.find(key); field != nil && field.yaml.Tag != "!!null" {
-		return field
-	}
-	return nil
+	return n
 }
 
-// text returns a scalar as it was typed.
+// value returns the scalar that lookup finds, or "".
+func (n *node) value(path ...string) string {
+	if n = n.lookup(path...); n == nil {
+		return ""
+	}
+	return n.yaml.Value
+}
+
+// get is lookup that marks the field as read.
+func (n *node) get(key string) *node {
+	if n.is(yaml.MappingNode) {
+		for _, field := range n.children {
+			n.im.fields[field] = n.im.fields[field] || field.key == key
+		}
+	} else if n != nil {
+		n.skip("%s: expected fields here", n.name())
+	}
+	return n.lookup(key)
+}
+
+// text returns a scalar as it was typed, and reports any other value.
 func (n *node) text() string {
 	if n == nil {
 		return ""
@@ -150,8 +167,12 @@ func (n *node) text() string {
 	return n.yaml.Value
 }
 
-func (n *node) isTrue() bool {
-	return slices.Contains([]string{"true", "yes", "on"}, strings.ToLower(n.text()))
+// isTrue returns a boolean, and reports any other value.
+func (n *node) isTrue() (is bool) {
+	if n != nil && yaml.Unmarshal([]byte(n.text()), &is) != nil {
+		n.skip("%s: expected true or false here, and took false", n.name())
+	}
+	return is
 }
 
 // items returns the items of a list. Any other value counts as a list of one.
@@ -165,12 +186,7 @@ func (n *node) items() []*node {
 	return []*node{n}
 }
 
-func (n *node) name() string {
-	if n.key == "" {
-		return "entry"
-	}
-	return n.key
-}
+func (n *node) name() string { return cmp.Or(n.key, "entry") }
 
 // skip reports that n is not carried over.
 func (n *node) skip(format string, args ...any) { n.im.skip(n.at, format, args...) }

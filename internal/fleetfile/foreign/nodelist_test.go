@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
@@ -27,7 +25,9 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 // mockOptions takes a file that starts with "# sealed", and a value in ENC[…], for encrypted.
 var mockOptions = Options{
-	Getenv: func(name string) string { return map[string]string{"NTP": "ntp1.hetzner.de", "maxPods": "7"}[name] },
+	Getenv: func(name string) string {
+		return map[string]string{"NTP": "ntp1.hetzner.de", "maxPods": "7", "TOKEN": "hidden"}[name]
+	},
 	Decrypt: func(_ string, text []byte) ([]byte, error) {
 		return regexp.MustCompile(`ENC\[(.*?)\]`).ReplaceAll(bytes.TrimPrefix(text, []byte("# sealed\n")), []byte("$1")), nil
 	},
@@ -138,16 +138,7 @@ func TestListsOfNodesKeepTheirMeaning(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, golden := plainOutput(r), filepath.Join("testdata", tool+".golden")
-			if *update {
-				writeFiles(t, ".", map[string]string{golden: got})
-			}
-			if want, _ := os.ReadFile(golden); string(want) != got {
-				t.Errorf("%s (-want +got):\n%s", golden, cmp.Diff(string(want), got))
-			}
-			if secret := regexp.MustCompile("hidden|aGlkZGVu|typed-in-clear|SEALED").FindString(got); secret != "" {
-				t.Errorf("the plain output has %q", secret)
-			}
+			checkPlainOutput(t, r, tool)
 
 			configs := machineConfigs(t, r)
 			for _, c := range test.counts {
@@ -205,42 +196,25 @@ nodes:
 }
 
 func TestListsOfNodesNameWhatIsWrong(t *testing.T) {
-	const (
-		talconfig = "clusterName: prod\nendpoint: https://k8s.example.com:6443\n"
-		topf      = "clusterName: prod\nclusterEndpoint: https://k8s.example.com:6443\n"
-		talenv    = "# sealed\nX: hidden\n"
-	)
-	type files = map[string]string
-	for _, test := range []struct {
-		reason  string
-		convert convertFunc
-		files   files
-		want    string // in the error or the plain output
-	}{
+	checkCases(t, []importCase{
 		{"an empty folder", Talhelper, nil, "has no talconfig.yaml"},
 		{"an empty file", Talhelper, files{"talconfig.yaml": ""}, "talconfig.yaml:1: clusterName is missing"},
-		{"another tool's file", Talhelper, files{"talconfig.yaml": topf}, "endpoint is missing"},
-		{"a key twice", Talhelper, files{"talconfig.yaml": talconfig + "endpoint: x"}, "talconfig.yaml:3: no YAML"},
+		{"another tool's file", Talhelper, files{"talconfig.yaml": topfFile}, "endpoint is missing"},
+		{"a key twice", Talhelper, files{"talconfig.yaml": talconfig + "endpoint: x"}, "talconfig.yaml:5: no YAML"},
 		{"a circle of aliases", Talhelper, files{"talconfig.yaml": talconfig + "nodes: &a [*a]"}, "no YAML"},
-		{"a variable without a value", Talhelper, files{"talconfig.yaml": talconfig + "domain: $D"}, "talconfig.yaml:3: the variable D has no value"},
-		{"a missing patch", Talhelper, files{"talconfig.yaml": talconfig + `patches: ["@a.yaml"]`}, "talconfig.yaml:3: open "},
-		{"a node without a name", Talhelper, files{"talconfig.yaml": talconfig + "nodes: [{ipAddress: 10.0.0.1}]"}, `talconfig.yaml:3: the hostname "" is not`},
-		{"a file name without @", Talhelper, files{"talconfig.yaml": talconfig + "patches: [a.yaml]"}, "talconfig.yaml:3: patch: it is not a YAML mapping"},
-		{"a disk in a patch", Topf, files{"topf.yaml": topf, "all/a.yaml": "machine: {install: {disk: /dev/sda}}"}, "a.yaml:1: the install disk in this patch"},
+		{"a variable without a value", Talhelper, files{"talconfig.yaml": talconfig + "domain: $D"}, "talconfig.yaml:5: the variable D has no value"},
+		{"a missing patch", Talhelper, files{"talconfig.yaml": talconfig + `patches: ["@a.yaml"]`}, "talconfig.yaml:5: open "},
+		{"a node without a name", Talhelper, files{"talconfig.yaml": talconfig + "nodes: [{ipAddress: 10.0.0.1}]"}, `talconfig.yaml:5: the hostname "" is not`},
+		{"a file name without @", Talhelper, files{"talconfig.yaml": talconfig + "patches: [a.yaml]"}, "talconfig.yaml:5: patch: it is not a YAML mapping"},
+		{"a disk in a patch", Topf, files{"topf.yaml": topfFile, "all/a.yaml": "machine: {install: {disk: /dev/sda}}"}, "a.yaml:1: the install disk in this patch"},
 		{"a list in a variable", Talhelper, files{"talconfig.yaml": talconfig + "clusterPodNets: $N", "talenv.yaml": `N: "[10.1.0.0/16]"`}, "- 10.1.0.0/16"},
 		{"a role without nodes", Talhelper, files{"talconfig.yaml": talconfig + "worker: {kernelModules: [{name: nbd}]}"}, "name: nbd"},
-		{"an encrypted address", Talhelper, files{"talconfig.yaml": talconfig + "nodes: [{hostname: $X, ipAddress: $X}]", "talenv.sops.yaml": talenv}, "talconfig.yaml:3: ipAddress: ${X} is encrypted"},
-		{"an encrypted value in a function", Talhelper, files{"talconfig.yaml": talconfig + `patches: ['a: {{ env "X" | b64enc }}']`, "talenv.sops.yaml": talenv}, "computes with X"},
+		{"an encrypted address", Talhelper, files{"talconfig.yaml": talconfig + "nodes: [{hostname: $X, ipAddress: $X}]", "talenv.sops.yaml": sealedTalenv}, "talconfig.yaml:5: ipAddress: ${X} is encrypted"},
+		{"an encrypted value in a function", Talhelper, files{"talconfig.yaml": talconfig + `patches: ['a: {{ env "X" | b64enc }}']`, "talenv.sops.yaml": sealedTalenv}, "computes with an encrypted value"},
 		{"an encrypted endpoint", Topf, files{"topf.yaml": "clusterName: prod\nclusterEndpoint: ENC[hidden]"}, "topf.yaml:2: clusterEndpoint is encrypted"},
-		{"an encrypted value in an error", Topf, files{"topf.yaml": topf + "data:\n  x: ENC[hidden]", "all/a.yaml.tpl": "{{ fail .Data.x }}"}, "a.yaml.tpl:1: a: the template fails"},
-		{"a program for secrets", Topf, files{"topf.yaml": topf + "secretsProvider: ./get.sh"}, "topf.yaml:3: secretsProvider: programs are not run"},
-		{"a store of secrets", Topf, files{"topf.yaml": topf, "all/a.yaml": "a: b\nc: ref+vault://d"}, "a.yaml:2: a ref+ reference"},
-		{"an unknown role", Topf, files{"topf.yaml": topf + "nodes: [{host: a, role: master}]"}, "topf.yaml:3: a node needs a role"},
-	} {
-		r, err := test.convert(writeFiles(t, t.TempDir(), test.files), mockOptions)
-		got := fmt.Sprint(plainOutput(r), err)
-		if !strings.Contains(got, test.want) || strings.Contains(strings.ReplaceAll(got, "ENC[hidden]", ""), "hidden") {
-			t.Errorf("%s: want %q and no secret in:\n%s", test.reason, test.want, got)
-		}
-	}
+		{"an encrypted value in an error", Topf, files{"topf.yaml": topfFile + "data:\n  x: ENC[hidden]", "all/a.yaml.tpl": "{{ fail .Data.x }}"}, "a.yaml.tpl:1: a: the template fails"},
+		{"a program for secrets", Topf, files{"topf.yaml": topfFile + "secretsProvider: ./get.sh"}, "topf.yaml:3: secretsProvider: programs are not run"},
+		{"a store of secrets", Topf, files{"topf.yaml": topfFile, "all/a.yaml": "a: b\nc: ref+vault://d"}, "a.yaml:2: a ref+ reference"},
+		{"an unknown role", Topf, files{"topf.yaml": topfFile + "nodes: [{host: a, role: master}]"}, "topf.yaml:3: a node needs a role"},
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
 // The weights of the first patch of a cluster, and of a machine set or machine. Source: Omni's client/pkg/constants.
@@ -21,23 +20,21 @@ const omniClusterWeight, omniMachineWeight = 200, 400
 // omniTemplate is an Omni cluster template that is being converted.
 type omniTemplate struct {
 	*importer
-	sealed     bool
 	root       *node // the Cluster document
 	sets       []*node
 	workerSets int
 	machines   map[string]*node // Machine documents by UUID, until their set takes them
 	cluster    fleetfile.Cluster
-	patches    []parsedPatch // of the cluster
+	patches    []patch // of the cluster
 }
 
 // Omni converts a cluster template of Omni. path is the template, or a folder that has it under a usual name.
 func Omni(path string, o Options) (Result, error) {
-	file, err := mainFile(path, "cluster-template.yaml", "template.yaml", "cluster.yaml")
-	if err != nil {
+	t := &omniTemplate{importer: newImporter(o), machines: map[string]*node{}}
+	if err := t.findMain(path, "cluster-template.yaml", "template.yaml", "cluster.yaml"); err != nil {
 		return Result{}, err
 	}
-	t := &omniTemplate{importer: newImporter(o), machines: map[string]*node{}}
-	if err := t.load(file); err != nil {
+	if err := t.load(); err != nil {
 		return Result{}, err
 	}
 
@@ -57,17 +54,21 @@ func Omni(path string, o Options) (Result, error) {
 }
 
 // load reads the documents of the template and sorts them by kind.
-func (t *omniTemplate) load(file string) error {
-	text, sealed, err := t.read(file)
+func (t *omniTemplate) load() error {
+	f, err := t.read(t.main)
 	if err != nil {
 		return err
 	}
-	docs, err := t.parse(file, text)
+	docs, err := t.parse(t.main, f.text)
+	if f.sealed {
+		raw, _ := readText(t.main) // read has decoded and parsed it already
+		encrypted, _ := t.parse(t.main, raw)
+		err = cmp.Or(err, checkNotEncrypted("inline", encrypted...))
+	}
 	if err != nil {
 		return err
 	}
 
-	t.sealed = sealed
 	for _, doc := range docs {
 		switch kind, name := doc.value("kind"), strings.ToLower(doc.value("name")); {
 		case kind == "Cluster" && t.root != nil:
@@ -88,7 +89,7 @@ func (t *omniTemplate) load(file string) error {
 		}
 	}
 	if t.root.value("name") == "" {
-		return fleet.Errorf(fleet.Invalid, "%s is no cluster template: it has no document with kind: Cluster and a name", file).
+		return fleet.Errorf(fleet.Invalid, "%s is no cluster template: it has no document with kind: Cluster and a name", t.main).
 			WithHint("Omni writes one: omnictl cluster template export --cluster NAME")
 	}
 	return nil
@@ -96,12 +97,12 @@ func (t *omniTemplate) load(file string) error {
 
 func (t *omniTemplate) convertCluster() {
 	c, name := &t.cluster, readOmniHeader(t.root)
-	c.Name = t.clusterName(t.root.find("name"))
+	c.Name = clusterName(t.root.find("name"))
 	c.TalosVersion = machineconfig.NormalizeVersion(t.root.get("talos").get("version").text())
 	c.KubernetesVersion = machineconfig.NormalizeVersion(t.root.get("kubernetes").get("version").text())
 	c.Schematic = t.schematic(c.Name, t.root)
 	t.patches = t.readPatches(t.root, omniClusterWeight, "cluster-"+name)
-	addParsed(&c.Layer, t.patches)
+	addPatches(&c.Layer, t.patches...)
 
 	t.root.skip("endpoint: a template has none, because Omni itself is the endpoint. Add endpoint: https://HOST:6443 to the Cluster")
 	t.root.skip("secrets: Omni keeps them, so the cluster gets new ones, and its servers must be installed again, which deletes their data. "+
@@ -112,8 +113,8 @@ func (t *omniTemplate) convertCluster() {
 
 // readPatches returns the patches of a document in the order in which Omni applies them: by their IDs, compared as text. The
 // cluster's come before those of a set and those of a machine, whatever their IDs. Source: Omni's layeredresource package.
-func (t *omniTemplate) readPatches(doc *node, weight int, owner string) (patches []parsedPatch) {
-	byID := map[string]parsedPatch{}
+func (t *omniTemplate) readPatches(doc *node, weight int, owner string) (patches []patch) {
+	byID := map[string]patch{}
 	for i, entry := range doc.get("patches").items() {
 		name, file, override := entry.get("name").text(), entry.get("file").text(), entry.get("idOverride").text()
 		entry.get("labels") // these two only describe the patch
@@ -137,38 +138,30 @@ func (t *omniTemplate) readPatches(doc *node, weight int, owner string) (patches
 	return patches
 }
 
-func (t *omniTemplate) readPatch(entry *node) (p parsedPatch, ok bool) {
-	file, inline := entry.get("file").text(), entry.get("inline")
-	text, sealed := "", t.sealed
+func (t *omniTemplate) readPatch(entry *node) (p patch, ok bool) {
+	name, inline := entry.get("file").text(), entry.get("inline")
+	f := file{sealed: t.files[t.main].sealed}
 	switch {
-	case (file == "") == (inline == nil):
+	case (name == "") == (inline == nil):
 		entry.skip("patch: it needs either file or inline")
 		return p, false
 	case inline.is(yaml.ScalarNode):
-		text = inline.text()
+		f.text = inline.text()
 	case inline != nil:
-		text = encode(inline.items()...)
+		f.text = encode(inline.items()...)
 	default:
-		path := beside(entry.at.File, file)
-		if len(existing("", path)) == 0 && len(existing("", file)) > 0 {
-			path = file // older versions of omnictl start at the working directory
-		}
+		// Older versions of omnictl start at the working directory.
+		path := append(existing("", t.resolve(name), name), t.resolve(name))[0]
 		var err error
-		if text, sealed, err = t.read(path); err != nil {
-			entry.skip("the patch %s: %v", stem(file), err)
+		if f, err = t.read(path); err != nil {
+			entry.skip("the patch %s: %v", stem(name), err)
 			return p, false
 		}
 	}
 
-	p, ok = t.parsePatch(entry.at, text)
-	p.sealed = sealed
-
-	// Omni keeps the form that a cluster was created with, and a template does not name it.
-	if form := cmp.Or(t.cluster.ConfigForm, t.cluster.TalosVersion); machineconfig.IsNewerMinor(form, "v1.13") {
-		if old, _ := modernise.NeedsRewrite(escape(text), form, modernise.Options{}); old {
-			t.cluster.ConfigForm = "v1.13"
-		}
-	}
+	p, ok = t.parsePatch(entry.at, f.text)
+	p.sealed = f.sealed
+	fitConfigForm(&t.cluster, p)
 	return p, ok
 }
 
@@ -184,7 +177,7 @@ func (t *omniTemplate) convertSet(set *node) {
 	if role == fleet.Worker && t.workerSets > 1 && len(patches) > 0 {
 		member.Config = t.addConfig(t.cluster.Name+"-"+name, patches, len(set.get("machines").items()) > 0)
 	} else {
-		addParsed(layer, patches)
+		addPatches(layer, patches...)
 	}
 	member.Schematic = t.schematic(t.cluster.Name+"-"+name, set, t.root)
 	skipSetFields(set, member)
@@ -200,12 +193,12 @@ func (t *omniTemplate) convertSet(set *node) {
 }
 
 // convertMachine completes a server with its Machine document, which is optional.
-func (t *omniTemplate) convertMachine(s fleetfile.Server, set *node, inherited []parsedPatch) fleetfile.Server {
+func (t *omniTemplate) convertMachine(s fleetfile.Server, set *node, inherited []patch) fleetfile.Server {
 	machine := t.machines[s.Name]
 	delete(t.machines, s.Name)
 
 	own := t.readPatches(machine, omniMachineWeight, "cm-"+readOmniHeader(machine))
-	addParsed(&s.Layer, liftHostname(&s, inherited, own))
+	addPatches(&s.Layer, liftHostname(&s, inherited, own)...)
 	s.InstallDisk = omniInstallDisk(machine.get("install"))
 	if s.Schematic = t.schematic(t.cluster.Name+"-"+cmp.Or(s.Hostname, s.Name), machine, set, t.root); s.Schematic == t.cluster.Schematic {
 		s.Schematic = ""

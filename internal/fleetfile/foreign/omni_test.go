@@ -19,7 +19,7 @@ func checkPlainOutput(t *testing.T, r Result, tool string) {
 	if want, _ := os.ReadFile(golden); string(want) != got {
 		t.Errorf("%s (-want +got):\n%s", golden, cmp.Diff(string(want), got))
 	}
-	for _, secret := range []string{"hidden", "aGlkZGVu", "LS0tLS1CRUdJTi"} { // also in base64, as is PEM
+	for _, secret := range []string{"hidden", "aGlkZGVu", "LS0tLS1CRUdJTi", "typed-in-clear", "SEALED"} { // also in base64, as is PEM
 		if strings.Contains(got, secret) {
 			t.Errorf("the plain output has %q", secret)
 		}

@@ -1,43 +1,97 @@
 package foreign
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
-// parsedPatch is a patch of Omni or Terraform that has no layer yet.
-type parsedPatch struct {
-	name, text string
-	at         fleetfile.Position
-	docs       []*node
-	sealed     bool // it comes from an encrypted file
-	perNode    bool // Terraform computed it for one node
+// patch is a patch that has no layer yet.
+type patch struct {
+	name    string
+	text    string // escaped
+	at      fleetfile.Position
+	docs    []*node
+	paths   []string // that it sets or deletes
+	sealed  bool     // it has text from an encrypted file
+	perNode bool     // Terraform computed it for one node
 }
 
-// parsePatch parses a patch, and reports the settings that the manager treats differently. ok is false if the patch is empty or
-// no patch at all.
-func (im *importer) parsePatch(at fleetfile.Position, text string) (p parsedPatch, ok bool) {
+// escape keeps the renderer from taking a ${ in text for a variable.
+func escape(text string) string { return strings.ReplaceAll(text, "${", "$${") }
+
+// parsePatch parses a foreign patch, and reports the settings that the manager treats differently. ok is false if the patch is
+// empty or no patch at all.
+func (im *importer) parsePatch(at fleetfile.Position, text string) (p patch, ok bool) {
 	docs, err := im.parse(at.File, text)
 	if err != nil || slices.ContainsFunc(docs, func(doc *node) bool { return doc.is(yaml.ScalarNode) }) {
 		im.skip(at, "patch: it is not a YAML mapping or list")
 		return p, false
 	}
 
-	p = parsedPatch{text: text, at: at, docs: docs}
+	p = patch{text: escape(text), at: at, docs: docs, paths: touchedPaths(docs)}
 	if p.field("", "machine", "install", "disk") != nil || p.field("", "machine", "install", "diskSelector") != nil ||
 		p.field("UnattendedInstallConfig", "provisioning", "diskSelector") != nil {
 		im.skip(at, "the install disk in this patch: the manager does not install by it. Set installDisk of servers that have several disks")
 	}
-	return p, len(docs) > 0
+	return p, len(p.paths) > 0
+}
+
+// touchedPaths returns the paths of the values that a patch sets or deletes.
+func touchedPaths(docs []*node) (paths []string) {
+	var walk func(path string, n *node)
+	walk = func(path string, n *node) {
+		if !n.is(yaml.MappingNode) || n.find("$patch") != nil || len(n.children) == 0 && n.key != "" {
+			paths = append(paths, path)
+			return
+		}
+		for _, field := range n.children {
+			walk(path+field.key+"/", field)
+		}
+	}
+	for _, doc := range docs {
+		switch {
+		case doc.is(yaml.SequenceNode): // RFC 6902; an operation may fail if another patch has not made its parent yet
+			for _, op := range doc.children {
+				parts := strings.Split(op.value("path"), "/")
+				paths = append(paths, strings.Join(parts[:min(len(parts), 3)], "/"))
+			}
+		case doc.find("kind") != nil:
+			paths = append(paths, doc.value("kind")+" "+doc.value("name")+"/")
+		default:
+			walk("/", doc)
+		}
+	}
+	return paths
+}
+
+// overlaps reports whether the order of two patches may matter.
+func (p patch) overlaps(other patch) bool {
+	return slices.ContainsFunc(p.paths, func(a string) bool {
+		return slices.ContainsFunc(other.paths, func(b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) })
+	})
+}
+
+var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
+
+// words turns nodeLabels into node-labels.
+func words(name string) string { return label(wordStart.ReplaceAllString(name, "$1-$2")) }
+
+// subject returns a name for a patch that has none, like machine-kubelet.
+func (p patch) subject() string {
+	parts := strings.Split(strings.Trim(p.paths[0], "/"), "/")
+	return words(strings.Join(parts[:min(len(parts), 2)], "-"))
 }
 
 // field returns a field of the patch's document of a kind. The document with machine and cluster has the kind "".
-func (p parsedPatch) field(kind string, path ...string) *node {
+func (p patch) field(kind string, path ...string) *node {
 	for _, doc := range p.docs {
 		if found := doc.lookup(path...); found != nil && doc.value("kind") == kind {
 			return found
@@ -46,14 +100,15 @@ func (p parsedPatch) field(kind string, path ...string) *node {
 	return nil
 }
 
-func (p parsedPatch) hostname() string {
+func (p patch) hostname() string {
 	return p.field("", "machine", "network", "hostname").value() + p.field("HostnameConfig", "hostname").value()
 }
 
-// liftHostname sets the hostname of a server to the last one in its patches. It returns own without the patch that this replaces.
-func liftHostname(s *fleetfile.Server, inherited, own []parsedPatch) []parsedPatch {
-	naming := slices.DeleteFunc(slices.Concat(inherited, own), func(p parsedPatch) bool { return p.hostname() == "" })
-	if len(naming) == 0 {
+// liftHostname sets the hostname of a server to the last one in its patches, unless that is encrypted. It returns own without the
+// patch that this replaces.
+func liftHostname(s *fleetfile.Server, inherited, own []patch) []patch {
+	naming := slices.DeleteFunc(slices.Concat(inherited, own), func(p patch) bool { return p.hostname() == "" })
+	if len(naming) == 0 || naming[len(naming)-1].sealed {
 		return own
 	}
 	var hasDomain bool
@@ -61,25 +116,46 @@ func liftHostname(s *fleetfile.Server, inherited, own []parsedPatch) []parsedPat
 	if hasDomain || len(naming) > 1 {
 		return own
 	}
-	return slices.DeleteFunc(slices.Clone(own), func(p parsedPatch) bool { return p.hostname() != "" && len(touchedPaths(p.text)) == 1 })
+	return slices.DeleteFunc(slices.Clone(own), func(p patch) bool { return p.hostname() != "" && len(p.paths) == 1 })
 }
 
-func addParsed(layer *fleetfile.Layer, patches []parsedPatch) {
+// configForm returns the form of a cluster's machine configs.
+func configForm(c *fleetfile.Cluster) string {
+	return cmp.Or(c.ConfigForm, c.TalosVersion, machineconfig.NewestTalos())
+}
+
+// fitConfigForm gives a cluster the form of Talos 1.13 if a newer one refuses p. Neither talhelper nor Omni names the form.
+func fitConfigForm(c *fleetfile.Cluster, p patch) {
+	if !machineconfig.IsNewerMinor(configForm(c), "v1.13") {
+		return
+	}
+	if old, _ := modernise.NeedsRewrite(p.text, configForm(c), modernise.Options{}); old {
+		c.ConfigForm = "v1.13"
+	}
+}
+
+// addPatches appends patches under names that are unique in the layer.
+func addPatches(layer *fleetfile.Layer, patches ...patch) {
 	for _, p := range patches {
-		if added := addPatch(layer, p.name, escape(p.text)); p.sealed {
+		added := fleetfile.Patch{Patch: fleetfile.YAML(strings.TrimSuffix(p.text, "\n") + "\n")}
+		added.Name = uniqueName(p.name, func(name string) bool {
+			return slices.ContainsFunc(layer.Patches, func(p fleetfile.Patch) bool { return p.Name == name })
+		})
+		if p.sealed {
 			added.Secret = sealedPatch
 		}
+		layer.Patches = append(layer.Patches, added)
 	}
 }
 
 // addConfig adds a Config document with the patches, and returns its name. The patches of an unused one are off, because the
 // manager would try them on the newest Talos instead of the cluster's, and refuse the whole apply.
-func (im *importer) addConfig(name string, patches []parsedPatch, used bool) string {
+func (im *importer) addConfig(name string, patches []patch, used bool) string {
 	var c fleetfile.Config
 	c.Name = uniqueName(name, func(name string) bool {
 		return slices.ContainsFunc(im.Fleet.Configs, func(c fleetfile.Config) bool { return c.Name == name })
 	})
-	addParsed(&c.Layer, patches)
+	addPatches(&c.Layer, patches...)
 	if !used {
 		for i := range c.Patches {
 			c.Patches[i].Off = true
@@ -88,48 +164,4 @@ func (im *importer) addConfig(name string, patches []parsedPatch, used bool) str
 	}
 	im.Fleet.Configs = append(im.Fleet.Configs, c)
 	return c.Name
-}
-
-// lookup returns a nested field without marking anything as read. It returns nil if the field is absent or null.
-func (n *node) lookup(path ...string) *node {
-	for _, key := range path {
-		n = n.find(key)
-	}
-	if n == nil || n.yaml.Tag == "!!null" {
-		return nil
-	}
-	return n
-}
-
-// value returns the scalar that lookup finds, or "".
-func (n *node) value(path ...string) string {
-	if n = n.lookup(path...); n == nil {
-		return ""
-	}
-	return n.yaml.Value
-}
-
-// clusterName returns the name in n as a DNS label, and reports if that changes it.
-func (im *importer) clusterName(n *node) string {
-	if fleet.CheckName("cluster", n.text()) == nil {
-		return n.text()
-	}
-	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), label(n.text()))
-	return label(n.text())
-}
-
-func (im *importer) hasServer(name string) bool {
-	return slices.ContainsFunc(im.Fleet.Servers, func(s fleetfile.Server) bool { return s.Name == name })
-}
-
-// describeFields returns the fields that put a server into the same group as s.
-func describeFields(s fleetfile.Server) string {
-	fields := "cluster: " + s.Cluster + ", role: " + s.Role
-	if s.Config != "" {
-		fields += ", config: " + s.Config
-	}
-	if s.Schematic != "" {
-		fields += ", schematic: " + s.Schematic
-	}
-	return fields
 }

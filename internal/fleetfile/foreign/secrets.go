@@ -27,19 +27,19 @@ func (im *importer) setBundle(c *fleetfile.Cluster, bundle string) {
 	}
 }
 
-// layers returns all layers, by the prefix for the names of their secrets.
-func (im *importer) layers() map[string]*fleetfile.Layer {
-	layers := map[string]*fleetfile.Layer{}
-	for i := range im.Fleet.Configs {
-		layers["config/"+im.Fleet.Configs[i].Name+"/"] = &im.Fleet.Configs[i].Layer
+// layers returns all layers, each with the prefix for the names of its secrets.
+func (im *importer) layers() map[*fleetfile.Layer]string {
+	layers := map[*fleetfile.Layer]string{}
+	for i, c := range im.Fleet.Configs {
+		layers[&im.Fleet.Configs[i].Layer] = "config/" + c.Name + "/"
 	}
 	for i := range im.Fleet.Clusters {
 		c := &im.Fleet.Clusters[i]
 		prefix := "cluster/" + label(c.Name) + "/"
-		layers[prefix], layers[prefix+"controlPlanes."], layers[prefix+"workers."] = &c.Layer, &c.ControlPlanes, &c.Workers
+		layers[&c.Layer], layers[&c.ControlPlanes], layers[&c.Workers] = prefix, prefix+"controlPlanes.", prefix+"workers."
 	}
-	for i := range im.Fleet.Servers {
-		layers["server/"+im.Fleet.Servers[i].Name+"/"] = &im.Fleet.Servers[i].Layer
+	for i, s := range im.Fleet.Servers {
+		layers[&im.Fleet.Servers[i].Layer] = "server/" + s.Name + "/"
 	}
 	return layers
 }
@@ -53,14 +53,14 @@ func (im *importer) redactPatches() {
 		}
 	}
 	layers := im.layers()
-	for _, layer := range layers {
+	for layer := range layers {
 		for _, p := range layer.Patches {
 			secrets.AddPatch(string(p.Patch))
 		}
 	}
 
 	redactor := secrets.Redactor()
-	for prefix, layer := range layers {
+	for layer, prefix := range layers {
 		for i := range layer.Patches {
 			p := &layer.Patches[i]
 			shown := redact.Text(redactor, string(p.Patch))

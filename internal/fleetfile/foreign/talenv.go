@@ -18,18 +18,19 @@ var (
 )
 
 // readEnv reads the talenv files. Later ones win, and all win over the environment.
-func (t *talhelper) readEnv(folder string) error {
-	for _, path := range existing(folder, "talenv.yaml", "talenv.sops.yaml", "talenv.yml", "talenv.sops.yml") {
-		text, sealed, err := t.read(path)
+func (t *talhelper) readEnv() error {
+	for _, path := range existing(t.resolve(""), "talenv.yaml", "talenv.sops.yaml", "talenv.yml", "talenv.sops.yml") {
+		f, err := t.read(path)
 		if err != nil {
 			return err
 		}
-		doc, err := t.parseOne(path, text)
+		doc, err := t.parseOne(path, f.text)
 		if err != nil {
 			return err
 		}
 		for _, v := range doc.children {
-			if t.env[v.key] = doc.get(v.key).text(); sealed {
+			t.env[v.key] = v.lookup().text()
+			if f.sealed && t.env[v.key] != "" {
 				t.sealedEnv[v.key], t.env[v.key] = t.env[v.key], "SEALED-"+v.key+"-END"
 			}
 		}
@@ -37,21 +38,37 @@ func (t *talhelper) readEnv(folder string) error {
 	return nil
 }
 
-func (t *talhelper) getenv(name string) string { return cmp.Or(t.env[name], t.Getenv(name)) }
+// getenv returns a function that looks up the variables that are used at a position.
+func (t *talhelper) getenv(at fleetfile.Position) func(name string) string {
+	return func(name string) string {
+		if value := t.env[name]; value != "" {
+			return value
+		}
+		return t.environment(at, name)
+	}
+}
+
+// unseal replaces the markers in text with their values.
+func (t *talhelper) unseal(text string) string {
+	return marker.ReplaceAllStringFunc(text, func(found string) string { return t.sealedEnv[marker.FindStringSubmatch(found)[1]] })
+}
 
 // expand fills in the variables of text. Like talhelper, it refuses a variable without a value.
 func (t *talhelper) expand(at fleetfile.Position, text string) (_ string, err error) {
 	text = reference.ReplaceAllStringFunc(text, func(found string) string {
 		m := reference.FindStringSubmatch(found)
 		name, operator, word := m[1]+m[2], strings.TrimPrefix(m[3], ":"), m[4]
-		value := t.getenv(name)
+		value := t.getenv(at)(name)
 		switch {
 		case found == "$$":
 			return "$"
 		case operator == "+" && value != "", (operator == "-" || operator == "=") && value == "":
-			return os.Expand(word, t.getenv)
+			return os.Expand(word, t.getenv(at))
 		case operator == "" && value == "":
-			err = errorAt(at, "the variable %s has no value: set it in talenv.yaml or the environment, or write $$ for a plain $", name)
+			if name = "the variable " + name; t.files[at.File].sealed || stem(at.File) == "talsecret" {
+				name = "a variable" // its name may be the end of a password
+			}
+			err = errorAt(at, "%s has no value: set it in talenv.yaml or the environment, or write $$ for a plain $", name)
 		}
 		return value
 	})
@@ -84,10 +101,10 @@ func (t *talhelper) expandNode(n *node) (err error) {
 
 // expandFile fills in the variables of a YAML file. A file without any keeps its comments.
 func (t *talhelper) expandFile(path, text string) (string, error) {
-	docs, err := t.parse(path, text)
 	if !strings.Contains(text, "$") {
 		return text, nil
 	}
+	docs, err := t.parse(path, text)
 	for _, doc := range docs {
 		err = cmp.Or(err, t.expandNode(doc))
 	}
@@ -106,8 +123,11 @@ func (t *talhelper) withVariables(text string) string {
 	})
 }
 
-// plain returns text for a field that cannot refer to a secret. A value from an encrypted file stays ${NAME}.
-func plain(n *node, text string) string {
+// plain returns the text of a field that cannot refer to a secret.
+func plain(n *node) string { return withoutMarkers(n, n.text()) }
+
+// withoutMarkers reports the markers in text, which is from n, and turns them back into ${NAME}.
+func withoutMarkers(n *node, text string) string {
 	for _, m := range marker.FindAllStringSubmatch(text, -1) {
 		n.skip("%s: ${%s} is encrypted, and this field cannot be secret: write its value into the output", n.name(), m[1])
 	}

@@ -51,7 +51,7 @@ var nodeShorthands = []shorthand{
 var unsupportedNodeFields = map[string]string{
 	"talosImageURL":       "images are made from schematics: give the cluster or the server the schematic of this image",
 	"imageSchematic":      "a server has one schematic, for its first image and its upgrades",
-	"machineSpec":         "the manager chooses the image that suits the server",
+	"machineSpec":         chosenImage,
 	"noSchematicValidate": "the image factory checks every schematic",
 	"filenameTmpl":        "machine configs are not written to files",
 }
@@ -63,7 +63,7 @@ func (t *talhelper) readFields() (err error) {
 		if f.role != "" {
 			s.level = roleLevel
 		}
-		if s.node != nil && s.yaml.Value != "false" {
+		if isSet(s.node) {
 			err = cmp.Or(err, t.readField(f, s))
 		}
 	}
@@ -76,8 +76,8 @@ func (t *talhelper) readFields() (err error) {
 }
 
 func (t *talhelper) readField(f shorthand, s source) error {
-	p := &listedPatch{name: words(f.field), at: s.at, level: s.level}
-	return t.add(p, s.members, func(m *listedNode) (_ string, err error) {
+	p := &listedPatch{name: words(f.field), at: s.at, level: s.level, members: s.members}
+	return t.add(p, func(m *member) (_ string, err error) {
 		var value any = s.node
 		switch f.field {
 		case "ingressFirewall":
@@ -86,7 +86,11 @@ func (t *talhelper) readField(f shorthand, s source) error {
 		case "extensionServices", "volumes", "userVolumes":
 			return t.withVariables(strings.TrimPrefix(documents(f.target, s.node), "---\n")), nil
 		case "nodeLabels", "nodeAnnotations":
-			value = t.labels(s.node, m)
+			labels := t.labels(s, m)
+			if len(labels) == 0 {
+				return "", nil
+			}
+			value = labels
 		case "machineFiles", "inlineManifests":
 			value, err = t.withContents(p, s.node)
 		}
@@ -109,14 +113,14 @@ func documents(kind string, list *node) (text string) {
 }
 
 // labels returns labels or annotations, whose values may be templates.
-func (t *talhelper) labels(n *node, m *listedNode) map[string]any {
+func (t *talhelper) labels(s source, m *member) map[string]any {
 	const noBalancer = "node.kubernetes.io/exclude-from-external-load-balancers"
 	labels := map[string]any{}
-	if n.key == "nodeLabels" && m.Role == string(fleet.ControlPlane) && machineconfig.IsNewerMinor(t.form(), "v1.7") {
+	if s.key == "nodeLabels" && m.Role == string(fleet.ControlPlane) && machineconfig.IsNewerMinor(configForm(&t.cluster), "v1.7") {
 		labels[noBalancer] = map[string]string{"$patch": "delete"} // talhelper replaces Talos' labels
 	}
-	for _, field := range n.children {
-		if value := t.execute(&listedPatch{name: field.key, at: field.at}, field.text(), m); value != "" || field.text() == "" {
+	for _, field := range s.children {
+		if value := t.execute(&listedPatch{name: field.key, at: field.at, members: s.members}, field.text(), m); value != "" || field.text() == "" {
 			labels[field.key] = value
 		}
 	}
@@ -133,15 +137,15 @@ func (t *talhelper) withContents(p *listedPatch, list *node) (items []map[string
 			if !isFile || !strings.HasPrefix(field.key, "content") {
 				continue
 			}
-			path := beside(field.at.File, strings.TrimSpace(name))
-			text, sealed, err := t.read(path)
+			path := t.resolve(strings.TrimSpace(name))
+			f, err := t.read(path)
 			if err == nil && !entry.find("skipEnvsubst").isTrue() {
-				text, err = t.expandFile(path, text)
+				f.text, err = t.expandFile(path, f.text)
 			}
 			if err != nil {
 				return nil, atNode(field, err)
 			}
-			item[field.key], p.sealed = text, p.sealed || sealed
+			item[field.key], p.sealed = f.text, p.sealed || f.sealed
 		}
 		delete(item, "skipEnvsubst")
 		items = append(items, item)
@@ -151,12 +155,12 @@ func (t *talhelper) withContents(p *listedPatch, list *node) (items []map[string
 
 // inForm rewrites the patch of a shorthand for the cluster's config form. Like talhelper, it writes the network as documents
 // wherever Talos has them, because the user's patches may refer to these.
-func (t *talhelper) inForm(p *listedPatch, text string, f shorthand, m *listedNode) string {
+func (t *talhelper) inForm(p *listedPatch, text string, f shorthand, m *member) string {
 	o := modernise.Options{Role: fleet.Role(m.Role), IncludeDeprecated: strings.HasPrefix(f.target, "machine.network.")}
-	if needed, _ := modernise.NeedsRewrite(text, t.form(), o); !needed {
+	if needed, _ := modernise.NeedsRewrite(text, configForm(&t.cluster), o); !needed {
 		return text
 	}
-	rewritten, err := modernise.Rewrite(text, t.form(), o)
+	rewritten, err := modernise.Rewrite(text, configForm(&t.cluster), o)
 	if err != nil {
 		return text // a plan names the mistake
 	}
@@ -174,10 +178,4 @@ func (t *talhelper) inForm(p *listedPatch, text string, f shorthand, m *listedNo
 	return strings.ReplaceAll(rewritten.Text, "clientIdentifier: none\n", "") // talhelper leaves the default
 }
 
-var (
-	linkAlias = regexp.MustCompile(`\bnet(\d+)\b`)
-	wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
-)
-
-// words turns nodeLabels into node-labels.
-func words(name string) string { return label(wordStart.ReplaceAllString(name, "$1-$2")) }
+var linkAlias = regexp.MustCompile(`\bnet(\d+)\b`)

@@ -1,15 +1,28 @@
 package foreign
 
 import (
+	"cmp"
+	"errors"
 	"strings"
 	"text/template"
 
 	sprig "github.com/go-task/slim-sprig/v3"
 )
 
-// execute runs a Go template with sprig's functions, except those that use the network or the clock.
+// errEncrypted replaces an error of a template that may quote an encrypted value.
+var errEncrypted = errors.New("the reason is not shown, because it may quote an encrypted value")
+
+// execute runs a Go template with sprig's functions, except those that use the network, the clock or chance.
 func execute(text string, data any, getenv func(string) string) (string, error) {
-	t, err := template.New("").Option("missingkey=error").Funcs(sprig.HermeticTxtFuncMap()).Funcs(template.FuncMap{"env": getenv}).Parse(text)
+	if !strings.Contains(text, "{{") {
+		return text, nil
+	}
+	functions := sprig.HermeticTxtFuncMap()
+	delete(functions, "ago")
+	delete(functions, "randInt")
+	functions["env"] = getenv
+
+	t, err := template.New("").Option("missingkey=error").Funcs(functions).Parse(text)
 	if err != nil {
 		return "", err
 	}
@@ -18,8 +31,14 @@ func execute(text string, data any, getenv func(string) string) (string, error) 
 	return out.String(), err
 }
 
-// skipTemplate reports a template that failed.
-func (im *importer) skipTemplate(p *listedPatch, err error) {
+// skipTemplate reports a template that failed for m. If it fails only for a future server, raise reports that.
+func (im *importer) skipTemplate(p *listedPatch, m *member, err error) {
+	if m.entry == nil && p.members[0].entry != nil {
+		return
+	}
 	reason := strings.NewReplacer("template: :", "its line ", `executing "" `, "").Replace(err.Error())
-	im.skip(p.at, "%s: the template fails: %s", p.name, reason)
+	for value := range im.envValues {
+		reason = strings.ReplaceAll(reason, value, "…")
+	}
+	im.skip(p.at, "%s: the template fails: %s", cmp.Or(p.name, "patch"), reason)
 }

@@ -62,7 +62,7 @@ func (s *state) convertCluster(members []*stateNode) error {
 	}
 
 	var c fleetfile.Cluster
-	c.Name = s.clusterName(first.lookup("cluster_name"))
+	c.Name = clusterName(first.lookup("cluster_name"))
 	s.setBundle(&c, string(bundle))
 	c.Endpoint = agreedAttribute(members, "cluster_endpoint")
 	c.KubernetesVersion = withV(agreedAttribute(members, "kubernetes_version"))
@@ -74,10 +74,10 @@ func (s *state) convertCluster(members []*stateNode) error {
 	controlPlanes := slices.DeleteFunc(slices.Clone(members), func(m *stateNode) bool { return m.role() != fleet.ControlPlane })
 	workers := slices.DeleteFunc(slices.Clone(members), func(m *stateNode) bool { return m.role() != fleet.Worker })
 	if len(controlPlanes) > 0 && len(workers) > 0 { // else the patches may not suit the other role
-		addParsed(&c.Layer, takeShared(members))
+		addPatches(&c.Layer, takeShared(members)...)
 	}
-	addParsed(&c.ControlPlanes, takeShared(controlPlanes))
-	addParsed(&c.Workers, takeShared(workers))
+	addPatches(&c.ControlPlanes, takeShared(controlPlanes)...)
+	addPatches(&c.Workers, takeShared(workers)...)
 	for _, m := range members {
 		s.convertMember(&c, m)
 	}
@@ -137,8 +137,8 @@ func (s *state) convertMember(c *fleetfile.Cluster, m *stateNode) {
 		return
 	}
 
-	shared := slices.DeleteFunc(slices.Clone(m.all), func(p parsedPatch) bool { return indexOfPatch(m.patches, p) >= 0 })
-	addParsed(&server.Layer, liftHostname(&server, shared, m.patches))
+	shared := slices.DeleteFunc(slices.Clone(m.all), func(p patch) bool { return indexOfPatch(m.patches, p) >= 0 })
+	addPatches(&server.Layer, liftHostname(&server, shared, m.patches)...)
 	if server.Name = m.server.value("name"); server.Name != "" {
 		server.PrivateIP = cloudPrivateIP(m.server)
 	} else {
@@ -192,7 +192,7 @@ func schematicText(schematic instance) string {
 }
 
 // readPatches returns the config_patches of an instance, named after what they set.
-func (s *state) readPatches(i instance, perNode bool) (patches []parsedPatch) {
+func (s *state) readPatches(i instance, perNode bool) (patches []patch) {
 	for _, entry := range i.lookup("config_patches").items() {
 		if strings.HasPrefix(entry.value(), "@") {
 			entry.skip("patch %s: the state has only the name of its file", entry.value())
@@ -203,36 +203,24 @@ func (s *state) readPatches(i instance, perNode bool) (patches []parsedPatch) {
 			continue
 		}
 		if strings.ContainsAny(p.text[:1], `"{[`) { // from yamlencode or jsonencode, so it has no comments to lose
-			p.text = encode(p.docs...)
+			p.text = escape(encode(p.docs...))
 		}
-		p.name, p.perNode = patchName(p), perNode
+		p.name, p.perNode = p.subject(), perNode
 		patches = append(patches, p)
 	}
 	return patches
 }
 
-// patchName returns the kind and name of a patch's first document, or else the section that it changes.
-func patchName(p parsedPatch) string {
-	if kind := p.docs[0].value("kind"); kind != "" {
-		return strings.TrimSuffix(kind, "Config") + "-" + p.docs[0].value("name")
-	}
-	name := "settings"
-	for n, depth := p.docs[0], 0; len(n.children) == 1 && depth < 2; n, depth = n.children[0], depth+1 {
-		name = cmp.Or(n.children[0].key, name)
-	}
-	return name
-}
-
 // takeShared removes the patches that all members have, and returns them. Since a shared layer applies first, a patch stays if
 // it overlaps an earlier patch that stays.
-func takeShared(members []*stateNode) (shared []parsedPatch) {
+func takeShared(members []*stateNode) (shared []patch) {
 	if len(members) == 0 {
 		return nil
 	}
 	for _, p := range slices.Clone(members[0].patches) {
 		stays := slices.ContainsFunc(members, func(m *stateNode) bool {
 			i := indexOfPatch(m.patches, p)
-			return i < 0 || slices.ContainsFunc(m.patches[:i], func(earlier parsedPatch) bool { return overlap(earlier.text, p.text) })
+			return i < 0 || slices.ContainsFunc(m.patches[:i], p.overlaps)
 		})
 		if stays || len(members) == 1 && p.perNode {
 			continue
@@ -246,6 +234,6 @@ func takeShared(members []*stateNode) (shared []parsedPatch) {
 	return shared
 }
 
-func indexOfPatch(patches []parsedPatch, p parsedPatch) int {
-	return slices.IndexFunc(patches, func(other parsedPatch) bool { return other.text == p.text })
+func indexOfPatch(patches []patch, p patch) int {
+	return slices.IndexFunc(patches, func(other patch) bool { return other.text == p.text })
 }

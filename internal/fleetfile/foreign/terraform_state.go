@@ -91,12 +91,14 @@ func (s *state) readState(path string) (file, text string, err error) {
 		decoded, decodeErr := fleetfile.Decode("stdin", raw)
 		return "stdin", decoded.Text, cmp.Or(err, decodeErr)
 	}
-	if file, err = mainFile(path, "terraform.tfstate"); err == nil {
-		text, _, err = s.read(file)
-	} else if sources, _ := filepath.Glob(filepath.Join(path, "*.tf")); len(sources) > 0 {
-		err = stateError(path, "has no terraform.tfstate, and the import does not read HCL")
+	if err := s.findMain(path, "terraform.tfstate"); err != nil {
+		if sources, _ := filepath.Glob(filepath.Join(path, "*.tf")); len(sources) > 0 {
+			err = stateError(path, "has no terraform.tfstate, and the import does not read HCL")
+		}
+		return "", "", err
 	}
-	return file, text, err
+	f, err := s.read(s.main)
+	return s.main, f.text, err
 }
 
 // parseState returns the root of a state. Its errors say what the file is instead.
@@ -145,8 +147,8 @@ type stateNode struct {
 	apply     instance // zero if the node got its config as user data
 	server    instance // zero unless it is at Hetzner Cloud
 	schematic instance // zero if unknown
-	patches   []parsedPatch
-	all       []parsedPatch // also those that went to a shared layer
+	patches   []patch
+	all       []patch // also those that went to a shared layer
 }
 
 // members joins each data source with the nodes that got its machine config, and reports the other nodes and servers.
