@@ -1,13 +1,16 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
 	"github.com/talos-manager/talos-manager/internal/sops"
@@ -29,15 +32,16 @@ func (p *program) importFrom(tool, what, example string, convert converter) *cob
 	cmd := &cobra.Command{
 		Use: tool + " PATH", Short: "Convert " + what, Args: expectArgs("PATH"),
 		Long: "Convert " + what + ` to files for apply. PATH is the file or its folder. What is not carried over goes to stderr, with file
-and line. SOPS files are opened with your age key. Secrets are never printed in clear: --seal adds them, encrypted.`,
+and line. SOPS files are opened with your age key. Known secrets are left out: --seal adds them, encrypted.`,
 		Example: fmt.Sprintf("  talos-manager import %[1]s %[2]s\n  talos-manager import %[1]s %[2]s --to fleet --seal @recipients.txt", tool, example),
 		RunE: func(_ *cobra.Command, args []string) error {
 			recipients, err := p.readSealRecipients(output)
 			if err != nil {
 				return err
 			}
-			decrypt := func(name string, text []byte) ([]byte, error) { return sops.Decrypt(name, text, sopsKeys) }
-			result, err := convert(args[0], foreign.Options{Getenv: os.Getenv, Stdin: p.in, Decrypt: decrypt})
+			result, err := readInterruptibly(p.interrupted, func() (foreign.Result, error) { // stdin or a template may never end
+				return convert(args[0], foreign.Options{Getenv: os.Getenv, Stdin: p.in, Decrypt: decryptForImport})
+			})
 			if err != nil {
 				return err
 			}
@@ -46,6 +50,16 @@ and line. SOPS files are opened with your age key. Secrets are never printed in 
 	}
 	output.addFlags(cmd)
 	return cmd
+}
+
+// decryptForImport is sops.Decrypt with hints that suit an import. An import needs the file encrypted, to know what is secret.
+func decryptForImport(name string, text []byte) ([]byte, error) {
+	const reencrypt = "in a copy of the folder, run sops decrypt -i FILE && sops encrypt -i --age YOUR_PUBLIC_KEY FILE"
+	plain, err := sops.Decrypt(name, text, sopsKeys)
+	if e, ok := errors.AsType[*fleet.Error](err); ok {
+		return nil, e.WithHint("%s", strings.Replace(e.Hint, sops.PipeHint(), reencrypt, 1))
+	}
+	return plain, err
 }
 
 func (p *program) writeImport(output fleetOutput, result foreign.Result, recipients []string) error {
