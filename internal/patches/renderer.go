@@ -150,6 +150,7 @@ type snapshot struct {
 	schematicIDs    map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
 	secretVariables *redact.SecretVariables
 	clusterRedactor func() *diff.Redactor
+	layerVariables  func() map[string]string // allLayerVariables, computed once
 
 	quick bool // a lock is held: return machineconfig.ErrNotDiagnosed instead of searching
 
@@ -178,6 +179,7 @@ func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
 		snap.schematicIDs[id] = snap.resolveSchematic(s.YAML)
 	}
 	snap.secretVariables, snap.clusterRedactor = redact.FindSecretVariables(snap.allContents), sync.OnceValue(snap.newClusterRedactor)
+	snap.layerVariables = sync.OnceValue(snap.allLayerVariables)
 	return snap
 }
 

@@ -329,6 +329,8 @@ func (t *Trial) exampleServers(layer resolvedLayer, c fleet.Contents) []fleet.Se
 	candidates := t.servers
 	if i, known := t.indexByID[layer.id]; known { // a server's own layer
 		candidates = t.servers[i : i+1]
+	} else if layer.scope == fleet.ScopeServer { // its server has no machine config
+		candidates = nil
 	}
 	var used []*fleet.Server
 	for _, candidate := range candidates {
@@ -394,7 +396,7 @@ func (ls *Layers) exampleInput(snap snapshot, layer resolvedLayer, s fleet.Serve
 	}
 
 	snap.vlan = 4000
-	snap.defaultVariables = snap.allLayerVariables()
+	snap.defaultVariables = snap.layerVariables()
 	if layer.scope == fleet.ScopeConfig {
 		cfg.Config = fleet.Config{ID: layer.owner, Name: layer.name, Contents: snap.contents(layer.scope, layer.owner)}
 	}
