@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/simulator"
 )
 
 // startManagerProcess runs the binary as a separate process against a simulated Hetzner on real sockets. The caller must call s.stop.
@@ -21,20 +23,31 @@ func startManagerProcess(b *testing.B, binary string, o Options) (s *runner, pid
 	if err != nil {
 		b.Fatal(err)
 	}
+	s, pid = serveOnSimulator(b, binary, o, sim, world)
+	stopManager := s.stop
+	s.stop = func() {
+		stopManager()
+		sim.Close()
+	}
+	return s, pid
+}
+
+// serveOnSimulator is like startManagerProcess with a simulator that runs already. s.stop ends only the manager.
+func serveOnSimulator(b *testing.B, binary string, o Options, sim *simulator.Simulator, world *inventory) (s *runner, pid int) {
+	b.Helper()
 	const listen = "127.0.0.1:18081"
-	s = &runner{opts: o, inventory: world, sim: sim, url: "http://" + listen, password: "only for figures", startedAt: time.Now(), stop: sim.Close}
+	s = &runner{opts: o, inventory: world, sim: sim, url: "http://" + listen, password: "only for figures", startedAt: time.Now()}
 	run := exec.Command(binary, "serve")
 	run.Env = append(os.Environ(), "LISTEN="+listen, "HOST="+s.url, "DATA_DIR="+filepath.Join(o.Dir, "data"), "BASIC_AUTH_PASSWORD="+s.password,
 		"ROBOT_URL="+sim.ExposedRobotURL(), "HCLOUD_ENDPOINT="+sim.ExposedCloudURL(), "FACTORY_URL="+sim.ExposedFactoryURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", sim.SSHPort()), fmt.Sprintf("PACE=%g", o.Speed))
-	if err := run.Start(); err != nil {
-		s.stop()
+	err := run.Start()
+	if err != nil {
 		b.Fatal(err)
 	}
 	s.stop = func() {
 		run.Process.Kill()
 		run.Wait()
-		sim.Close()
 	}
 	for err = s.getPage(b.Context(), "/healthz"); err != nil && time.Since(s.startedAt) < 20*time.Second; err = s.getPage(b.Context(), "/healthz") {
 		time.Sleep(10 * time.Millisecond)
