@@ -53,12 +53,6 @@ func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
 	out := p.FleetPlan
 	out.Configs = toPlan(p.MachineConfigs)
 	out.Refusals, out.Warnings = convertSliceOrNil(out.Refusals, redactFileProblem), convertSliceOrNil(out.Warnings, redactFileProblem)
-	out.Changes = convertSlice(p.Changes, func(c client.RecordChange) client.RecordChange {
-		if len(p.Refusals) > 0 { // a patch may be malformed, and then its secrets cannot be found and redacted
-			c.Fields = nil
-		}
-		return c
-	})
 	return out
 }
 

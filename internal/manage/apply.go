@@ -77,7 +77,6 @@ type applier struct {
 	actor   string
 	request client.FleetFiles
 	secrets map[string]string // that the files define
-	hidden  []string          // old and new values of the variables that the files keep secret
 
 	before, after *fleetState
 	redact        func(fleet.Contents) fleet.Contents
@@ -113,6 +112,10 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 	if err != nil {
 		return a, a.refuseIfProblem(err)
 	}
+	if len(docs.Accounts)+len(docs.Schematics)+len(docs.Configs)+len(docs.Clusters)+len(docs.Rules)+len(docs.Servers)+len(docs.Notifiers) == 0 {
+		a.refuse(fleetfile.Position{}, fleet.Errorf(fleet.Invalid, "the files have only secrets").WithHint("add the files that refer to them"))
+		return a, nil
+	}
 	for _, doc := range docs.Secrets {
 		maps.Copy(a.secrets, doc.Values)
 	}
@@ -139,7 +142,7 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 
 	if len(a.refusals) == 0 {
 		a.checkImages(ctx)
-		a.checkNewSecrets(ctx, docs.Clusters)
+		a.checkNewClusters(ctx, docs.Clusters)
 		if err := a.planMachineConfigs(ctx); err != nil {
 			return nil, err
 		}
@@ -207,7 +210,7 @@ func (a *applier) resolve(path string, v fleetfile.Value, stored string) (string
 	}
 	if stored == "" {
 		return "", atField(path, fleet.Errorf(fleet.Invalid, "secret %s is in none of the files, and the manager does not have it", v.Secret).
-			WithHint("add the file with the secrets; an export with --seal writes it"))
+			WithHint("add the file with the secrets; export and import write it with --seal"))
 	}
 	if len(a.secrets) > 0 {
 		a.warn(path, fleet.Errorf(fleet.Invalid, "secret %s is not among the secrets in the files, so the stored value stays", v.Secret))
@@ -252,6 +255,9 @@ func (a *applier) save(ctx context.Context) error {
 	remove, add := a.diffParts()
 	if len(a.writes)+len(a.plan.Changes)+len(remove)+len(add) == 0 {
 		return nil
+	}
+	if err := a.checkNoNewInstall(ctx); err != nil {
+		return err
 	}
 	err := a.m.Store.Edit(ctx, "apply files", &a.before.Version, func(e *store.Edit) error {
 		if err := a.write(ctx, e); err != nil {

@@ -64,7 +64,7 @@ func (a *applier) addAccount(ctx context.Context, account fleet.Account) error {
 	}
 
 	if err := checkCredentialsUnique(account, maps.Values(a.after.accounts)); err != nil {
-		return err
+		return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("files do not rename accounts: use the stored name")
 	}
 	driver, err := a.m.Drivers.New(account)
 	if err != nil {

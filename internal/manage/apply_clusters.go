@@ -105,7 +105,7 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 
 	checked := c
 	if doc.Secrets != (fleetfile.Value{}) {
-		checked.BootstrappedAt = c.CreatedAt // it may run, behind a load balancer on port 443
+		checked.BootstrappedAt = c.CreatedAt // see checkNewClusters
 	}
 	if err := checkClusterFields(checked); err != nil {
 		return err
@@ -116,7 +116,7 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 
 	a.after.Clusters[c.ID] = c
 	a.addWrite(func(ctx context.Context, e *store.Edit) error {
-		_, err := e.CreateCluster(ctx, c)
+		_, err := e.CreateCluster(ctx, a.after.Clusters[c.ID])
 		return err
 	})
 	a.addEvent("cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint)
@@ -141,7 +141,7 @@ func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte,
 	text, defined := a.secrets[v.Secret]
 	if v.Secret != "" && !defined {
 		return nil, fleet.Errorf(fleet.Refused, "the secrets of cluster %s are in none of the files, and new ones would lock its nodes out", c.Name).
-			WithHint("add the file with the secret %s; an export with --seal writes it. If no node of the cluster runs, remove this line", v.Secret)
+			WithHint("add the file with the secret %s; export and import write it with --seal. If no node of the cluster runs, remove this line", v.Secret)
 	}
 	bundle := []byte(cmp.Or(text, v.Text))
 	a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already", c.Name).

@@ -37,10 +37,31 @@ func (l fileLayer) path(name string) string {
 func (l fileLayer) patchPath(name string) string    { return l.path("patches." + name) }
 func (l fileLayer) variablePath(name string) string { return l.path("variables." + name) }
 
+// hiddenValues returns the values in the variables and patches that files keep secret.
+func (st *fleetState) hiddenValues() (values []string) {
+	for _, layer := range st.Layers("") {
+		id, role, _ := strings.Cut(layer.OwnerID, "/")
+		l := fileLayer{layer.Scope, id, fleet.Role(role)}
+		for name, value := range layer.Variables {
+			if st.parts[id][l.variablePath(name)].Secret {
+				values = append(values, value)
+			}
+		}
+		for _, p := range layer.Patches {
+			if st.parts[id][l.patchPath(p.Name)].Secret {
+				values = append(values, redact.Values(p.Text)...)
+			}
+		}
+	}
+	return values
+}
+
 func (a *applier) stageConfig(_ context.Context, doc fleetfile.Config) (id string, err error) {
 	old, exists := findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Name })
 	if !exists && doc.Was != "" {
-		old, exists = findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Was })
+		if old, exists = findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Was }); !exists {
+			a.warn("was", fleet.Errorf(fleet.Invalid, "there is no config %s to rename, so %s is a new one", doc.Was, doc.Name))
+		}
 	}
 	c := old
 	if !exists {
@@ -97,20 +118,14 @@ func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old 
 		if c.Variables[key], err = a.resolve(path, value, old.Variables[key]); err != nil {
 			return c, err
 		}
-		if value.Secret != "" {
-			a.hidden = append(a.hidden, c.Variables[key], old.Variables[key])
-		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(old.Variables)) {
-		if a.before.parts[l.recordID][l.variablePath(key)].Secret {
-			a.hidden = append(a.hidden, old.Variables[key])
-		}
 		if _, inFile := doc.Variables[key]; !inFile && a.keepsPart(l.recordID, name, l.variablePath(key)) {
 			c.Variables[key] = old.Variables[key]
 		}
 	}
 
-	if c.Patches, err = a.resolvePatches(l, doc.Patches, old); err != nil {
+	if c.Patches, err = a.resolvePatches(l, doc.Patches, c.Variables, old); err != nil {
 		return c, err
 	}
 	next := 0 // a patch that stays keeps its place after its predecessor
@@ -129,8 +144,8 @@ func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old 
 }
 
 // resolvePatches returns the patches of a document with their secrets. A patch that means the same as the stored one keeps its text.
-func (a *applier) resolvePatches(l fileLayer, docs []fleetfile.Patch, old fleet.Contents) ([]fleet.Patch, error) {
-	var whole fleet.Contents // each patch as it was before it was redacted
+func (a *applier) resolvePatches(l fileLayer, docs []fleetfile.Patch, variables map[string]string, old fleet.Contents) ([]fleet.Patch, error) {
+	whole := fleet.Contents{Variables: variables} // each patch as it was before it was redacted
 	for _, doc := range docs {
 		p := field.Convert[fleet.Patch](doc)
 		if p.Text = string(doc.Patch); isRedacted(doc) {

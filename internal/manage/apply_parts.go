@@ -13,7 +13,10 @@ import (
 
 // An apply removes only what files once had. This file keeps that inventory, and handles the records that the files lack.
 
-const prunedReason = "no longer in the files"
+const (
+	prunedReason = "no longer in the files"
+	keepHint     = "put it back into the files, or leave out --prune"
+)
 
 // claim notes that the current document describes a record.
 func (a *applier) claim(kind, name, id string) error {
@@ -165,7 +168,7 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 			return err
 		}
 		if reason != "" {
-			return fleet.Errorf(fleet.Refused, "%s, and its nodes open only with its secrets", reason).WithHint("put it back into the files, or leave out --prune")
+			return fleet.Errorf(fleet.Refused, "%s, and its nodes open only with its secrets", reason).WithHint("%s", keepHint)
 		}
 	}
 	if doc.kind == kindServer { // nothing refers to a server, and there may be thousands
@@ -176,7 +179,7 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 	for _, s := range a.after.servers {
 		_, inFiles := a.sources[s.ID]
 		to := s.Assignment
-		if to.ClusterID == id || to.ConfigID == id || to.SchematicID == id || s.AccountID == id && (inFiles || to.Assigned()) {
+		if to.ClusterID == id || to.ConfigID == id || to.SchematicID == id || s.AccountID == id && (inFiles || to.Assigned() || !a.after.Layer(fleet.ScopeServer, s.ID).Empty()) {
 			users = append(users, "server "+s.Name)
 		}
 	}

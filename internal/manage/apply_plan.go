@@ -18,7 +18,7 @@ import (
 
 // planMachineConfigs tries the staged records on every server that they affect.
 func (a *applier) planMachineConfigs(ctx context.Context) (err error) {
-	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall, Secrets: a.hidden}
+	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall, Secrets: slices.Concat(a.before.hiddenValues(), a.after.hiddenValues())}
 	for _, id := range slices.Sorted(maps.Keys(a.after.servers)) {
 		after := a.after.servers[id]
 		before, known := a.before.servers[id]
@@ -142,6 +142,11 @@ func (a *applier) result() FilesPlan {
 	p := a.plan
 	p.Changes = append([]client.RecordChange{}, p.Changes...)
 	p.Refusals, p.Warnings = toFileProblems(a.refusals), toFileProblems(a.warnings)
+	for i := range p.Changes {
+		if len(p.Refusals) > 0 { // a patch may be malformed, and then its secrets cannot be found
+			p.Changes[i].Fields = nil
+		}
+	}
 	for i := range p.Warnings {
 		p.Warnings[i].Kind = ""
 	}

@@ -22,6 +22,9 @@ func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 	for _, r := range a.after.rules {
 		old, exists := stored[r.ID]
 		same := exists && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
+		if _, inFiles := a.sources[r.ID]; inFiles {
+			same = same && slices.Equal(overriddenRules(r, a.after.rules), overriddenRules(old, a.before.rules))
+		}
 		a.current = a.sources[r.ID]
 		switch {
 		case !exists:
@@ -70,36 +73,34 @@ func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, e
 	return r.ID, r.Validate()
 }
 
-// orderRules moves each rule behind those in its field after. The store orders rules by their creation time.
+// orderRules moves each rule behind those in its field after, and no other. The store orders rules by their creation time.
 func (a *applier) orderRules(docs map[string]fleetfile.Rule) {
-	byName := keyBy(a.after.rules, func(r fleet.Rule) string { return r.Name })
-	var ordered []fleet.Rule
-	placed := map[string]bool{} // false while the rules before it are being placed
-
-	var place func(r fleet.Rule)
-	place = func(r fleet.Rule) {
-		if _, seen := placed[r.Name]; seen {
-			return
-		}
-		placed[r.Name] = false
-		at := docs[r.Name].Source.At("after")
+	waiting := keyBy(a.after.rules, func(r fleet.Rule) string { return r.Name })
+	for _, r := range a.after.rules {
 		for _, name := range docs[r.Name].After {
-			earlier, known := byName[name]
-			if done, seen := placed[name]; !known {
-				a.refuse(at, unknownNameError("rule", name, slices.Sorted(maps.Keys(byName))))
-			} else if seen && !done {
-				a.refuse(at, fleet.Errorf(fleet.Invalid, "rules %s and %s each come after the other", r.Name, name).WithHint("take one of them out of after"))
-			} else {
-				place(earlier)
+			if _, known := waiting[name]; !known {
+				a.refuse(docs[r.Name].Source.At("after"), unknownNameError("rule", name, slices.Sorted(maps.Keys(waiting))))
 			}
 		}
+	}
+	isReady := func(r fleet.Rule) bool {
+		return !slices.ContainsFunc(docs[r.Name].After, func(name string) bool { return waiting[name].ID != "" })
+	}
+
+	var ordered []fleet.Rule
+	for rest := a.after.rules; len(rest) > 0; {
+		i := slices.IndexFunc(rest, isReady)
+		if i < 0 {
+			a.refuse(docs[rest[0].Name].Source.At("after"), fleet.Errorf(fleet.Invalid, "rule %s comes after rules that come after each other", rest[0].Name).WithHint("take one of them out of after"))
+			ordered = append(ordered, rest...)
+			break
+		}
+		r := rest[i]
 		if n := len(ordered); n > 0 && !r.CreatedAt.After(ordered[n-1].CreatedAt) {
 			r.CreatedAt = ordered[n-1].CreatedAt.Add(time.Microsecond)
 		}
-		ordered, placed[r.Name] = append(ordered, r), true
-	}
-	for _, r := range a.after.rules {
-		place(r)
+		ordered, rest = append(ordered, r), slices.Delete(rest, i, i+1)
+		delete(waiting, r.Name)
 	}
 	a.after.rules = ordered
 }

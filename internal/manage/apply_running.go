@@ -24,21 +24,32 @@ func (a *applier) inUseReason(ctx context.Context, c fleet.Cluster) (string, err
 	return "", nil
 }
 
-// checkNewSecrets refuses to generate secrets for a new cluster whose servers already run as nodes.
-func (a *applier) checkNewSecrets(ctx context.Context, docs []fleetfile.Cluster) {
-	generated := map[string]bool{}
+// checkNewClusters refuses to generate secrets for a cluster whose servers already run as nodes. It also refuses an endpoint without
+// a port, unless they do: such a cluster was taken over behind a load balancer on port 443.
+func (a *applier) checkNewClusters(ctx context.Context, docs []fleetfile.Cluster) {
+	probed := map[string]bool{}
 	for _, doc := range docs {
 		c, _ := a.findCluster(doc.Name)
 		_, exists := a.before.Clusters[c.ID]
-		generated[c.ID] = !exists && doc.Secrets == (fleetfile.Value{})
+		probed[c.ID] = !exists && (doc.Secrets == (fleetfile.Value{}) || fleet.CheckEndpoint(c.Name, c.Endpoint) != nil)
 	}
 
-	running := a.findRunning(ctx, a.after, generated)
+	running := a.findRunning(ctx, a.after, probed)
 	for _, doc := range docs {
-		if c, _ := a.findCluster(doc.Name); running[c.ID] != "" {
-			err := fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, running[c.ID])
+		c, _ := a.findCluster(doc.Name)
+		switch server := running[c.ID]; {
+		case !probed[c.ID]:
+		case server == "":
+			if err := fleet.CheckEndpoint(c.Name, c.Endpoint); err != nil {
+				a.refuse(doc.Source.At("endpoint"), err)
+			}
+		case doc.Secrets == fleetfile.Value{}:
+			err := fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, server)
 			a.refuse(doc.Source.At(""), err.WithHint("add the cluster's secrets to the files. To install its servers anew, create it first: %s",
 				fleet.Command("cluster create", c.Name, "--endpoint", c.Endpoint)))
+		default:
+			c.BootstrappedAt = c.CreatedAt
+			a.after.Clusters[c.ID] = c
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -86,4 +87,21 @@ func TestAStoredSecretGoesToNoOtherDestination(t *testing.T) {
 	}))
 	l.assertPlan("the export", files(l.export()))
 	l.assertRefused("another host", files(strings.Replace(l.export(), "s3.example.com", "s3.example.net", 1)), "secret cluster/prod/backups.secret is in none of the files")
+}
+
+func TestAPatchThatFilesKeepSecretStaysSecret(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	text := prodWith("role: worker", "role: worker, patches: [{name: site, secret: site, patch: '[secret]'}]") +
+		"--- {kind: Secrets, name: s, values: {site: 'machine: {nodeLabels: {site: bunker-one}}'}}"
+	l.assertHidden("the plan", l.apply(text), "bunker")
+	l.assertHidden("the plan of its removal", l.plan(files(prodFile)), "bunker")
+
+	l.SetServerState(t, "db-1", fleet.Ready)
+	replacement := ok(manage.PlanReplacement(t.Context(), l.Layers, manage.ReplaceRequest{Old: "db-1", New: "db-2"}))(t)
+	must(t, manage.AssignReplacement(t.Context(), l.Layers, "test", ok(l.Store.Server(t.Context(), "db-2"))(t).ID, replacement))
+	if !strings.Contains(l.MachineConfigYAML(t, "db-2"), "bunker-one") {
+		t.Error("the server that replaces it lacks the patch")
+	}
+	l.assertHidden("the export after a replacement", l.export(), "bunker")
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -13,36 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
-
-// serverFinder finds the server of a document.
-type serverFinder struct {
-	names     nameIndex
-	addresses map[string]string // IDs by addressKey, or by IPv6 network
-}
-
-// addressKey returns the key for an address in serverFinder. As in hasSSHAddress, the port counts only on a loopback address.
-func addressKey(addr netip.AddrPort) string {
-	if addr.Addr().IsLoopback() {
-		return addr.String()
-	}
-	return addr.Addr().String()
-}
-
-func (f *serverFinder) addAddresses(s fleet.Server) {
-	if addr, err := netip.ParseAddrPort(s.ProviderID); err == nil && s.Provider == fleet.Manual {
-		f.addresses[addressKey(addr)] = s.ID
-		return
-	}
-	f.addresses[s.IPv4], f.addresses[s.IPv6Net] = s.ID, s.ID
-}
-
-func (f *serverFinder) findAddress(addr netip.AddrPort) string {
-	if id, found := f.addresses[addressKey(addr)]; found || addr.Addr().Is4() {
-		return id
-	}
-	return f.addresses[netip.PrefixFrom(addr.Addr(), 64).Masked().String()]
-}
 
 func (a *applier) stageServers(ctx context.Context, docs []fleetfile.Server) {
 	finder := &serverFinder{names: a.after.serverNames(), addresses: map[string]string{}}
@@ -97,101 +68,6 @@ func (a *applier) refuseRenamedClusters(docs []fleetfile.Server) (refused bool) 
 	return refused
 }
 
-// findServer returns the server of a document. If the document has an address, it may add the server or change its address.
-func (a *applier) findServer(ctx context.Context, f *serverFinder, doc fleetfile.Server) (fleet.Server, error) {
-	if doc.Address == "" {
-		if doc.HostKey+doc.Account+doc.Architecture != "" {
-			return fleet.Server{}, fleet.Errorf(fleet.Invalid, "server %s has no address, so hostKey, account and architecture do not apply", doc.Name).
-				WithHint("to name a server of one account, write name: ACCOUNT/NAME")
-		}
-		id, err := f.names.find("server", doc.Name)
-		if err != nil && fleet.HintOf(err) == "" {
-			err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("add its account, or its address if no account lists it. If it is new: %s", fleet.Command("server sync", ""))
-		}
-		if err != nil {
-			return fleet.Server{}, atField("name", err)
-		}
-		return a.after.servers[id], a.claim(kindServer, a.after.servers[id].Name, id)
-	}
-
-	wanted, addr, err := newServer(field.Convert[client.NewServer](doc))
-	if err != nil {
-		return wanted, atField("address", err)
-	}
-
-	id := f.findAddress(addr)
-	if named := f.names.ids[doc.Name]; len(named) == 1 && id != named[0] {
-		s := a.after.servers[named[0]]
-		if id != "" || s.Provider != fleet.Manual {
-			return s, atField("address", fleet.Errorf(fleet.Invalid, "server %s is at %s, not at %s", s.Name, s.Address(), addr.Addr()).
-				WithHint("correct the name or the address, or leave the address out"))
-		}
-		id = s.ID
-	}
-	if id == "" {
-		return a.addManualServer(ctx, f, wanted, doc)
-	}
-
-	s := a.after.servers[id]
-	if err := a.claim(kindServer, s.Name, id); err != nil || s.Provider != fleet.Manual {
-		return s, err
-	}
-	return a.changeManualServer(f, s, wanted, doc)
-}
-
-func (a *applier) addManualServer(ctx context.Context, f *serverFinder, s fleet.Server, doc fleetfile.Server) (fleet.Server, error) {
-	accountName := cmp.Or(doc.Account, fleet.ManualAccount)
-	s.ID, s.Name, s.CreatedAt = fleet.NewID(), strings.TrimPrefix(doc.Name, accountName+"/"), a.m.Now()
-	if err := fleet.CheckName("server", s.Name); err != nil {
-		return s, atField("name", err)
-	}
-
-	account, exists := findIn(a.after.accounts, func(account fleet.Account) bool { return account.Name == accountName })
-	if exists && account.Provider != fleet.Manual {
-		return s, atField("account", fleet.Errorf(fleet.Invalid, "account %s lists no server at %s", account.Name, s.Address()).
-			WithHint("correct the address, or name an account of provider %s", fleet.Manual))
-	}
-	if !exists {
-		account = fleet.Account{ID: fleet.NewID(), Name: accountName, Provider: fleet.Manual, CreatedAt: a.m.Now()}
-		if err := a.addAccount(ctx, account); err != nil {
-			return s, atField("account", err)
-		}
-	}
-
-	s.AccountID = account.ID
-	a.after.servers[s.ID] = s
-	a.after.addServerNames(f.names, s)
-	f.addAddresses(s)
-	a.addWrite(func(ctx context.Context, e *store.Edit) error {
-		_, err := e.AddServer(ctx, s)
-		return err
-	})
-	a.addEvent("server.add", "server", s.ID, "added "+s.Name+" at "+s.ProviderID)
-	return s, a.claim(kindServer, s.Name, s.ID)
-}
-
-func (a *applier) changeManualServer(f *serverFinder, old, wanted fleet.Server, doc fleetfile.Server) (fleet.Server, error) {
-	account := a.after.accounts[old.AccountID].Name
-	if doc.Account != "" && doc.Account != account || doc.Architecture != "" && wanted.Architecture != old.Architecture {
-		return old, fleet.Errorf(fleet.Invalid, "server %s is in account %s and has the architecture %s, which cannot change", old.Name, account, old.Architecture).
-			WithHint("correct the file, or remove the server first: %s", fleet.Command("server remove", old.Ref()))
-	}
-	if !slices.Contains(f.names.names[old.ID], doc.Name) {
-		a.warn("name", fleet.Errorf(fleet.Invalid, "the server at %s keeps its name %s: files do not rename servers", old.Address(), old.Name))
-	}
-	if wanted.ProviderID == old.ProviderID && wanted.HostKey == old.HostKey {
-		return old, nil
-	}
-
-	s := old
-	s.ProviderID, s.IPv4, s.IPv6, s.HostKey = wanted.ProviderID, wanted.IPv4, wanted.IPv6, wanted.HostKey
-	a.after.servers[s.ID] = s
-	f.addAddresses(s)
-	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.SetManualAddress(ctx, s) })
-	a.addEvent("server.move", "server", s.ID, "moved "+s.Name+" from "+old.ProviderID+" to "+s.ProviderID)
-	return s, nil
-}
-
 func (a *applier) stageServer(ctx context.Context, s fleet.Server, doc fleetfile.Server) error {
 	to, err := a.assignmentOf(s, doc)
 	if err != nil {
@@ -217,19 +93,20 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 		return to, err
 	}
 
-	installed := s.State != fleet.Known
+	pinned := s.State != fleet.Known // an install stores the disk that it chose
 	from, change := s.Assignment, field.Convert[client.AssignmentChange](doc)
 	change.Cluster, change.Config, change.Schematic = &clusterID, &configID, &schematicID
 	for _, f := range []struct {
 		to            **string
 		given, stored string
+		settled       bool
 	}{
-		{&change.Role, doc.Role, string(from.Role)},
-		{&change.Hostname, doc.Hostname, from.Hostname},
-		{&change.InstallDisk, doc.InstallDisk, from.InstallDisk},
-		{&change.EphemeralDisk, doc.EphemeralDisk, from.EphemeralDisk},
+		{&change.Role, doc.Role, string(from.Role), s.IsNode()},
+		{&change.Hostname, doc.Hostname, from.Hostname, pinned},
+		{&change.InstallDisk, doc.InstallDisk, from.InstallDisk, pinned},
+		{&change.EphemeralDisk, doc.EphemeralDisk, from.EphemeralDisk, s.IsNode()},
 	} {
-		if *f.to = &f.given; f.given == "" && installed {
+		if *f.to = &f.given; f.given == "" && f.settled {
 			*f.to = &f.stored
 		}
 	}
@@ -243,7 +120,8 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 	if after.Hostname() == s.Hostname() && from.Assigned() {
 		to.Hostname = from.Hostname
 	}
-	if doc.InstallDisk == from.InstallDisk || installed && after.InstallDisk() == s.InstallDisk() && s.InstallDisk() != "" { // an install stores the disk that a rule chose
+	ruleIsUsedUp := strings.HasPrefix(doc.InstallDisk, fleet.DiskRulePrefix) && (s.IsNode() || s.State == fleet.Installing || pinned && after.InstallDisk() == s.InstallDisk())
+	if doc.InstallDisk == from.InstallDisk || ruleIsUsedUp {
 		to.InstallDisk = from.InstallDisk
 	}
 	return to, nil
@@ -257,17 +135,17 @@ func (a *applier) stageAssignment(ctx context.Context, s fleet.Server, to fleet.
 	}
 	after.Assignment = to
 
+	if to.Assigned() {
+		if err := checkAssignment(s, to, a.after.Clusters[to.ClusterID]); err != nil {
+			return atField(firstChangedField(from, to), err)
+		}
+	}
 	running := s
 	if s.IsUnadopted() && to.ClusterID != from.ClusterID {
 		running.State = fleet.Configured
 	}
 	if err := checkNodeCanChange(running, after, a.before.Clusters[from.ClusterID]); err != nil {
-		return err
-	}
-	if to.Assigned() {
-		if err := checkAssignment(s, to, a.after.Clusters[to.ClusterID]); err != nil {
-			return err
-		}
+		return atField(firstChangedField(from, to), fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("if that is a mistake, put the old value back. Otherwise, %s", fleet.AdviceOf(err)))
 	}
 	if from.Assigned() {
 		if err := cmp.Or(a.m.checkNotInstalling(ctx, s), a.m.checkControlPlaneRemoval(ctx, s, to, false)); err != nil {
@@ -291,11 +169,43 @@ func (a *applier) stageAssignment(ctx context.Context, s fleet.Server, to fleet.
 	return nil
 }
 
+// firstChangedField returns the field to blame for a refused change of an assignment, or "" for a new assignment.
+func firstChangedField(from, to fleet.Assignment) string {
+	switch {
+	case !from.Assigned():
+		return ""
+	case from.ClusterID != to.ClusterID:
+		return "cluster"
+	}
+	old := field.Of(field.Convert[fleetfile.Server](from))
+	for i, f := range field.Of(field.Convert[fleetfile.Server](to)) {
+		if f.Display() != old[i].Display() {
+			return f.Name
+		}
+	}
+	return ""
+}
+
 // pruneAssignment takes a server out of its cluster, and removes its patches.
 func (a *applier) pruneAssignment(ctx context.Context, s fleet.Server) error {
+	if s.IsNode() || s.IsUnadopted() {
+		return fleet.Errorf(fleet.Refused, "it runs as a node").WithHint("%s", keepHint)
+	}
 	err := a.stageAssignment(ctx, s, fleet.Assignment{})
 	if err == nil {
 		a.after.SetContents(fleet.ScopeServer, s.ID, fleet.Contents{})
+	}
+	return err
+}
+
+// checkNoNewInstall returns store.ErrStale if an install has begun on a server whose assignment changes. The version of the records
+// does not count installs.
+func (a *applier) checkNoNewInstall(ctx context.Context) error {
+	installs, err := a.m.Store.Operations(ctx, store.OperationFilter{Kind: verb.Install.Kind, Active: true})
+	for _, o := range installs {
+		if from := a.before.servers[o.ServerID].Assignment; from.Assigned() && from != a.after.servers[o.ServerID].Assignment {
+			return store.ErrStale
+		}
 	}
 	return err
 }

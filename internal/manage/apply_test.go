@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func TestFilesAsPeopleTypeThemGiveAnEmptyPlan(t *testing.T) {
@@ -69,7 +70,7 @@ func TestFilesAndAPolicyDoNotUndoEachOther(t *testing.T) {
 		t.Error("an equal policy was set again, which forgets what had stopped it")
 	}
 	l.assertPlan("a later version counts", files(strings.Replace(withPolicy, "v1.13.4", "v1.13.6", 1)), "change Cluster prod: talosVersion")
-	l.assertPlan("without a policy, the version is the wanted one", files(prodFile), "change Cluster prod: talosVersion policy.channel policy.windows policy.canary policy.soak")
+	l.assertRefused("without a policy, the file is out of date", files(prodFile), "f.yaml:12 refused", "write talosVersion: v1.13.5")
 }
 
 func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
@@ -90,12 +91,13 @@ func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
 		{"an address outside the network", prodWith("10.0.0.3", "10.1.0.3"), []string{"f.yaml:17 invalid", "not in the private network"}},
 		{"a network without an address", prodWith("10.0.0.0/16", "10.0.0.2/32"), []string{"f.yaml:15 invalid", "10.0.0.3"}},
 		{"versions that do not fit", prodWith("v1.35.2", "v1.20.0"), []string{"f.yaml:13 invalid"}},
+		{"an endpoint without a port", prodFile + fmt.Sprintf("--- {kind: Cluster, name: new, endpoint: 'https://new.example.com', secrets: %q}", ok(secrets())(t)), []string{"f.yaml:18 invalid", "HOST:6443"}},
 		{"a wrong window", prodAnd("policy: {channel: patch, windows: [sometimes]}"), []string{"f.yaml:16 invalid", "sometimes"}},
 		{"an unknown extension", prodAnd("schematic: s") + "--- {kind: Schematic, name: s, customization: {systemExtensions: {officialExtensions: [siderolabs/nope]}}}", []string{"f.yaml:19 invalid", "nope"}},
 		{"a role without a cluster", prodWith("db-1, cluster: prod", "db-1"), []string{"f.yaml:17 invalid", "but no cluster"}},
 		{"a token that does not work", prodFile + strings.Replace(cloud, token[:4], "zzzz", 1), []string{"f.yaml:18 ", "account cloud"}},
 		{"a secret that nobody has", prodFile + "--- {kind: Notifier, name: ops, via: slack, address: {secret: ops}}", []string{"f.yaml:18 invalid: secret ops is in none of the files"}},
-		{"rules in a circle", prodFile + "--- {kind: Rule, name: a, match: db, labels: {x: a}, after: [b]}\n--- {kind: Rule, name: b, match: db, labels: {x: b}, after: [a]}", []string{"f.yaml:19 invalid", "each come after the other"}},
+		{"rules in a circle", prodFile + "--- {kind: Rule, name: a, match: db, labels: {x: a}, after: [b]}\n--- {kind: Rule, name: b, match: db, labels: {x: b}, after: [a]}", []string{"f.yaml:18 invalid", "come after each other"}},
 		{"a renamed cluster", prodWith("name: prod", "name: production", "cluster: prod", "cluster: production"), []string{"f.yaml:10 refused", "a cluster keeps its name"}},
 	} {
 		l.assertRefused(c.reason, files(c.text), c.want...)
@@ -111,6 +113,9 @@ func TestFilesDoNotHarmARunningCluster(t *testing.T) {
 
 	l.assertRefused("a node without its cluster", files(prodWith("db-1, cluster: prod", "db-1")), "f.yaml:17 refused", "server leave db-1")
 	l.assertRefused("another role", files(prodWith("role: worker", "role: controlplane")), "f.yaml:17 refused", "keeps the role")
+	l.assertRefused("a misspelled role", files(prodWith("role: worker", "role: master")), `unknown role "master"`)
+	l.assertRefused("only secrets, with prune", pruning("{kind: Secrets, name: s, values: {a: b}}"), "only secrets")
+	l.assertPlan("a rule for the disk, which the install has used", files(prodWith("role: worker", "role: worker, installDisk: 'rule:smallest'")))
 	l.assertRefused("another endpoint", files(prodWith("k8s.example", "api.example")), "f.yaml:11 refused", "cluster endpoint prod")
 	l.assertRefused("other secrets", files(prodAnd(otherSecrets)), "f.yaml:16 refused", "its nodes have others")
 	l.assertRefused("an older minor version", files(prodWith("v1.13.4", "v1.12.4")), "f.yaml:12 invalid", "never taken back")
@@ -129,6 +134,32 @@ func TestFilesDoNotHarmARunningCluster(t *testing.T) {
 	}
 }
 
+func TestAFileDoesNotChangeTheTargetOfARunningUpgrade(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	l.start()
+	l.apply(prodWith("v1.13.4", "v1.13.6"))
+	o := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: l.prod().ID, Actor: "test", State: fleet.Pending, CreatedAt: l.Now()}
+	must(t, l.Store.CreateOperation(t.Context(), o, nil))
+	l.assertRefused("the version from before", files(prodFile), "f.yaml:12 conflict: cluster prod is being upgraded to v1.13.6")
+}
+
+// A manager that is restored from files knows no hardware, and gets what was once saved without the usual checks.
+func TestWhatCannotBeCheckedYetIsAccepted(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	for reason, text := range map[string]string{
+		"variables from facts": prodAnd("patches: [{name: mac, patch: {machine: {nodeAnnotations: {mac: '${mac}', id: '${uuid}'}}}}]"),
+		"a broken draft":       prodFile + "--- {kind: Server, name: db-2, cluster: prod, draft: true, patches: [{name: own, patch: {machine: {nope: 1}}}]}",
+		"an unused config":     prodFile + "--- {kind: Config, name: old, patches: [{name: all, patch: {machine: {nope: 1}}}]}",
+	} {
+		p := l.plan(files(text))
+		if len(p.Refusals) > 0 || reason == "an unused config" && !strings.Contains(fmt.Sprint(p.MachineConfigs.Warnings), "nope") {
+			t.Errorf("%s: %s, warnings %v", reason, summarize(p), p.MachineConfigs.Warnings)
+		}
+	}
+}
+
 func TestAClusterThatRunsGetsNoNewSecrets(t *testing.T) {
 	t.Parallel()
 	l := newFilesLab(t)
@@ -140,7 +171,11 @@ func TestAClusterThatRunsGetsNoNewSecrets(t *testing.T) {
 	other.RunsConfiguredTalos = func(_ context.Context, s fleet.Server) bool { return s.Name == "db-1" }
 	other.assertRefused("a file that does not mention secrets", files(prodFile), "f.yaml:9 refused", "server db-1 runs as a node")
 
-	other.apply(prodAnd(fmt.Sprintf("secrets: %q", l.prod().Secrets)))
+	withSecrets := prodAnd(fmt.Sprintf("secrets: %q", l.prod().Secrets))
+	if p := other.plan(files(strings.Replace(withSecrets, ":6443", "", 1))); len(p.Refusals) > 0 {
+		t.Errorf("a cluster that runs behind a load balancer on port 443: %s", summarize(p))
+	}
+	other.apply(withSecrets)
 	if got := summarize(other.plan(pruning("{kind: Config, name: base}"))); !strings.Contains(got, "cannot be pruned: server db-1 runs as a node") {
 		t.Errorf("a cluster that is not taken over yet, with prune:\n%s", got)
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // changeVersions sets the versions and the form. Left out, they stay: their defaults would start an upgrade.
 func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fleetfile.Cluster) (c fleet.Cluster, err error) {
-	channel := a.after.policies[old.ID].Channel
-	upgrades := channel == fleet.PatchChannel || channel == fleet.MinorChannel
-
+	policy := a.after.policies[old.ID]
 	var change client.ClusterChange
 	path, form := "", machineconfig.ReleaseTag(doc.ConfigForm)
 	if form != "" && !sameMinor(form, old.ConfigFormVersion()) {
@@ -26,7 +26,7 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 	if v := kubernetesVersion(doc.KubernetesVersion, old.NextKubernetes()); v != old.NextKubernetes() {
 		change.KubernetesVersion, path = &v, "kubernetesVersion"
 	}
-	if v := a.talosVersion(ctx, doc.TalosVersion, old.NextTalos(), upgrades); v != old.NextTalos() {
+	if v := a.talosVersion(ctx, doc.TalosVersion, old.NextTalos(), policy.Upgrades()); v != old.NextTalos() {
 		change.TalosVersion, path = &v, "talosVersion"
 		if form != "" && old.BootstrappedAt.IsZero() { // or else the form would follow the version
 			change.ConfigForm = &form
@@ -38,6 +38,9 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 
 	if c, err = applyClusterChange(a.after.Records, old, change); err != nil {
 		return c, atField(path, err)
+	}
+	if err := a.checkTargets(ctx, old, c); err != nil {
+		return c, err
 	}
 	if c.WantedTalos != old.WantedTalos && c.WantedTalos != "" {
 		a.warn("talosVersion", fleet.Errorf(fleet.Invalid, "the nodes of cluster %s keep Talos %s until they are upgraded", c.Name, c.TalosVersion).
@@ -51,6 +54,34 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 		err = a.m.checkVersionsChangeable(ctx, old)
 	}
 	return c, atField(path, err)
+}
+
+// checkTargets keeps a file that is out of date from taking nodes back, and from changing the target of an upgrade that runs.
+func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error {
+	for _, v := range []struct{ path, kind, runs, oldTarget, target string }{
+		{"talosVersion", verb.UpgradeCluster.Kind, c.TalosVersion, old.NextTalos(), c.NextTalos()},
+		{"kubernetesVersion", verb.Kubernetes.Kind, c.KubernetesVersion, old.NextKubernetes(), c.NextKubernetes()},
+	} {
+		if v.target == v.oldTarget {
+			continue
+		}
+		busy, err := a.m.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: v.kind, Active: true, Limit: 1})
+		if err != nil {
+			return err
+		}
+
+		var refusal *fleet.Error
+		switch {
+		case len(busy) > 0:
+			refusal = fleet.Errorf(fleet.Conflict, "cluster %s is being upgraded to %s", c.Name, v.oldTarget)
+		case isNewerVersion(v.runs, v.target):
+			refusal = fleet.Errorf(fleet.Refused, "cluster %s runs %s already, and files never take nodes back", c.Name, v.runs)
+		default:
+			continue
+		}
+		return atField(v.path, refusal.WithHint("write %s: %s, or only its minor version", v.path, v.oldTarget))
+	}
+	return nil
 }
 
 // talosVersion returns current if it meets the wanted version, which may be a minor version or empty. Otherwise it returns the

@@ -207,6 +207,8 @@ const nothingChanged = "nothing changed"
 func describeClusterChange(records *store.Records, old, c fleet.Cluster) string {
 	type change struct{ name, was, is string }
 	changes := []change{
+		{"endpoint", old.Endpoint, c.Endpoint},
+		{"issuer", old.Issuer, c.Issuer},
 		{"Talos", old.TalosVersion, c.TalosVersion},
 		{"Kubernetes", old.KubernetesVersion, c.KubernetesVersion},
 		{"config form", old.ConfigForm, c.ConfigForm},

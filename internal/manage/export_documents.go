@@ -47,7 +47,8 @@ type exporter struct {
 	latest                    *fleetState // gives the names, so that a plan does not take a new name for a new record
 	serverNames, vSwitchNames nameIndex
 	redact                    func(fleet.Contents) fleet.Contents
-	inUse                     map[string]bool // IDs of clusters whose secrets may be on a server, and of manual accounts with servers
+	inUse                     map[string]bool // by cluster ID: its secrets may be on a server
+	hasServers                map[string]bool // by account ID
 
 	ids     map[documentID]string   // of the records behind the documents
 	secrets map[string]secretRecord // that the documents refer to, by name
@@ -65,12 +66,10 @@ type secretRecord struct {
 func (m *Manager) newExporter(st, latest *fleetState) *exporter {
 	x := &exporter{
 		fleetState: st, latest: latest, serverNames: latest.serverNames(), vSwitchNames: latest.vSwitchNames(), redact: m.ContentsRedactor(st.Records),
-		inUse: map[string]bool{}, ids: map[documentID]string{}, secrets: map[string]secretRecord{},
+		inUse: map[string]bool{}, hasServers: map[string]bool{}, ids: map[documentID]string{}, secrets: map[string]secretRecord{},
 	}
 	for _, s := range st.servers {
-		if s.Provider == fleet.Manual {
-			x.inUse[s.AccountID] = true
-		}
+		x.hasServers[s.AccountID] = true
 		if s.State != fleet.Known || s.IsUnadopted() {
 			x.inUse[s.Assignment.ClusterID] = true
 		}
@@ -88,7 +87,7 @@ func (x *exporter) isExported(id string) bool {
 	if s, ok := x.servers[id]; ok {
 		return s.Provider == fleet.Manual || s.Assignment.Assigned() || s.MissingAt.IsZero() && !x.Layer(fleet.ScopeServer, id).Empty()
 	}
-	return x.accounts[id].Provider != fleet.Manual || !x.inUse[id]
+	return x.accounts[id].Provider != fleet.Manual || !x.hasServers[id]
 }
 
 // documents returns the documents of the included records.

@@ -31,6 +31,8 @@ type Replacement struct {
 	Warnings   []string         `json:"Left"` // one sentence for each thing that is not copied
 	// Extensions are the old server's own extensions, unless the new one has its own of the same name.
 	Extensions []fleet.Extension `json:"Extensions,omitempty"`
+	// OldServerID is empty in plans of earlier releases.
+	OldServerID string `json:"OldServerID,omitempty"`
 }
 
 // PlanReplacement computes the settings of a server that replaces another. It writes nothing. It fails if the new server is in
@@ -93,6 +95,9 @@ func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, serve
 		previous := t.Records().Layer(fleet.ScopeServer, s.ID)
 		pending.Write = func(e *store.Edit) error {
 			if err := writeServerLayer(ctx, e, actor, previous, contents, false); err != nil {
+				return err
+			}
+			if err := e.CopySecretParts(ctx, plan.OldServerID, s.ID); err != nil {
 				return err
 			}
 			after, err := e.Assign(ctx, s.ID, plan.Assignment)
@@ -200,7 +205,7 @@ func (r *Replacement) warnf(format string, args ...any) {
 // the same name, the new server's wins.
 func (r *Replacement) inheritLayer(records *store.Records, oldServer, replacement fleet.Server, req ReplaceRequest) {
 	old := records.Layer(fleet.ScopeServer, oldServer.ID).Contents
-	r.Contents = records.Layer(fleet.ScopeServer, replacement.ID).Clone()
+	r.OldServerID, r.Contents = oldServer.ID, records.Layer(fleet.ScopeServer, replacement.ID).Clone()
 	identifiers := machineIdentifiers(oldServer, req)
 	isMachineSpecific := func(what, text string) bool {
 		i := slices.IndexFunc(identifiers, func(identifier string) bool { return containsWord(text, identifier) })

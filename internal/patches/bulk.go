@@ -22,7 +22,9 @@ type BulkChange struct {
 // BulkTrial returns the trial of a change, with the servers that it affects.
 func (ls *Layers) BulkTrial(c BulkChange) *Trial {
 	t := ls.newTrial(ls.Renderer.newSnapshot(c.After), "this change")
-	t.before, t.nextInstall, t.noDraft, t.secrets = ls.Renderer.newSnapshot(c.Before), c.NextInstall, true, c.Secrets
+	t.before, t.nextInstall, t.secrets = ls.Renderer.newSnapshot(c.Before), c.NextInstall, c.Secrets
+	t.bulk, t.noDraft = true, true
+	t.before.assumeFacts, t.after.assumeFacts = true, true // files do not have facts; an install or a take-over reads them
 
 	stage := func(layer resolvedLayer) {
 		if contents := t.after.contents(layer.scope, layer.owner); !contents.Equal(t.before.contents(layer.scope, layer.owner)) {
@@ -78,7 +80,6 @@ func (t *Trial) Plan(ctx context.Context) (Plan, error) {
 	if refusal != nil && fleet.KindOf(refusal) != fleet.Invalid {
 		return Plan{}, refusal
 	}
-	t.skipNewConfigs = true
 	return t.plan(ctx, refusal, nil)
 }
 

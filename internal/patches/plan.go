@@ -131,7 +131,7 @@ func (t *Trial) plan(ctx context.Context, refusal error, running RunningConfigFu
 	if err == nil {
 		p.Upgrades, err = t.pendingUpgrades(ctx, running != nil)
 	}
-	p.Refusal, p.Warnings = refusal, append(p.Warnings, t.exampleWarnings(ctx)...)
+	p.Refusal, p.Warnings = refusal, slices.Concat(p.Warnings, t.warnings, t.exampleWarnings(ctx))
 	return p, err
 }
 
@@ -296,7 +296,7 @@ func (t *Trial) compareServer(ctx context.Context, s trialServer, node runningCo
 
 	before, from := t.baselineFor(ctx, s, node)
 	c.from, c.unreachable, c.warnings = from, node.err, after.allWarnings()
-	if from == FromNothing && t.skipNewConfigs {
+	if from == FromNothing && t.bulk {
 		c.diff = &diff.Diff{}
 		return c
 	}

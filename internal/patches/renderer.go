@@ -159,6 +159,7 @@ type snapshot struct {
 	stagedClusters   map[string]fleet.Cluster
 	vlan             int               // overrides the vSwitch's VLAN
 	defaultVariables map[string]string // fallback variables, which any layer overrides
+	assumeFacts      bool              // a server whose hardware is not known yet gets examples for the variables that need it
 }
 
 type layerKey struct {
@@ -306,6 +307,11 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 
 	var err error
 	in.Variables, err = machineconfig.VariablesFor(source)
+	if err == nil && snap.assumeFacts && s.Facts.At.IsZero() && !s.IsNode() {
+		for name, example := range map[string]string{"mac": exampleMAC, "gateway": exampleGateway, "uuid": exampleUUID} {
+			in.Variables[name] = cmp.Or(in.Variables[name], example)
+		}
+	}
 	cfg.Input = in
 	return err
 }

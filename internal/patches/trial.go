@@ -33,8 +33,9 @@ type Trial struct {
 
 	migrated []migratedLayer // layers of a cluster that moves to a new form
 
-	nextInstall    bool // running nodes keep their config
-	skipNewConfigs bool // a plan does not list the fields of a server's first config
+	nextInstall bool          // running nodes keep their config
+	bulk        bool          // see BulkTrial
+	warnings    []BrokenGroup // that Check found
 
 	secrets []string // more values to redact
 
@@ -253,7 +254,14 @@ func (t *Trial) wasAlreadyBroken(ctx context.Context, s trialServer, newErr erro
 // checkUnusedPatches tries patches that no server uses on example servers, so that mistakes show up when they are made.
 func (t *Trial) checkUnusedPatches(ctx context.Context) error {
 	for _, layer := range t.layers {
-		if err := t.checkExamples(ctx, layer); err != nil {
+		if t.bulk && layer.server.Assignment.Draft {
+			continue
+		}
+		err := t.checkExamples(ctx, layer)
+		if t.bulk && fleet.KindOf(err) == fleet.Invalid && layer.scope == fleet.ScopeConfig && t.clustersToCheck(&layer)[0].ID == "" {
+			// It was tried on the newest Talos, and may be meant for an older one. That must not keep a fleet from being restored.
+			t.warnings = append(t.warnings, BrokenGroup{Servers: []string{}, Reason: "no server uses it yet, and with the newest Talos: " + err.Error(), Locations: fleet.LocationsOf(err)})
+		} else if err != nil {
 			return err
 		}
 	}
@@ -361,14 +369,16 @@ func (t *Trial) exampleServers(layer resolvedLayer, c fleet.Contents) []fleet.Se
 	return out
 }
 
+const exampleUUID, exampleGateway, exampleMAC = "0a1b2c3d-4e5f-6071-8293-a4b5c6d7e8f9", "203.0.113.254", "02:00:00:00:00:01"
+
 // exampleServer returns a fictitious server that matches a patch's filters.
 func (layer *resolvedLayer) exampleServer(p fleet.Patch) fleet.Server {
 	s := fleet.Server{
 		ID: "example", Name: "example", Provider: cmp.Or(p.Provider, fleet.HetznerRobot), ProviderID: "1", Product: "AX41-NVMe", Location: "FSN1-DC8",
 		Architecture: cmp.Or(p.Architecture, fleet.AMD64), IPv4: "203.0.113.1", IPv6: "2001:db8::1", IPv6Net: "2001:db8::/64",
 		Facts: fleet.Facts{
-			UUID: "0a1b2c3d-4e5f-6071-8293-a4b5c6d7e8f9", Gateway: "203.0.113.254",
-			NICs: []fleet.NIC{{Name: "eth0", MAC: "02:00:00:00:00:01", Up: true, Addresses: []string{"203.0.113.1/26"}}},
+			UUID: exampleUUID, Gateway: exampleGateway,
+			NICs: []fleet.NIC{{Name: "eth0", MAC: exampleMAC, Up: true, Addresses: []string{"203.0.113.1/26"}}},
 		},
 		Assignment: fleet.Assignment{
 			ClusterID: layer.cluster.ID, Role: cmp.Or(p.Role, layer.role, fleet.ControlPlane), PrivateIP: "10.0.0.1", InstallDisk: "eui.0000000000000000",

@@ -57,6 +57,28 @@ func (s *SecretSet) AddValues(values ...string) {
 // AddSet adds the secrets that another set has found.
 func (s *SecretSet) AddSet(other *SecretSet) { s.found = append(s.found, other.found...) }
 
+// Values returns the values in a patch that is secret as a whole, without the words that every patch has.
+func Values(patch string) (all []string) {
+	var walk func(n *yaml.Node)
+	walk = func(n *yaml.Node) {
+		if n.Kind == yaml.ScalarNode && n.Tag == "!!str" {
+			all = append(all, n.Value)
+		}
+		for i, child := range n.Content {
+			if n.Kind != yaml.MappingNode || i%2 == 1 && !slices.Contains([]string{"apiVersion", "kind", "op"}, n.Content[i-1].Value) {
+				walk(child)
+			}
+		}
+	}
+	for dec := yaml.NewDecoder(strings.NewReader(variableRef.ReplaceAllString(patch, "x"))); ; {
+		var doc yaml.Node
+		if dec.Decode(&doc) != nil {
+			return all
+		}
+		walk(&doc)
+	}
+}
+
 // AddContents adds the secrets in a layer's patches and variables.
 func (s *SecretSet) AddContents(c fleet.Contents) {
 	for _, p := range c.Patches {

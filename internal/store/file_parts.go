@@ -44,3 +44,11 @@ func (e *Edit) UpdateFileParts(ctx context.Context, remove, add []fleet.FilePart
 	}
 	return nil
 }
+
+// CopySecretParts gives a record the secret parts of another, so that exports also hide the copies of its patches and variables.
+func (e *Edit) CopySecretParts(ctx context.Context, fromID, toID string) error {
+	_, err := e.t.ExecContext(ctx, `INSERT INTO file_parts (owner_id, part, kind, file, line, secret)
+		SELECT CAST($2 AS TEXT), part, kind, file, line, secret FROM file_parts WHERE owner_id = $1 AND secret
+		ON CONFLICT (owner_id, part) DO NOTHING`, fromID, toID)
+	return err
+}
