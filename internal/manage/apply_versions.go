@@ -58,21 +58,21 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 
 // checkTargets keeps a file that is out of date from taking nodes back, and from changing the target of an upgrade that runs.
 func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error {
-	for _, v := range []struct{ path, kind, runs, oldTarget, target string }{
-		{"talosVersion", verb.UpgradeCluster.Kind, c.TalosVersion, old.NextTalos(), c.NextTalos()},
-		{"kubernetesVersion", verb.Kubernetes.Kind, c.KubernetesVersion, old.NextKubernetes(), c.NextKubernetes()},
+	for _, v := range []struct{ path, part, runs, oldTarget, target string }{
+		{"talosVersion", "Talos", c.TalosVersion, old.NextTalos(), c.NextTalos()},
+		{"kubernetesVersion", "Kubernetes", c.KubernetesVersion, old.NextKubernetes(), c.NextKubernetes()},
 	} {
 		if v.target == v.oldTarget {
 			continue
 		}
-		busy, err := a.m.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: v.kind, Active: true, Limit: 1})
+		active, err := a.m.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, WholeCluster: true, Active: true})
 		if err != nil {
 			return err
 		}
 
 		var refusal *fleet.Error
 		switch {
-		case len(busy) > 0:
+		case slices.ContainsFunc(active, func(o fleet.Operation) bool { return verb.ByKind(o.Kind).Part == v.part }):
 			refusal = fleet.Errorf(fleet.Conflict, "cluster %s is being upgraded to %s", c.Name, v.oldTarget)
 		case isNewerVersion(v.runs, v.target):
 			refusal = fleet.Errorf(fleet.Refused, "cluster %s runs %s already, and files never take nodes back", c.Name, v.runs)
