@@ -175,7 +175,7 @@ func (t *omniTemplate) convertSet(set *node) {
 	member := fleetfile.Server{Cluster: t.cluster.Name, Role: string(role)}
 	patches := t.readPatches(set, omniMachineWeight, t.root.value("name")+"-"+name)
 	if role == fleet.Worker && t.workerSets > 1 && len(patches) > 0 {
-		member.Config = t.addConfig(t.cluster.Name+"-"+name, patches, len(set.get("machines").items()) > 0)
+		member.Config = t.addConfig(t.cluster.Name+"-"+name, patches)
 	} else {
 		addPatches(layer, patches...)
 	}

@@ -148,20 +148,13 @@ func addPatches(layer *fleetfile.Layer, patches ...patch) {
 	}
 }
 
-// addConfig adds a Config document with the patches, and returns its name. The patches of an unused one are off, because the
-// manager would try them on the newest Talos instead of the cluster's, and refuse the whole apply.
-func (im *importer) addConfig(name string, patches []patch, used bool) string {
+// addConfig adds a Config document with the patches, and returns its name.
+func (im *importer) addConfig(name string, patches []patch) string {
 	var c fleetfile.Config
 	c.Name = uniqueName(name, func(name string) bool {
 		return slices.ContainsFunc(im.Fleet.Configs, func(c fleetfile.Config) bool { return c.Name == name })
 	})
 	addPatches(&c.Layer, patches...)
-	if !used {
-		for i := range c.Patches {
-			c.Patches[i].Off = true
-		}
-		im.skip(patches[0].at, "the patches of the Config %s are off, because no server uses it. Remove off: true when you add one", c.Name)
-	}
 	im.Fleet.Configs = append(im.Fleet.Configs, c)
 	return c.Name
 }

@@ -131,7 +131,7 @@ func (s *state) convertMember(c *fleetfile.Cluster, m *stateNode) {
 	}
 	if m.apply.node == nil && m.server.node == nil {
 		if len(m.patches) > 0 {
-			server.Config = s.addConfig(c.Name+"-"+cmp.Or(m.config.index, m.config.name), m.patches, false)
+			server.Config = s.addConfig(c.Name+"-"+cmp.Or(m.config.index, m.config.name), m.patches)
 		}
 		m.config.skip("the nodes of %s: the state has none. Add a Server for each, with %s", m.config, describeFields(server))
 		return
