@@ -44,8 +44,8 @@ type PolicyProgress struct {
 	Notified string `json:"told,omitempty"` // why a person is needed, as already recorded in an event
 
 	// Earlier releases ignore these, so they never take an apply for an upgrade.
-	SettingsHash string         `json:"settings,omitempty"` // of the machine configs that Apply rolls out
-	Apply        PolicyRollouts `json:"apply,omitzero"`
+	ConfigHashes map[string]string `json:"configs,omitempty"` // by server ID, of the machine configs that Apply rolls out
+	Apply        PolicyRollouts    `json:"apply,omitzero"`
 }
 
 // PolicyRollouts holds the roll-outs that a policy has started for one Talos version, or for one state of the settings.

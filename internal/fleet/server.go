@@ -112,6 +112,9 @@ type Server struct {
 // ChangedOnNode is the ConfigHash of a node whose machine config was changed by other means, such as talosctl.
 const ChangedOnNode = "changed"
 
+// TakenOver is the ConfigHash of an adopted node until it is seen to run its settings.
+const TakenOver = "adopted"
+
 // ManualApplyReason returns why only a person may give a drifted node the saved settings, or "". The phrase follows its name.
 func (s *Server) ManualApplyReason() string {
 	switch {
@@ -119,7 +122,7 @@ func (s *Server) ManualApplyReason() string {
 		return "has a staged config"
 	case s.ConfigHash == ChangedOnNode:
 		return "was changed on the node"
-	case s.ConfigHash == "" && s.Installed.At.IsZero():
+	case s.ConfigHash == TakenOver, s.ConfigHash == "" && s.Installed.At.IsZero(): // earlier releases do not record TakenOver
 		return "has differed since it was taken over"
 	}
 	return ""

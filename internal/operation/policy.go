@@ -27,8 +27,9 @@ type PolicyStatus struct {
 	Stopped     bool   // a person must act
 
 	due          bool
-	canaryOnly   bool   // only the canary nodes are next
-	settingsHash string // what an apply rolls out; "" if no node needs one, or an upgrade is next
+	canaryOnly   bool              // only the canary nodes are next
+	configHashes map[string]string // what an apply rolls out; nil if no node needs one, or an upgrade is next
+	notice       string            // why a person must act, for an event
 }
 
 // policyRetryDelay is how long a policy waits after it has started a roll-out, or tried to. Meanwhile, no other replica starts one.
@@ -36,6 +37,7 @@ const policyRetryDelay = 10 * time.Minute
 
 // policyInputs holds the facts that a policy decides on.
 type policyInputs struct {
+	newestErr        error             // why newest is not known
 	newest           string            // newest Talos of the channel; "" if the cluster has it
 	heldBack         string            // a sentence on a newer one that an own extension does not fit, or ""
 	active           []fleet.Operation // the cluster's running or waiting upgrades
@@ -55,7 +57,14 @@ func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.P
 		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
 	}
 	upgrade, err := r.evaluateUpgrade(ctx, c, p)
-	if err != nil || !p.Apply || upgrade.OperationID != "" {
+	if err != nil || upgrade.OperationID != "" {
+		return upgrade, err
+	}
+	if !p.Apply { // an apply from before it was turned off finishes its current node
+		active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.ApplyCluster.Kind, Active: true})
+		if len(active) > 0 && active[0].Actor == fleet.PolicyActor {
+			return rolloutStatus(active[0], "the config change", active, "A config change"), nil
+		}
 		return upgrade, err
 	}
 	apply, err := r.evaluateApply(ctx, c, p)
@@ -67,6 +76,7 @@ func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.P
 	if upgrade.due && (!apply.due || p.Progress.LastAttempt.Before(p.Progress.Apply.LastAttempt)) {
 		next = upgrade
 	}
+	next.notice = apply.notice
 	next.Summary, next.Stopped = strings.TrimSpace(upgrade.Summary+" "+apply.Summary), upgrade.Stopped || apply.Stopped
 	return next, nil
 }
@@ -120,8 +130,8 @@ func (r *Runner) lastRollout(ctx context.Context, progress fleet.PolicyRollouts)
 }
 
 func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
-	if inputs.newest, inputs.heldBack, err = r.newestOfChannel(ctx, c, p.Channel); err != nil {
-		return inputs, err
+	if inputs.newest, inputs.heldBack, inputs.newestErr = r.newestOfChannel(ctx, c, p.Channel); inputs.newestErr != nil && !p.Apply {
+		return inputs, inputs.newestErr
 	}
 	kind := verb.UpgradeCluster.Kind
 	if inputs.active, err = r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
@@ -195,11 +205,18 @@ func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operati
 		}
 		status.Summary += "."
 	}
+	if status.Stopped {
+		status.notice = status.Summary
+	}
 	return status
 }
 
 func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
 	if status = rolloutStatus(inputs.last, "the upgrade to Talos "+p.Progress.Talos, inputs.active, "An upgrade"); status.OperationID != "" {
+		return status
+	}
+	if inputs.newestErr != nil {
+		status.Summary = fleet.AsSentence("the next upgrade is not known now: " + inputs.newestErr.Error())
 		return status
 	}
 	if inputs.newest == "" && inputs.heldBack != "" {
@@ -268,22 +285,22 @@ func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	storedHash := p.Progress.SettingsHash
+	hadConfigs := p.Progress.ConfigHashes != nil
 	status, err := r.evaluatePolicy(ctx, c, &p)
 	if err != nil {
 		return err
 	}
-	if status.Stopped && status.OperationID != "" && p.Progress.Notified != status.Summary { // report it only once
-		p.Progress.Notified = status.Summary
+	if status.notice != "" && p.Progress.Notified != status.notice { // report it only once
+		p.Progress.Notified = status.notice
 		if saved, err := r.Store.SavePolicy(ctx, p); err != nil || !saved {
 			return err
 		}
-		return r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+status.Summary)
+		return r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+status.notice)
 	}
 	if status.due {
 		return r.startPolicyRollout(ctx, c, p, status)
 	}
-	if p.Progress.SettingsHash != storedHash {
+	if hadConfigs && p.Progress.ConfigHashes == nil {
 		_, err = r.Store.SavePolicy(ctx, p)
 	}
 	return err
@@ -297,20 +314,23 @@ func (r *Runner) startPolicyRollout(ctx context.Context, c fleet.Cluster, p flee
 	}
 	v, progress := verb.UpgradeCluster, &p.Progress.PolicyRollouts
 	var options any = verb.UpgradeClusterOptions{Confirmation: confirmation, RolloutOptions: nodes, Talos: status.Talos}
-	current, target := &p.Progress.Talos, status.Talos
-	if status.settingsHash != "" {
+	var isNew bool // version or settings
+	if status.configHashes == nil {
+		isNew, p.Progress.Talos = p.Progress.Talos != status.Talos, status.Talos
+	} else {
 		v, progress = verb.ApplyCluster, &p.Progress.Apply
 		options = verb.ApplyClusterOptions{Confirmation: confirmation, RolloutOptions: nodes}
-		current, target = &p.Progress.SettingsHash, status.settingsHash
+		isNew, p.Progress.ConfigHashes = p.Progress.ConfigHashes == nil, status.configHashes
 	}
 	input, err := json.Marshal(options)
 	if err != nil {
 		return err
 	}
 
-	if *current != target {
-		*current, *progress, p.Progress.Notified = target, fleet.PolicyRollouts{}, ""
+	if isNew {
+		*progress, p.Progress.Notified = fleet.PolicyRollouts{}, status.notice
 	}
+	lastProblem := progress.Problem
 	progress.LastAttempt, progress.Problem = r.Now(), ""
 	if saved, err := r.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica is starting it
 		return err
@@ -319,6 +339,8 @@ func (r *Runner) startPolicyRollout(ctx context.Context, c fleet.Cluster, p flee
 
 	op, err := r.Start(ctx, fleet.PolicyActor, v.Kind, c.ID, input)
 	switch {
+	case err != nil && err.Error() == lastProblem: // report it only once
+		progress.Problem = lastProblem
 	case err != nil:
 		progress.Problem = err.Error()
 		if err := r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {

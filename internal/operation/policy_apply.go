@@ -2,7 +2,7 @@ package operation
 
 import (
 	"context"
-	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -13,13 +13,18 @@ import (
 
 // A policy rolls out each state of the settings once, so a node that keeps differing causes no loop.
 
+// CheckEndpointStep is the first step of an endpoint change. It changes nothing.
+const CheckEndpointStep = "look at the control planes"
+
 // ApplyInputs holds the facts that a policy's apply depends on. They come from the records; no node is queried.
 type ApplyInputs struct {
-	SettingsHash string // of the rendered machine configs of all nodes
-	WaitsFor     string // why no node may start now, or ""
+	WaitsFor string // why no node may start now, or ""
 
-	drifted []string // names of the nodes that the policy may change
-	manual  []string // a phrase on each drifted node that it leaves alone
+	needsPerson  bool              // WaitsFor does not end by itself
+	nodes        []fleet.Server    // without drafts
+	configHashes map[string]string // by server ID, of the rendered machine configs
+	drifted      []fleet.Server    // the nodes that the policy may change
+	manual       []string          // a phrase on each drifted node that it leaves alone
 }
 
 // LoadApplyInputs reads the inputs for a cluster. ownID is the policy's running roll-out, or "".
@@ -28,42 +33,76 @@ func (r *Runner) LoadApplyInputs(ctx context.Context, c fleet.Cluster, ownID str
 	if err != nil {
 		return in, err
 	}
-	hash := sha256.New()
-	for _, s := range slices.DeleteFunc(nodes, func(s fleet.Server) bool { return s.Assignment.Draft }) {
-		rendered, err := r.Renderer.MachineConfig(ctx, s)
-		if err != nil {
+	in.nodes, in.configHashes = slices.DeleteFunc(nodes, func(s fleet.Server) bool { return s.Assignment.Draft }), map[string]string{}
+	for _, s := range in.nodes {
+		if err := r.addApplyNode(ctx, &in, s); err != nil {
 			return in, err
-		}
-		_, trying, err := r.ActiveTrial(ctx, s.ID)
-		if err != nil {
-			return in, err
-		}
-		fmt.Fprintln(hash, s.ID, rendered.HashWithoutImage())
-
-		switch {
-		case s.State != fleet.Ready:
-			in.WaitsFor = s.Name + " to be healthy"
-		case trying:
-			in.WaitsFor = "the trial on " + s.Name + " to end"
-		case s.DriftedFields == 0 && !rendered.RunsOn(s): // it may be a canary, which must not be passed over
-			in.WaitsFor = "the nodes to be compared with the settings"
-		}
-		switch reason := s.ManualApplyReason(); {
-		case s.DriftedFields == 0:
-		case reason != "":
-			in.manual = append(in.manual, s.Name+" "+reason)
-		default:
-			in.drifted = append(in.drifted, s.Name)
 		}
 	}
-	in.SettingsHash = fmt.Sprintf("%x", hash.Sum(nil))
 	if in.WaitsFor == "" {
-		in.WaitsFor, err = r.applyBlocker(ctx, c, ownID)
+		if in.WaitsFor, err = r.applyBlocker(ctx, c, ownID); err == nil && in.WaitsFor == "" {
+			in.WaitsFor, err = r.unfinishedChange(ctx, c)
+			in.needsPerson = in.WaitsFor != ""
+		}
 	}
 	return in, err
 }
 
-// applyBlocker returns the fault or unfinished work that an apply must wait for, or "".
+func (r *Runner) addApplyNode(ctx context.Context, in *ApplyInputs, s fleet.Server) error {
+	_, trying, err := r.ActiveTrial(ctx, s.ID)
+	if err != nil {
+		return err
+	}
+	rendered, err := r.Renderer.MachineConfig(ctx, s)
+	switch {
+	case err == nil:
+		in.configHashes[s.ID] = rendered.HashWithoutImage()
+	case fleet.KindOf(err) == fleet.Invalid:
+		in.WaitsFor, in.needsPerson = "somebody to correct the machine config of "+s.Name, true
+	default:
+		return err
+	}
+
+	switch {
+	case in.needsPerson:
+	case s.State != fleet.Ready:
+		in.WaitsFor = s.Name + " to be healthy"
+	case trying:
+		in.WaitsFor = "the trial on " + s.Name + " to end"
+	case s.DriftedFields == 0 && !rendered.RunsOn(s): // it may be a canary, which must not be passed over
+		in.WaitsFor = s.Name + " to be compared with the settings"
+	}
+	switch reason := s.ManualApplyReason(); {
+	case s.DriftedFields == 0:
+	case reason != "":
+		in.manual = append(in.manual, s.Name+" "+reason)
+	default:
+		in.drifted = append(in.drifted, s)
+	}
+	return nil
+}
+
+// ChangedSince reports whether the settings differ from the ones that the policy rolls out. A node that has left does not count,
+// nor does a node that has joined, unless it has drifted.
+func (in *ApplyInputs) ChangedSince(progress fleet.PolicyProgress) bool {
+	for id, hash := range in.configHashes {
+		if old, known := progress.ConfigHashes[id]; known && old != hash {
+			return true
+		}
+	}
+	return progress.ConfigHashes == nil || slices.ContainsFunc(in.drifted, func(s fleet.Server) bool { return progress.ConfigHashes[s.ID] == "" })
+}
+
+// sparesCanaries reports whether the canary nodes are known to need nothing. That is not known if labels select them.
+func (in *ApplyInputs) sparesCanaries(c fleet.Cluster, canary string) bool {
+	selector, err := fleet.ParseNodeSelector(canary)
+	if err == nil {
+		selector, err = selector.Resolve(&c, in.nodes)
+	}
+	return err == nil && !selector.UsesLabels() && !slices.ContainsFunc(in.nodes, func(s fleet.Server) bool { return s.DriftedFields > 0 && selector.Matches(&s, nil) })
+}
+
+// applyBlocker returns the fault or operation that an apply must wait for, or "".
 func (r *Runner) applyBlocker(ctx context.Context, c fleet.Cluster, ownID string) (string, error) {
 	faults, err := r.Store.OpenFaults(ctx, c.ID)
 	if err != nil {
@@ -72,29 +111,55 @@ func (r *Runner) applyBlocker(ctx context.Context, c fleet.Cluster, ownID string
 	if i := slices.IndexFunc(faults, func(f fleet.Fault) bool { return f.Urgent }); i >= 0 {
 		return fmt.Sprintf("the cluster to be healthy (%s)", faults[i]), nil
 	}
-	if c.KubernetesUpgrade.Version != "" { // an apply would continue it
-		return "somebody to finish the upgrade of Kubernetes", nil
-	}
-
-	latest, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Latest: true, TopLevel: true})
-	superseded := false // by a later change to the configs of all nodes
-	for _, op := range latest {
-		v := verb.ByKind(op.Kind)
-		switch {
-		case op.ID == ownID || v.ReadOnly:
-		case !op.State.IsFinal():
+	active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, TopLevel: true})
+	for _, op := range active {
+		if v := verb.ByKind(op.Kind); op.ID != ownID && !v.ReadOnly {
 			return fmt.Sprintf("operation %s (%s) to end", op.ID, v.Noun), nil
-		case superseded || !v.Reconfigures && op.Kind != verb.ApplyCluster.Kind || op.Step == confirmationStepName:
-		case op.State != fleet.Succeeded && op.Actor != fleet.PolicyActor: // a person may have stopped it because it does harm
-			return fmt.Sprintf("somebody to retry or repeat operation %s (%s, %s)", op.ID, v.Noun, op.State), nil
-		default:
-			superseded = true
 		}
 	}
 	return "", err
 }
 
-// evaluateApply decides on the next apply. It clears p's SettingsHash once that is outdated or done, because the same settings may be
+// unfinishedChange returns the stopped change that an apply would continue, or "". A person may have stopped it because it does harm.
+func (r *Runner) unfinishedChange(ctx context.Context, c fleet.Cluster) (string, error) {
+	switch {
+	case c.KubernetesUpgrade.Version != "":
+		return "somebody to finish the upgrade of Kubernetes", nil
+	case len(c.AcceptedSecrets) > 0:
+		return "somebody to finish the CA rotation", nil
+	}
+	var changes []fleet.Operation
+	for _, v := range []verb.Verb{verb.ApplyCluster, verb.Endpoint} {
+		ops, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: v.Kind, Limit: 100})
+		if err != nil {
+			return "", err
+		}
+		changes = append(changes, ops...)
+	}
+	slices.SortStableFunc(changes, func(a, b fleet.Operation) int { return b.CreatedAt.Compare(a.CreatedAt) })
+
+	repeated := map[string]bool{} // by kind and selected nodes
+	for _, op := range changes {
+		var options verb.RolloutOptions
+		input, err := r.Store.OperationInput(ctx, op.ID)
+		if err == nil {
+			err = json.Unmarshal(input, &options)
+		}
+		switch key := op.Kind + " " + options.Nodes; {
+		case err != nil:
+			return "", err
+		case op.State == fleet.Succeeded && op.Kind == verb.ApplyCluster.Kind && options.Nodes == "":
+			return "", nil
+		case op.State == fleet.Succeeded:
+			repeated[key] = true
+		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != confirmationStepName && op.Step != CheckEndpointStep:
+			return fmt.Sprintf("somebody to retry or repeat operation %s (%s, %s)", op.ID, verb.ByKind(op.Kind).Noun, op.State), nil
+		}
+	}
+	return "", nil
+}
+
+// evaluateApply decides on the next apply. It clears p's ConfigHashes once they are outdated or done, because the same settings may be
 // saved again.
 func (r *Runner) evaluateApply(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (status PolicyStatus, err error) {
 	if err := r.recoverUnrecordedRollout(ctx, p, verb.ApplyCluster, &p.Progress.Apply); err != nil {
@@ -114,27 +179,37 @@ func (r *Runner) evaluateApply(ctx context.Context, c fleet.Cluster, p *fleet.Po
 	}
 
 	progress := p.Progress.Apply
-	if p.Progress.SettingsHash != in.SettingsHash {
-		progress, p.Progress.SettingsHash = fleet.PolicyRollouts{}, ""
+	if in.ChangedSince(p.Progress) {
+		progress, p.Progress.ConfigHashes = fleet.PolicyRollouts{}, nil
+	}
+	var names []string
+	for _, s := range in.drifted {
+		names = append(names, s.Name)
 	}
 	const maxNames = 3
-	now := r.Now()
-	target, readyAt := fleet.JoinTruncated(in.drifted, maxNames), now
+	target, now := fleet.JoinTruncated(names, maxNames), r.Now()
 	switch {
 	case len(in.drifted) == 0:
-		status.Summary, p.Progress.SettingsHash = "No saved settings wait for a window.", ""
+		status.Summary, p.Progress.ConfigHashes = "No saved settings wait for a window.", nil
 	case progress.FullOperation != "":
 		status.Summary = "The saved settings were rolled out, and the policy does not try again on " + target + "."
 	case in.WaitsFor != "":
 		status.Summary = "The saved settings wait for " + in.WaitsFor + "."
-	default:
-		if status.canaryOnly = p.Canary != "" && progress.CanaryOperation == ""; status.canaryOnly {
-			target = p.Canary
-		} else if p.Canary != "" {
-			readyAt = maxTime(readyAt, last.FinishedAt.Add(p.Soak))
+		if status.Stopped = in.needsPerson; status.Stopped {
+			status.notice = status.Summary
 		}
-		status.settingsHash = in.SettingsHash
-		status.schedule(*p, readyAt, now, "the saved settings go to "+target, progress.Problem)
+	default:
+		status.canaryOnly, status.configHashes = p.Canary != "" && progress.CanaryOperation == "", in.configHashes
+		change, readyAt := "the saved settings go to "+target, now
+		switch {
+		case status.canaryOnly && in.sparesCanaries(c, p.Canary): // they may have got the settings a moment ago, so the soak still counts
+			change = "the roll-out begins, with nothing to change on " + p.Canary
+		case status.canaryOnly:
+			change = "the saved settings go to " + p.Canary
+		case p.Canary != "":
+			readyAt = maxTime(now, last.FinishedAt.Add(p.Soak))
+		}
+		status.schedule(*p, readyAt, now, change, progress.Problem)
 	}
 	if len(in.manual) > 0 {
 		status.Summary += " Left to you: " + fleet.JoinTruncated(in.manual, maxNames) + "."

@@ -3,13 +3,16 @@ package operation_test
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -85,6 +88,16 @@ func (l applyLab) wantRollout(op fleet.Operation, want string) {
 	}
 }
 
+// wantStops checks how many policy.stop events contain text.
+func (l applyLab) wantStops(text string, want int) {
+	l.t.Helper()
+	events, err := l.Store.Events(l.t.Context(), store.EventFilter{TargetID: l.ClusterRecord(l.t).ID})
+	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return e.Verb != "policy.stop" || !strings.Contains(e.Text, text) })
+	if err != nil || len(events) != want {
+		l.t.Errorf("want %d events with %q: %+v, %v", want, text, events, err)
+	}
+}
+
 func (l applyLab) wake(op fleet.Operation) {
 	l.t.Helper()
 	if err := l.Ops.Engine.Wake(l.t.Context(), op.ID); err != nil {
@@ -154,7 +167,11 @@ func TestAPolicyLeavesWhatIsOnlyOnANode(t *testing.T) {
 		l.wantStatus("wait for the trial on control-plane-1 to end")
 		time.Sleep(l.Ops.Paced(2 * talos.TryTimeout))
 
-		l.wantRollout(l.runAt("2000-01-01T02:30:00Z", 1), "worker-1 left out, worker-2 left out, control-plane-1 done")
+		op := l.runAt("2000-01-01T02:30:00Z", 1)
+		l.wantRollout(op, "worker-1 left out, worker-2 left out, control-plane-1 done")
+		if !l.LogContains(t, op.ID, "in this order: control-plane-1") {
+			t.Error("the nodes that are left out were stored as pending")
+		}
 		l.runAt("2000-01-08T02:10:00Z", 1)
 		l.wantStatus("Left to you: worker-1 was changed on the node, worker-2 has a staged config.")
 
@@ -166,7 +183,8 @@ func TestAPolicyLeavesWhatIsOnlyOnANode(t *testing.T) {
 
 func TestAFailedApplyStopsThePolicy(t *testing.T) {
 	testApplyPolicy(t, func(t *testing.T, l applyLab) {
-		l.AddWebsiteGate(t).Status.Store(502)
+		site := l.AddWebsiteGate(t)
+		site.Status.Store(502)
 		l.saveSwappiness("7")
 		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays, Channel: fleet.PatchChannel})
 		op := l.runAt("2000-01-01T02:10:00Z", 1)
@@ -188,10 +206,7 @@ func TestAFailedApplyStopsThePolicy(t *testing.T) {
 		l.saveSwappiness("8")
 		l.runAt("2000-01-08T02:10:00Z", 1)
 		l.wantStatus("Stopped: the config change failed. To continue: talos-manager operation retry " + op.ID)
-		events, err := l.Store.Events(t.Context(), store.EventFilter{TargetID: op.ClusterID})
-		if err != nil || !slices.ContainsFunc(events, func(e fleet.Event) bool { return e.Verb == "policy.stop" }) {
-			t.Errorf("no event says that it has stopped: %+v, %v", events, err)
-		}
+		l.wantStops("the config change failed", 1)
 
 		// Nor does it continue what a person has cancelled.
 		own := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
@@ -203,6 +218,12 @@ func TestAFailedApplyStopsThePolicy(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-15T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays})
 		l.runAt("2000-01-15T02:10:00Z", 1)
 		l.wantStatus("somebody to retry or repeat operation " + own.ID)
+
+		site.Status.Store(200)
+		l.WaitSuccess(t, l.Start(t, verb.ApplyCluster, "prod", `{"yes": true, "nodes": "worker-1"}`).ID)
+		l.runAt("2000-01-15T02:30:00Z", 1)
+		l.wantStatus("somebody to retry or repeat operation " + own.ID)
+		l.wantStops("somebody to retry or repeat", 1)
 	})
 }
 
@@ -261,6 +282,108 @@ func TestAppliesAndUpgradesTakeTurns(t *testing.T) {
 		l.wantRollout(l.runAt("2000-01-01T04:00:00Z", 2), "worker-1 done")
 		if got := l.TalosVersion(t, "worker-1"); got != "v1.14.1" {
 			t.Errorf("after the apply, worker-1 runs Talos %s", got)
+		}
+	})
+}
+
+func (l applyLab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func TestAnApplyWaitsOnlyForWhatConcernsIt(t *testing.T) {
+	testApplyPolicy(t, func(t *testing.T, l applyLab) {
+		ctx := t.Context()
+		l.saveSwappiness("7")
+		l.WaitSuccess(t, l.Start(t, verb.Apply, "worker-1", `{"yes": true, "mode": "staged"}`).ID)
+		refused, err := l.Ops.Engine.Enqueue(ctx, workflow.Request{
+			Kind: verb.Endpoint.Kind, ClusterID: l.ClusterRecord(t).ID, Actor: "anna", Input: cluster.EndpointOptions{Endpoint: "https://lb.example.com:6443"},
+		})
+		l.must(err)
+		l.WantFailure(t, refused.ID, "has a staged machine config", "")
+
+		l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 1000 })
+		setPolicy(t, l.Lab, "2000-01-03T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Channel: fleet.PatchChannel, Canary: "worker-2", Soak: 48 * time.Hour})
+		l.wantStatus("The next upgrade is not known now")
+		l.wantStatus("the saved settings go to worker-2")
+
+		plain, rotating := l.ClusterRecord(t), l.ClusterRecord(t)
+		rotating.AcceptedSecrets = rotating.Secrets
+		l.must(l.Store.SetClusterCAs(ctx, plain, rotating))
+		l.wantStatus("somebody to finish the CA rotation")
+		l.must(l.Store.SetClusterCAs(ctx, rotating, plain))
+
+		// A node that leaves does not restart the soak.
+		l.wantRollout(l.runAt("2000-01-08T02:10:00Z", 1), "worker-2 done")
+		l.SetState(t, "worker-1", fleet.Known)
+		l.wantStatus("the saved settings go to control-plane-1")
+
+		setPolicy(t, l.Lab, "2000-01-10T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "worker-2"})
+		l.wantStatus("with nothing to change on worker-2")
+
+		_, err = cluster.New(l.Ops.Runner).Adopt(ctx, "anna", "worker-1")
+		l.must(err)
+		l.must(l.Store.SetPendingReboot(ctx, l.ServerID(t, "worker-1"), l.Server(t, "worker-1").PendingReboot, fleet.PendingReboot{}))
+		l.wantStatus("worker-1 has differed since it was taken over")
+
+		listed := []fleet.Server{l.Server(t, "control-plane-1"), l.Server(t, "worker-1")}
+		_, err = l.Store.SyncServers(ctx, listed[0].AccountID, listed, nil, l.Now())
+		l.must(err)
+		l.SetPatch(t, "swap", `machine: {sysctls: {vm.swappiness: "8"}}`)
+		l.wantStatus("worker-2 to be compared")
+		l.must(l.Reconciler.CompareConfigs(ctx))
+		if s := l.Server(t, "worker-2"); s.MissingAt.IsZero() || s.DriftedFields == 0 {
+			t.Errorf("missing since %v, it differs in %d fields", s.MissingAt, s.DriftedFields)
+		}
+	})
+}
+
+func TestAPolicySendsOnlyTheConfigThatItCompared(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		compared, proceed := make(chan struct{}), make(chan struct{})
+		hold := sync.OnceFunc(func() { close(compared); <-proceed })
+		l := applyLab{operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
+			if op.Kind == verb.Apply.Kind && step == "compare the configs" {
+				hold()
+			}
+			return nil
+		}}, "control-plane-1", "worker-1", "worker-2"), t}
+		l.saveSwappiness("7")
+		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays})
+		op := l.runAt("2000-01-01T02:10:00Z", 1)
+		<-compared
+		l.SetPatch(t, "swap", `machine: {sysctls: {vm.swappiness: "8"}}`)
+		setPolicy(t, l.Lab, "2000-01-01T02:30:00Z", fleet.Policy{Windows: saturdays, Channel: fleet.PatchChannel})
+		l.wantStatus("A config change is under way") // although Apply is off
+		close(proceed)
+		l.WantFailure(t, l.Children(t, op.ID)[0].ID, "have changed since they were compared", "operation retry")
+	})
+}
+
+func TestARefusedApplyIsReportedOnce(t *testing.T) {
+	testApplyPolicy(t, func(t *testing.T, l applyLab) {
+		l.saveSwappiness("7")
+		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "location=nowhere"})
+		l.runAt("2000-01-01T02:10:00Z", 0)
+		l.runAt("2000-01-01T02:30:00Z", 0)
+		l.wantStops("could not begin", 1)
+	})
+}
+
+func TestWithoutApplyEachUpgradeCountsItsOwnNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := applyLab{operationtest.NewWithClusterVersions(t, "v1.14.0", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1"), t}
+		setPolicy(t, l.Lab, "2000-01-01T02:10:00Z", fleet.Policy{Windows: saturdays, Channel: fleet.PatchChannel, Canary: "worker-1", Nodes: 1})
+		l.wantRollout(runPolicy(t, l.Lab)[0], "worker-1 done")
+		setClock(t, l.Lab, "2000-01-01T04:00:00Z")
+		rest := runPolicy(t, l.Lab)[0]
+		l.WaitForReason(t, rest.ID, "this one has had 1 node")
+		if got := l.RolloutSummary(t, rest.ID); strings.Count(got, "done") != 1 {
+			t.Errorf("the second roll-out has %q", got)
 		}
 	})
 }

@@ -58,7 +58,7 @@ func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) (out Outdated
 	}
 	for i, outcome := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
 		s := nodes[i]
-		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && !outcome.RunsOn(s) {
+		if s.DriftedFields > 0 || s.ConfigHash != "" && s.ConfigHash != fleet.TakenOver && outcome.err == nil && !outcome.RunsOn(s) {
 			out.Configs = append(out.Configs, s)
 		}
 	}

@@ -30,7 +30,7 @@ type comparison struct {
 // CompareConfigs records which nodes' machine configs and images have drifted from the settings. It queries a node when its
 // settings change, and otherwise periodically. It applies nothing.
 func (r *Reconciler) CompareConfigs(ctx context.Context) error {
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates})
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates, IncludeMissing: true})
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 func (r *Reconciler) compareDriftedConfigs(ctx context.Context, clusterID string) error {
 	var servers []fleet.Server
 	for _, filter := range []store.ServerFilter{{ConfigDiffers: true}, {Problem: fleet.ProblemReboot}, {Problem: fleet.ProblemConfig}} {
-		filter.ClusterID, filter.Limit = clusterID, maxComparesPerRound
+		filter.ClusterID, filter.Limit, filter.IncludeMissing = clusterID, maxComparesPerRound, true
 		found, err := r.Store.Servers(ctx, filter)
 		if err != nil {
 			return err

@@ -15,11 +15,22 @@ func (e *Edit) SetAdoptedNode(ctx context.Context, v fleet.Server) error {
 		{"talos_version", v.TalosVersion},
 		{"kubernetes_version", v.KubernetesVersion},
 		{"config_form", v.ConfigForm},
+		{"runs", fleet.TakenOver},
+		{"runs_without_image", ""},
 		{"volumes", nil},
 		{"observed", ""},
 	})
 	e.t.markChanged("servers", v.ID)
 	return requireRow(n, err, "server", v.ID)
+}
+
+// SetTakenOver forgets which machine config a server's node ran, because it has been out of the manager's hands.
+func (s *Store) SetTakenOver(ctx context.Context, id string) error {
+	return s.write(ctx, "note the take-over of server "+id, func(t *tx) error {
+		n, err := t.update(ctx, "servers", id, columns{{"runs", fleet.TakenOver}, {"runs_without_image", ""}})
+		t.markChangedForReaders("servers", id)
+		return requireRow(n, err, "server", id)
+	})
 }
 
 // SetConfigForm records the form of a node's machine config; see fleet.Server.ConfigForm.

@@ -45,6 +45,10 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		return s, err
 	}
 
+	if err := o.Store.SetTakenOver(ctx, s.ID); err != nil {
+		return s, err
+	}
+
 	state := fleet.Configured
 	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" {
 		state = fleet.Ready

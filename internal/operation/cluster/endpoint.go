@@ -42,7 +42,7 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 
 func (o *Operations) endpointDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Endpoint, Steps: operation.FixedSteps(
-		workflow.Step{Name: "look at the control planes", Do: o.checkEndpointChange},
+		workflow.Step{Name: operation.CheckEndpointStep, Do: o.checkEndpointChange},
 		workflow.Step{Name: "write the endpoint down", Do: o.saveEndpoint},
 		workflow.Step{Name: "tell the control planes", Do: o.setEndpointOnControlPlanes},
 		workflow.Step{Name: "tell the workers", Do: o.setEndpointOnWorkers},

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -53,6 +55,7 @@ const (
 // applyState is the stored progress of an apply. It holds no secrets.
 type applyState struct {
 	Reboots          bool      `json:"reboots,omitempty"`
+	ComparedHash     string    `json:"compared,omitempty"` // of the config that was compared
 	SentAt           time.Time `json:"given,omitzero"`
 	Summary          string    `json:"when,omitempty"`     // what changes, and when it takes effect
 	Services         []string  `json:"services,omitempty"` // the services that restart
@@ -67,6 +70,8 @@ func loadApplyState(run *workflow.Run) (state applyState, err error) {
 	_, err = run.Get(applyKey, &state)
 	return state, err
 }
+
+func (plan *applyPlan) wantedHash() string { return fmt.Sprintf("%x", sha256.Sum256(plan.Wanted)) }
 
 // checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
 // stops its pods.
@@ -124,7 +129,10 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	return run.Set(ctx, applyKey, applyState{Reboots: plan.reboots, Summary: plan.summary(), Services: plan.Prediction.Services, Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready})
+	return run.Set(ctx, applyKey, applyState{
+		Reboots: plan.reboots, ComparedHash: plan.wantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
+		Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready,
+	})
 }
 
 // sendConfig sends the node the config rendered from the current records.
@@ -159,6 +167,8 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	switch {
 	case err != nil:
 		return o.waitIfUnavailable(req, err)
+	case req.Actor == fleet.PolicyActor && plan.mode != "" && plan.wantedHash() != state.ComparedHash: // no approval or canary covers it
+		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and the policy does not send them untested", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.reboots && !state.Reboots && plan.mode != "":
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.ApplyNow):

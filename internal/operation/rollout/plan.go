@@ -330,13 +330,22 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {
-		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, Hostname: p.Request.Server.Assignment.Hostname, ChangesNetwork: p.ChangesNetwork, NewImage: p.NewImage})
+		s := p.Request.Server
+		n := Node{ServerID: s.ID, Name: s.Name, Hostname: s.Assignment.Hostname, ChangesNetwork: p.ChangesNetwork, NewImage: p.NewImage}
+		if n.Reason, err = policySkipReason(run, req, s); err != nil {
+			return err
+		}
+		if n.Reason != "" { // stored now, because an earlier release that continues the roll-out would start a pending node
+			n.Status = NodeSkipped
+			run.Warn(ctx, "%s is left out: %s", n.Name, n.Reason)
+		}
+		state.Nodes = append(state.Nodes, n)
 		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
 	}
-	if len(planned) == 0 {
+	if pending := state.IndexesWithStatus(NodePending); len(pending) == 0 {
 		run.Log(ctx, "the others %s", spec.UpToDateText)
 	} else {
-		run.Log(ctx, "these are next, in this order: %s", strings.Join(ServerNames(planned), ", "))
+		run.Log(ctx, "these are next, in this order: %s", strings.Join(state.Names(pending), ", "))
 	}
 	return run.Set(ctx, StateKey, state)
 }

@@ -151,7 +151,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 		return false, err
 	}
 
-	if sc.isPolicyApply() && len(active) == 0 {
+	if isPolicyApply(sc.req) && len(active) == 0 {
 		if skipped, err := sc.checkPolicyApply(ctx, s, pending); err != nil || skipped {
 			return skipped, err
 		}
@@ -231,7 +231,7 @@ func (sc *scheduler) chooseNonLeader(ctx context.Context, pending []int, next fl
 		return n, next, nil
 	}
 	other, err := sc.c.ops.Store.Server(ctx, sc.state.Nodes[pending[1]].ServerID)
-	if err != nil || !other.IsNode() || sc.control.SkipReasons[other.ID] != "" || sc.isPolicyApply() && other.ManualApplyReason() != "" {
+	if err != nil || !other.IsNode() || sc.control.SkipReasons[other.ID] != "" || isPolicyApply(sc.req) && other.ManualApplyReason() != "" {
 		return n, next, nil //nolint:nilerr // the leader goes first then: that is no harm
 	}
 	return &sc.state.Nodes[pending[1]], other, nil

@@ -23,12 +23,12 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 	}
 	now := sc.c.ops.Now()
 	window, found := p.NextWindow(now)
-	if !found || !p.Upgrades() && !sc.isPolicyApply() {
+	if !found || !p.Upgrades() && !isPolicyApply(sc.req) {
 		sc.waitingFor, sc.pollInterval = "somebody to resume it: the policy is off", sc.c.ops.Paced(pausedPollInterval)
 		return false, nil
 	}
 	if usage := &sc.state.Window; !usage.From.Equal(window.From) {
-		if *usage, err = sc.earlierUsage(ctx, window.From); err != nil {
+		if *usage, err = sc.earlierUsage(ctx, p, window.From); err != nil {
 			return false, err
 		}
 	}
@@ -48,9 +48,13 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// earlierUsage returns how many nodes the policy's earlier roll-outs have started in a window. Each of them counts on from the last.
-func (sc *scheduler) earlierUsage(ctx context.Context, from time.Time) (WindowUsage, error) {
+// earlierUsage returns how many nodes the policy's earlier roll-outs have started in a window. Each of them counts on from the last,
+// unless the policy only upgrades.
+func (sc *scheduler) earlierUsage(ctx context.Context, p fleet.Policy, from time.Time) (WindowUsage, error) {
 	usage := WindowUsage{From: from}
+	if !p.Apply {
+		return usage, nil
+	}
 	latest, err := sc.c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: sc.req.Cluster.ID, WholeCluster: true, Limit: 20})
 	for _, op := range latest {
 		if op.Actor != fleet.PolicyActor || !verb.ByKind(op.Kind).IsRollout() {
@@ -67,8 +71,20 @@ func (sc *scheduler) earlierUsage(ctx context.Context, from time.Time) (WindowUs
 	return usage, err
 }
 
-func (sc *scheduler) isPolicyApply() bool {
-	return sc.req.Actor == fleet.PolicyActor && sc.req.Kind == verb.ApplyCluster.Kind
+func isPolicyApply(req operation.Request) bool {
+	return req.Actor == fleet.PolicyActor && req.Kind == verb.ApplyCluster.Kind
+}
+
+// policySkipReason returns why a policy's apply leaves out node s, or "". It fails for a canary, because the others would go untested.
+func policySkipReason(run *workflow.Run, req operation.Request, s fleet.Server) (string, error) {
+	switch {
+	case !isPolicyApply(req) || s.ManualApplyReason() == "":
+		return "", nil
+	case req.Options.(verb.ApplyClusterOptions).Nodes != "":
+		return "", fleet.Errorf(fleet.Refused, "%s goes first, but %s", s.Name, s.ManualApplyReason()).
+			WithHint("give it the settings: %s. Then: %s", fleet.Command("server apply", s.Ref()), operation.RetryCommand(run))
+	}
+	return "it " + s.ManualApplyReason(), nil
 }
 
 // checkPolicyApply repeats the policy's checks before node s starts, because its apply may last for weeks. It reports whether it
@@ -82,17 +98,18 @@ func (sc *scheduler) checkPolicyApply(ctx context.Context, s fleet.Server, pendi
 	switch {
 	case err != nil:
 		return false, err
-	case in.SettingsHash != p.Progress.SettingsHash: // new settings need their own approval and canaries
+	case in.ChangedSince(p.Progress): // new settings need their own approval and canaries
 		for _, i := range pending {
 			sc.state.Nodes[i].Status, sc.state.Nodes[i].Reason = NodeSkipped, "the settings or the policy have changed"
 		}
 		sc.run.Warn(ctx, "no other node starts: the settings or the policy have changed")
 		return true, sc.save(ctx)
-	case s.ManualApplyReason() != "" && sc.req.Options.(verb.ApplyClusterOptions).Nodes != "":
-		return false, fleet.Errorf(fleet.Refused, "%s goes first, but %s", s.Name, s.ManualApplyReason()).
-			WithHint("give it the settings: %s. Then: %s", fleet.Command("server apply", s.Ref()), operation.RetryCommand(sc.run))
-	case s.ManualApplyReason() != "":
-		return true, sc.skipNode(ctx, &sc.state.Nodes[pending[0]], "it "+s.ManualApplyReason())
+	}
+	switch why, err := policySkipReason(sc.run, sc.req, s); {
+	case err != nil:
+		return false, err
+	case why != "":
+		return true, sc.skipNode(ctx, &sc.state.Nodes[pending[0]], why)
 	case in.WaitsFor != "" && sc.control.WindowOverriddenBy == "":
 		return false, workflow.Wait(in.WaitsFor, sc.c.ops.Paced(time.Minute))
 	}
