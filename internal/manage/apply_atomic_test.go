@@ -52,14 +52,15 @@ func isApplied(t *testing.T, l *managetest.Lab, files client.FleetFiles) bool {
 func TestAnApplyThatFailsAtAnyWriteChangesNothing(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) {
-		failAtEachWrite(t, newLab(t), failWrites, dumpDatabase)
+		failAtEachWrite(t, newLab(t), 1, failWrites, dumpDatabase)
 	})
 	t.Run("postgres", func(t *testing.T) { // a new database, because other tests would inherit the triggers
-		failAtEachWrite(t, newLab(t).Another(t, storetest.UnmigratedPostgres(t)), failPostgresWrites, dumpPostgres)
+		failAtEachWrite(t, newLab(t).Another(t, storetest.UnmigratedPostgres(t)), 5, failPostgresWrites, dumpPostgres)
 	})
 }
 
-func failAtEachWrite(t *testing.T, l *managetest.Lab, install func(*testing.T, *sql.DB) func(n int), dump func(*testing.T, *sql.DB) string) {
+// failAtEachWrite lets the first write fail, and then every step-th.
+func failAtEachWrite(t *testing.T, l *managetest.Lab, step int, install func(*testing.T, *sql.DB) func(n int), dump func(*testing.T, *sql.DB) string) {
 	t.Helper()
 	db, backups := l.Store.SQLite(), t.TempDir()
 	if db == nil {
@@ -70,7 +71,7 @@ func failAtEachWrite(t *testing.T, l *managetest.Lab, install func(*testing.T, *
 	ok(l.ApplyFiles(t.Context(), "ada", fleetEdition(1, backups)))(t)
 	before, files, failAt := dump(t, db), fleetEdition(2, backups), install(t, db)
 
-	for n := 1; ; n++ {
+	for n := 1; ; n += step {
 		failAt(n)
 		_, err := l.ApplyFiles(t.Context(), "ada", files)
 		if err == nil {

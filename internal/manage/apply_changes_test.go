@@ -3,8 +3,6 @@ package manage_test
 import (
 	"strings"
 	"testing"
-
-	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func TestAManualAccountIsPrunedWithItsLastServer(t *testing.T) {
@@ -33,11 +31,10 @@ func TestACanaryClusterGoesOnlyWithTheClusterThatWaitsForIt(t *testing.T) {
 	l.apply(prodFile + canary + shop)
 	l.assertPlan("both are pruned", pruning(prodFile), "remove Cluster shop", "remove Cluster test")
 	l.assertRefused("the canary is pruned", pruning(prodFile+shop), "it is used by cluster shop")
-	assertRefused(t, "the canary is deleted", l.DeleteCluster(t.Context(), "ada", "test"), fleet.Refused, "the policy of cluster shop waits", "take test out")
 
 	id := ok(l.Store.Cluster(t.Context(), "test"))(t).ID
-	must(t, l.Store.RemoveCluster(t.Context(), id))
-	l.assertRefused("an earlier release deleted the canary", files(l.export()), `no cluster "`+id)
+	must(t, l.DeleteCluster(t.Context(), "ada", id))
+	l.assertRefused("a command deleted the canary", files(l.export()), `no cluster "`+id)
 }
 
 func TestAFileKeepsTheFormWhileItRaisesTheTalosVersion(t *testing.T) {

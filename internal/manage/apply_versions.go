@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/blang/semver/v4"
-
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
@@ -74,7 +72,7 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 		switch {
 		case slices.ContainsFunc(active, func(o fleet.Operation) bool { return verb.ByKind(o.Kind).Part == v.part }):
 			refusal = fleet.Errorf(fleet.Conflict, "cluster %s is being upgraded to %s", c.Name, v.oldTarget)
-		case isNewerVersion(v.runs, v.target):
+		case machineconfig.IsOlder(v.target, v.runs):
 			refusal = fleet.Errorf(fleet.Refused, "cluster %s runs %s already, and files never take nodes back", c.Name, v.runs)
 		default:
 			continue
@@ -88,7 +86,7 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 // newest release that does. If least is set, later versions meet it, too.
 func (a *applier) talosVersion(ctx context.Context, wanted, current string, least bool) string {
 	tag := machineconfig.ReleaseTag(wanted)
-	if meetsVersion(current, wanted) || least && isNewerVersion(current, tag) {
+	if meetsVersion(current, wanted) || least && machineconfig.IsOlder(tag, current) {
 		return current
 	}
 	if isMinorVersion(wanted) {
@@ -123,10 +121,4 @@ func meetsVersion(version, wanted string) bool {
 func sameMinor(a, b string) bool {
 	x, y := strings.SplitN(a, ".", 3), strings.SplitN(b, ".", 3)
 	return len(x) == 3 && len(y) == 3 && slices.Equal(x[:2], y[:2])
-}
-
-func isNewerVersion(a, b string) bool {
-	x, errX := semver.ParseTolerant(a)
-	y, errY := semver.ParseTolerant(b)
-	return errX == nil && errY == nil && x.GT(y)
 }

@@ -163,32 +163,10 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
 			WithHint("take them out first: %s. Without the cluster's secrets you cannot log in to its nodes", fleet.UnassignCommand(servers[0].Ref()))
 	}
-	if err := m.checkNotCanary(ctx, c); err != nil {
-		return err
-	}
 	if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {
 		return err
 	}
 	return m.Store.Audit(ctx, actor, "cluster.delete", "cluster", c.ID, "deleted "+c.Name)
-}
-
-// checkNotCanary refuses if a policy waits for c, because without c that policy would never upgrade again.
-func (m *Manager) checkNotCanary(ctx context.Context, c fleet.Cluster) error {
-	all, err := m.Store.Clusters(ctx)
-	if err != nil {
-		return err
-	}
-	for _, other := range all {
-		p, err := m.Store.Policy(ctx, other.ID)
-		if err != nil {
-			return err
-		}
-		if p.CanaryCluster == c.ID {
-			return fleet.Errorf(fleet.Refused, "the policy of cluster %s waits for cluster %s", other.Name, c.Name).
-				WithHint("first take %s out of that policy", c.Name)
-		}
-	}
-	return nil
 }
 
 // IssueAdminTalosconfig issues an admin talosconfig with the cluster's control planes as endpoints. Its default node is one of them, a
