@@ -42,11 +42,11 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 	}
 	if c.WantedTalos != old.WantedTalos && c.WantedTalos != "" {
 		a.warn("talosVersion", fleet.Errorf(fleet.Invalid, "the nodes of cluster %s keep Talos %s until they are upgraded", c.Name, c.TalosVersion).
-			WithHint("%s", fleet.Command("cluster upgrade", c.Name)))
+			WithHint("after the apply, start that: %s", fleet.Command("cluster upgrade", c.Name)))
 	}
 	if c.WantedKubernetes != old.WantedKubernetes && c.WantedKubernetes != "" {
 		a.warn("kubernetesVersion", fleet.Errorf(fleet.Invalid, "cluster %s keeps Kubernetes %s until it is upgraded", c.Name, c.KubernetesVersion).
-			WithHint("%s", fleet.Command("cluster kubernetes", c.Name)))
+			WithHint("after the apply, start that: %s", fleet.Command("cluster kubernetes", c.Name)))
 	}
 	if c.TalosVersion != old.TalosVersion || c.KubernetesVersion != old.KubernetesVersion || c.WantedTalos != old.WantedTalos {
 		err = a.m.checkVersionsChangeable(ctx, old)
