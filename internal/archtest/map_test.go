@@ -19,7 +19,7 @@ var allowedImports = map[string][]string{
 	"internal/verdict":       {"fleet"},
 	"internal/field":         {"/client", "fleet"},
 	"internal/verb":          {"field", "fleet"},
-	"internal/fleetfile":     {"/client", "fleet"},
+	"internal/fleetfile":     {"/client", "fleet", "machineconfig/incoming"},
 	"internal/expression":    {"fleet"},
 	"internal/condition":     {"fleet", "verb"},
 	"internal/wait":          {},

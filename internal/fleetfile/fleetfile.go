@@ -7,6 +7,7 @@ package fleetfile
 
 import (
 	"fmt"
+	"regexp"
 
 	"github.com/talos-manager/talos-manager/client"
 )
@@ -55,7 +56,13 @@ type Position struct {
 	Line int
 }
 
-func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+// String returns FILE:LINE, or only the file if the line is unknown.
+func (p Position) String() string {
+	if p.Line == 0 {
+		return p.File
+	}
+	return fmt.Sprintf("%s:%d", p.File, p.Line)
+}
 
 // Value is a text that may be secret. A file has either the text, or {secret: NAME}.
 type Value struct {
@@ -63,7 +70,7 @@ type Value struct {
 	Secret string // a key of Secrets.Values
 }
 
-// YAML is a text that a file has as the YAML it is, or as a string if it is several documents or no valid YAML.
+// YAML is the text of a patch or schematic. A file has it inline, or as a string if it is several documents or invalid.
 type YAML string
 
 // Account is a login at a provider.
@@ -189,3 +196,6 @@ type Secrets struct {
 	Header `doc:"tells it from other documents of this kind"`
 	Values map[string]string `json:"values" doc:"the secrets by name"`
 }
+
+// SealedKeys matches the keys of a Secrets document that SOPS encrypts. Kind and name stay readable.
+var SealedKeys = regexp.MustCompile("^values$")

@@ -9,7 +9,7 @@ import (
 )
 
 // detectForeign returns an error that names the document if it belongs to another tool, and nil otherwise.
-func detectForeign(root *yaml.Node) error {
+func (r *reader) detectForeign(root *yaml.Node) error {
 	has := func(keys ...string) bool {
 		return !slices.ContainsFunc(keys, func(key string) bool { return lookup(root, key) == nil })
 	}
@@ -28,15 +28,17 @@ func detectForeign(root *yaml.Node) error {
 		asPatch = "put it below patches: of a Config, Cluster or Server, as - {name: NAME, patch: …}"
 	)
 
-	switch kind := text("kind"); {
+	kind := text("kind")
+	_, ours := r.lists[kind]
+	switch {
 	case slices.Contains([]string{"ControlPlane", "Workers", "Machine"}, kind) && !has("apiVersion"),
 		kind == "Cluster" && (section("talos") || section("kubernetes")):
 		return named("an Omni cluster template", "convert it: %s", fleet.Command("import omni", "PATH", "--to", "FOLDER"))
 	case has("apiVersion", "clusters"):
 		return named("a kubeconfig", move)
-	case text("apiVersion") == "v1alpha1" && !has("metadata") && !isKind(kind):
+	case text("apiVersion") == "v1alpha1" && !has("metadata") && !ours:
 		return named("a Talos patch", asPatch)
-	case has("apiVersion", "kind") && (has("metadata") || !isKind(kind)):
+	case has("apiVersion", "kind") && (has("metadata") || !ours):
 		return named("a Kubernetes manifest", move)
 	case kind != "":
 		return nil
@@ -56,13 +58,4 @@ func detectForeign(root *yaml.Node) error {
 		return named("a Talos patch", asPatch)
 	}
 	return nil
-}
-
-func isKind(name string) bool {
-	for kind := range new(Fleet).documentLists() {
-		if kind == name {
-			return true
-		}
-	}
-	return false
 }

@@ -10,16 +10,13 @@ const maxProblemsShown = 20
 
 // Problem is a mistake in a file.
 type Problem struct {
-	At  Position // zero if the mistake is in no one place
+	At  Position // zero if the mistake has no position
 	Err error    // a *fleet.Error; its text lacks the position
 }
 
 func (p Problem) String() string {
-	switch {
-	case p.At.File == "":
+	if p.At.File == "" {
 		return p.Err.Error()
-	case p.At.Line == 0:
-		return fmt.Sprintf("%s: %v", p.At.File, p.Err)
 	}
 	return fmt.Sprintf("%s: %v", p.At, p.Err)
 }

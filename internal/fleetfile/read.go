@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Read parses files and returns their documents in the order in which they stand. The error is Problems, with every mistake.
+// Read parses files and returns their documents in their order. The error is Problems, with every mistake.
 func Read(files []client.File) (Fleet, error) {
 	budget := MaxSize
 	for _, file := range files {
@@ -53,7 +53,9 @@ type reader struct {
 	patches map[*yaml.Node]cutPatch // aliases share a patch
 	foreign bool                    // the file was reported as another tool's
 
-	fieldLines map[string]int // of the current document
+	// The current document.
+	title      string // like "Cluster prod"
+	fieldLines map[string]int
 }
 
 // definition identifies a document or a secret.
@@ -65,7 +67,7 @@ func (r *reader) readDocument(root *yaml.Node) {
 			WithHint("decrypt it first; the command line does so with the key in SOPS_AGE_KEY_FILE, if the file has its sops section"))
 		return
 	}
-	if err := detectForeign(root); err != nil {
+	if err := r.detectForeign(root); err != nil {
 		if !r.foreign {
 			r.report(root.Line, err)
 		}
@@ -82,6 +84,10 @@ func (r *reader) readDocument(root *yaml.Node) {
 	list.SetLen(list.Len() + 1)
 	doc := list.Index(list.Len() - 1)
 	r.fieldLines = make(map[string]int, len(root.Content)/2)
+	r.title = kind
+	if name := lookup(root, "name"); name != nil && name.Value != "" {
+		r.title += " " + showKey(name.Value)
+	}
 	header := headerOf(doc)
 	header.Source = Source{File: r.file, Line: root.Line, Lines: r.fieldLines}
 
@@ -120,7 +126,7 @@ func (r *reader) readKind(root *yaml.Node) (string, bool) {
 	case kind == nil || kind.Value == "":
 		r.report(root.Line, invalid("kind is missing").WithHint("%s", hint))
 	default:
-		r.report(kind.Line, invalid("unknown kind %s%s", showKey(kind.Value), suggest(kind.Value, kinds)).WithHint("%s", hint))
+		r.report(kind.Line, invalid("unknown kind %s%s", showKey(kind.Value), didYouMean(fleet.SimilarWords(showKey(kind.Value), kinds))).WithHint("%s", hint))
 	}
 	return "", false
 }
@@ -133,17 +139,11 @@ func (r *reader) define(d definition, line int) {
 	r.defined[d] = Position{r.file, line}
 }
 
-// suggest returns ": did you mean X?", or "" if no known word is near.
-func suggest(word string, known []string) string {
-	near := similarKeys(word, known)
+func didYouMean(near []string) string {
 	if len(near) == 0 {
 		return ""
 	}
 	return ": did you mean " + strings.Join(near, " or ") + "?"
-}
-
-func similarKeys(word string, known []string) []string {
-	return fleet.SimilarWords(showKey(word), known)
 }
 
 // sealedLine returns the line of the first value that SOPS encrypted, else that of its metadata, else 0.

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // readField fills v from the value of a key, and records the key's line.
@@ -136,12 +138,27 @@ func (r *reader) readMapping(n *yaml.Node, v reflect.Value, path string, line in
 	default:
 		v.Set(reflect.MakeMap(v.Type()))
 		for key, value := range pairs(n) {
+			if r.isBareWord(n, value) {
+				r.report(key.Line, errBareWord)
+				continue
+			}
 			element := reflect.New(v.Type().Elem()).Elem()
 			r.readField(key, value, element, joinPath(path, textOf(key)))
 			v.SetMapIndex(reflect.ValueOf(textOf(key)), element)
 		}
 	}
 }
+
+// isBareWord reports whether a key inside { } lacks its colon. YAML reads {a: b,c} and {a:b} that way, so it may be part of a secret.
+func (r *reader) isBareWord(mapping, value *yaml.Node) bool {
+	if mapping.Style&yaml.FlowStyle == 0 || !isNull(value) || value.Value != "" {
+		return false
+	}
+	_, offset := r.offset(value)
+	return !strings.HasSuffix(strings.TrimRight(r.text[:offset], " \t\n"), ":")
+}
+
+var errBareWord = invalid("a word inside { } has no value").WithHint("put a text with commas in quotes, and a space after each colon")
 
 // readStruct fills the fields of v. The mapping may also have the extra keys, which the caller reads.
 func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int, extra ...string) {
@@ -154,7 +171,7 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 		case slices.Contains(extra, key.Value):
 			r.fieldLines[key.Value] = key.Line
 		default:
-			suggested = append(suggested, r.reportUnknown(key, value, n.Style&yaml.FlowStyle != 0, path, fields, extra)...)
+			suggested = append(suggested, r.reportUnknown(key, r.isBareWord(n, value), path, fields, extra)...)
 		}
 	}
 
@@ -164,25 +181,31 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 		}
 		value, isText := lookup(n, f.name), v.FieldByIndex(f.index).Kind() == reflect.String
 		if value == nil || isText && isNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
-			r.report(line, invalid("%s is missing", joinPath(path, f.name)))
+			r.report(line, invalid("%s is missing in %s", joinPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
 		}
 	}
 }
 
+// describeField returns the hint for a missing field.
+func describeField(t reflect.Type, f structField) string {
+	tag := fieldTag(t, f)
+	return "add " + f.name + ": " + cmp.Or(strings.ReplaceAll(tag.Get("enum"), ",", " or "), tag.Get("doc"), "…")
+}
+
 // reportUnknown reports a key that is no field, and returns the fields that it may mean.
-func (r *reader) reportUnknown(key, value *yaml.Node, inFlow bool, path string, fields []structField, extra []string) (near []string) {
+func (r *reader) reportUnknown(key *yaml.Node, bare bool, path string, fields []structField, extra []string) (near []string) {
 	var known []string
 	for _, f := range fields {
 		known = append(known, f.name)
 	}
 	known = append(known, extra...)
 
-	near = similarKeys(key.Value, known)
-	if len(near) == 0 && isNull(value) && inFlow {
-		r.report(key.Line, invalid("a word inside { } has no value").WithHint("put a text with commas in quotes"))
+	near = fleet.SimilarWords(showKey(key.Value), known)
+	if len(near) == 0 && bare {
+		r.report(key.Line, errBareWord)
 		return nil
 	}
-	r.report(key.Line, invalid("unknown field %s%s", joinPath(path, showKey(key.Value)), suggest(key.Value, known)).
+	r.report(key.Line, invalid("unknown field %s%s", joinPath(path, showKey(key.Value)), didYouMean(near)).
 		WithHint("the fields here are %s", strings.Join(known, ", ")))
 	return near
 }

@@ -189,9 +189,9 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{"name: a\nkind: cluster\n", "2: unknown kind cluster: did you mean Cluster?"},
 		{"name: a\ncluster: prod\n", "1: kind is missing"},
 		{"- kind: Server\n", "1: this is a list, not a document with a kind and a name"},
-		{"kind: Server\nname: ''\n", "1: name is missing"},
-		{"kind: Cluster\nname: a\nendpoint:\nbackups: {keep: 2}\n", "1: endpoint is missing\n4: backups.to is missing"},
-		{cluster + "patches:\n- patch: {a: b}\n- name: p\n-\n", "5: patches[1].name is missing\n6: patches.p.patch is missing\n7: patches[3] is empty"},
+		{"kind: Server\nname: ''\n", "1: name is missing in Server"},
+		{"kind: Cluster\nname: a\nendpoint:\nbackups: {keep: 2}\n", "1: endpoint is missing in Cluster a\n4: backups.to is missing in Cluster a"},
+		{cluster + "patches:\n- patch: {a: b}\n- name: p\n-\n", "5: patches[1].name is missing in Cluster a\n6: patches.p.patch is missing in Cluster a\n7: patches[3] is empty"},
 		{cluster + "privateMTU: hunter2\nconfig: [a]\n", "4: privateMTU must be a whole number, not a text\n5: config must be a text, not a list"},
 		{cluster + "policy: {approve: maybe, windows: Sat}\n", "4: policy.approve must be true or false, not a text\n4: policy.windows must be a list, like [a, b], not a text"},
 		{cluster + "gates: [a]\n", "4: gates must be a mapping, like {key: value}, not a list"},
@@ -219,6 +219,8 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		{account + "password:hunter2\nuser: a\n", "4: not YAML: could not find expected ':' while scanning a simple key"},
 		{"{kind: Account, name: a, provider: p, password:hunter2}", "1: unknown field password…: did you mean password?"},
 		{"{kind: Account, name: a, provider: p, password: a,hunter2}", "1: a word inside { } has no value"},
+		{"{kind: Secrets, name: a, values: {a: b,hunter2}}", "1: a word inside { } has no value"},
+		{"{kind: Config, name: a, variables: {a:hunter2}}", "1: a word inside { } has no value"},
 		{"kind: Secrets\nname: a\nvalues:\n  a: ENC[AES256_GCM,data:hunter2,type:str]\nsops: {}\n", "4: this document is still encrypted with SOPS"},
 		{account + "sops: {mac: hunter2}\n", "4: this document is still encrypted with SOPS"},
 
@@ -232,7 +234,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		// A syntax error does not hide the mistakes of other documents.
 		{
 			"kind: Server\n---\nkind: Server\nname: [a\nrole: b\n---\nkind: Server\nname: c\nrol: d\n",
-			"1: name is missing\n5: not YAML: did not find expected ',' or ']' while parsing a flow sequence that begins on line 4\n9: unknown field rol: did you mean role?",
+			"1: name is missing in Server\n5: not YAML: did not find expected ',' or ']' while parsing a flow sequence that begins on line 4\n9: unknown field rol: did you mean role?",
 		},
 
 		// Files of other tools, each reported once.
@@ -261,6 +263,17 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 			if hint := fleet.HintOf(p.Err); strings.Contains(hint, "hunter2") {
 				t.Errorf("%s: the hint has the secret: %s", tc.want, hint)
 			}
+		}
+	}
+}
+
+func TestAMissingFieldIsExplained(t *testing.T) {
+	for text, want := range map[string]string{
+		"{kind: Cluster, name: a}": "add endpoint: https://HOST:6443 of the Kubernetes API",
+		"{kind: Account, name: a}": "add provider: hetzner_cloud or hetzner_robot or manual",
+	} {
+		if _, err := readString(text); fleet.HintOf(err) != want {
+			t.Errorf("%s: the hint is %q", text, fleet.HintOf(err))
 		}
 	}
 }

@@ -14,7 +14,7 @@ type source struct {
 	text   string
 	starts []int // offset of each line
 
-	// last is the position that offset found last. Going on from there keeps the time linear if a line has many patches.
+	// last is the latest result of offset. The next search continues there, so a line with many patches takes linear time.
 	last struct{ line, column, offset int }
 }
 
@@ -60,8 +60,8 @@ func (s *source) offset(n *yaml.Node) (line, offset int) {
 	return line, offset
 }
 
-// cut returns the text of a mapping or list, moved left, and its first line. If that text means something else by itself, as with
-// an alias of an anchor outside it, n is written anew.
+// cut returns the unindented text of a mapping or list, and its first line. It encodes n instead if that text has another meaning
+// by itself, as with an alias of an outside anchor.
 func (s *source) cut(n *yaml.Node) (text string, line int) {
 	line, offset := s.offset(n)
 	if n.Style&yaml.FlowStyle != 0 {

@@ -23,7 +23,7 @@ const (
 // Write returns the documents, sorted by kind and name, without empty fields. Read returns them as they were, except that a
 // schematic may be spelled differently.
 func Write(f Fleet) []byte {
-	w := writer{inline: map[YAML]bool{}}
+	var w writer
 	for kind, list := range f.documentLists() {
 		for _, doc := range sortedDocuments(list) {
 			if w.Len() > 0 {
@@ -39,18 +39,15 @@ func Write(f Fleet) []byte {
 	return w.Bytes()
 }
 
-type writer struct {
-	bytes.Buffer
-	inline map[YAML]bool // results of readsBack
-}
+type writer struct{ bytes.Buffer }
 
-// writeStruct writes each field after indent, but the first after first.
-func (w *writer) writeStruct(v reflect.Value, first, indent string) {
+// writeStruct writes the fields of v. The first line begins with prefix, such as "- ", and the others with indent.
+func (w *writer) writeStruct(v reflect.Value, prefix, indent string) {
 	for _, f := range structFields(v.Type()) {
 		if value := v.FieldByIndex(f.index); f.required || !isUnset(value) {
-			w.WriteString(first + f.name + ":")
+			w.WriteString(prefix + f.name + ":")
 			w.writeValue(value, indent+"  ")
-			first = indent
+			prefix = indent
 		}
 	}
 }
@@ -116,14 +113,8 @@ func formatLeaf(v reflect.Value, indent string) (text string, ok bool) {
 }
 
 func (w *writer) writePatch(patch YAML, indent string) {
-	inline, ok := w.inline[patch]
-	if !ok {
-		inline = readsBack(patch)
-		w.inline[patch] = inline
-	}
-
 	switch text := string(patch); {
-	case inline:
+	case readsBack(patch):
 		w.WriteString("\n" + indentLines(text, indent))
 	case fitsBlock(text):
 		w.WriteString(" " + formatBlock(text, indent) + "\n")
@@ -132,7 +123,7 @@ func (w *writer) writePatch(patch YAML, indent string) {
 	}
 }
 
-// readsBack reports whether a patch that is written as the YAML it is comes back byte for byte.
+// readsBack reports whether Read would return an inline patch byte for byte.
 func readsBack(patch YAML) bool {
 	const head = "kind: Cluster\nname: a\nendpoint: a\nworkers:\n patches:\n - name: a\n   patch:\n" // the deepest place of a patch
 	if !fitsBlock(string(patch)) || !strings.HasSuffix(string(patch), "\n") {

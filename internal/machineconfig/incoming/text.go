@@ -21,7 +21,7 @@ import (
 // Normalize converts raw to UTF-8 with LF line endings and plain spaces, and blanks the prompts and fences that a terminal or
 // chat adds. Line numbers are preserved. Anything that cannot be repaired safely is left unchanged.
 func Normalize(raw []byte) []byte {
-	text := strings.ReplaceAll(string(toUTF8(raw)), "\r\n", "\n")
+	text := strings.ReplaceAll(string(ToUTF8(raw)), "\r\n", "\n")
 	text = stripCopyWrappers(text)
 	if !strings.ContainsAny(text, unicodeSpaces+"\t") || isCleanYAML(text) {
 		return []byte(text)
@@ -34,8 +34,8 @@ func Normalize(raw []byte) []byte {
 	return []byte(text)
 }
 
-// toUTF8 converts UTF-16 and UTF-32 to UTF-8, and drops the byte order mark that Windows editors write.
-func toUTF8(raw []byte) []byte {
+// ToUTF8 converts UTF-16 and UTF-32 to UTF-8, and drops the byte order mark that Windows editors write.
+func ToUTF8(raw []byte) []byte {
 	for _, f := range []struct {
 		mark  string
 		width int
