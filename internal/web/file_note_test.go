@@ -65,9 +65,10 @@ func TestPagesSayWhatFilesHad(t *testing.T) {
 
 	const undoes = ". The next apply of the files undoes a change "
 	const here, it, them = undoes + "made here.", undoes + "to it.", undoes + "to them."
+	const exceptSecret = undoes + "made here, except to a secret that the files only name."
 	for path, want := range map[string][]string{
-		"/accounts":                           {"1" + here},
-		"/notifiers":                          {"2" + here},
+		"/accounts":                           {"1" + exceptSecret},
+		"/notifiers":                          {"2" + exceptSecret},
 		"/schematics/storage/edit":            {"3" + here},
 		"/rules/databases":                    {"4" + here},
 		"/configs/base/settings":              {"6" + here},
@@ -79,7 +80,7 @@ func TestPagesSayWhatFilesHad(t *testing.T) {
 		"/layers/role/prod?role=controlplane": nil,
 		"/layers/role/prod?role=worker":       {"16: maps" + it},
 		"/clusters/prod/settings":             {"17" + here, "18: nodes" + it, "13" + here},
-		"/clusters/prod/backup-plan":          {"19" + here},
+		"/clusters/prod/backup-plan":          {"19" + exceptSecret},
 		"/servers/db-1/assign":                {"21" + here},
 		"/servers/db-1/config":                {"26: ports" + it, "25: rack" + it},
 		"/servers/web-1/assign":               nil,

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,7 +21,7 @@ type FileParts []fleet.FilePart
 func (parts FileParts) Note(ownerID, path string) FileNote {
 	for _, p := range parts {
 		if p.OwnerID == ownerID && p.Part == path {
-			return FileNote(fmt.Sprintf("From %s, line %d. The next apply of the files undoes a change made here.", p.File, p.Line))
+			return FileNote(fmt.Sprintf("From %s, line %d. The next apply of the files undoes a change made here%s.", p.File, p.Line, secretException(p)))
 		}
 	}
 	return ""
@@ -31,6 +32,7 @@ func (parts FileParts) Note(ownerID, path string) FileNote {
 func (parts FileParts) ListNote(ownerID, list string) FileNote {
 	var names []string
 	var first fleet.FilePart
+	var exception string
 	for _, p := range parts {
 		name, ok := strings.CutPrefix(p.Part, list+".")
 		if !ok || p.OwnerID != ownerID {
@@ -40,6 +42,7 @@ func (parts FileParts) ListNote(ownerID, list string) FileNote {
 			first = p
 		}
 		names = append(names, name)
+		exception = cmp.Or(exception, secretException(p))
 	}
 	if len(names) == 0 {
 		return ""
@@ -49,6 +52,14 @@ func (parts FileParts) ListNote(ownerID, list string) FileNote {
 	if len(names) == 1 {
 		pronoun = "it"
 	}
-	return FileNote(fmt.Sprintf("From %s, line %d: %s. The next apply of the files undoes a change to %s.",
-		first.File, first.Line, JoinTruncated(names, maxFileNoteNames), pronoun))
+	return FileNote(fmt.Sprintf("From %s, line %d: %s. The next apply of the files undoes a change to %s%s.",
+		first.File, first.Line, JoinTruncated(names, maxFileNoteNames), pronoun, exception))
+}
+
+// secretException qualifies the note of a part that can hold a secret: an apply keeps a value that no Secrets document has.
+func secretException(p fleet.FilePart) string {
+	if p.Secret || p.Kind == "Account" || p.Kind == "Notifier" || p.Part == "backups" {
+		return ", except to a secret that the files only name"
+	}
+	return ""
 }
