@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -197,7 +199,10 @@ func savePrivateFile(file string, text []byte, force bool) error {
 	case !force:
 		err := writePrivateFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, text)
 		if errors.Is(err, fs.ErrExist) {
-			err = checkNotExists(file)
+			return checkNotExists(file)
+		}
+		if err != nil {
+			os.Remove(file) // it may be half written
 		}
 		return err
 	}
@@ -207,10 +212,22 @@ func savePrivateFile(file string, text []byte, force bool) error {
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return checkNotExists(file)
 	}
-	if err := writePrivateFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, text); err != nil {
+	return wrapWriteError(replaceFile(file, text))
+}
+
+// replaceFile replaces file in one step, with mode 0600. After an error, its folder is as it was.
+func replaceFile(file string, text []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*")
+	if err != nil {
 		return err
 	}
-	return wrapWriteError(os.Rename(file+".new", file))
+	defer os.Remove(f.Name())
+
+	_, err = f.Write(text)
+	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), file)
 }
 
 // writePrivateFile opens file with flags and writes text. With O_CREATE it sets mode 0600.
@@ -229,6 +246,9 @@ func writePrivateFile(file string, flags int, text []byte) error {
 func wrapWriteError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("free some space on that disk")
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name a file that you may write")
 }

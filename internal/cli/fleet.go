@@ -108,7 +108,7 @@ three plans, and stops if a new plan removes something that the first did not.`,
 	return cmd
 }
 
-// missingFilesError answers people who forgot -f, or who mean cluster apply.
+// missingFilesError suggests both -f and cluster apply, because either may be meant.
 func missingFilesError(args []string) error {
 	cluster, path := fleet.NamePlaceholder, "FOLDER"
 	if len(args) > 0 {
@@ -182,7 +182,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 }
 
 // approveFleetPlan shows a plan and returns nil if it may be saved. An empty plan is saved without a question, so that the manager
-// remembers what the files have.
+// records which parts the files define.
 func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed, stdinUsed bool) error {
 	if len(plan.Refusals) > 0 {
 		if err := p.showFleetPlan(plan); err != nil {
@@ -233,8 +233,11 @@ func removals(plan client.FleetPlan) []string {
 }
 
 func addedRemovals(before, after client.FleetPlan) []string {
-	shown := removals(before)
-	return slices.DeleteFunc(removals(after), func(name string) bool { return slices.Contains(shown, name) })
+	shown := map[string]bool{}
+	for _, name := range removals(before) {
+		shown[name] = true
+	}
+	return slices.DeleteFunc(removals(after), func(name string) bool { return shown[name] })
 }
 
 // reportAppliedFiles says what was saved, and what brings it to the nodes.
@@ -268,5 +271,8 @@ func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, p
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(counts)) {
 		p.noteWrapped(fmt.Sprintf("to bring it to %s: %s", formatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
+		if policy, err := c.Policy(ctx, cluster); err == nil && policy.Apply && !policy.Stopped {
+			p.notef("or leave that to the cluster's policy, in a maintenance window")
+		}
 	}
 }

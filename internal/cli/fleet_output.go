@@ -85,7 +85,7 @@ func (p *program) writeFleet(o fleetOutput, e client.Export) (err error) {
 
 func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
 	fleetPath, secretsPath := filepath.Join(o.folder, fleetFileName), filepath.Join(o.folder, secretsFileName)
-	oldFleet, err := readReplaceable(fleetPath, o.replace)
+	oldFleet, err := readReplaceable(fleetPath, e.Fleet, o.replace)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
 	}
 
 	if e.Secrets != "" { // first, so that the documents never refer to a missing secret
-		old, err := readReplaceable(secretsPath, o.replace)
+		old, err := readReplaceable(secretsPath, e.Secrets, o.replace)
 		if err != nil {
 			return err
 		}
@@ -123,9 +123,8 @@ func (p *program) saveIfChanged(path, text string, changed bool) error {
 	return nil
 }
 
-// readReplaceable returns the text of a file that is about to be replaced, or "" if there is none. Other programs have a
-// fleet.yaml, too, so it refuses a file that does not consist of our documents.
-func readReplaceable(path string, replace bool) (string, error) {
+// readReplaceable returns the text of the file that export is about to replace, or "" if there is none.
+func readReplaceable(path, export string, replace bool) (string, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -138,18 +137,43 @@ func readReplaceable(path string, replace bool) (string, error) {
 	if !replace {
 		return "", fleet.Errorf(fleet.Conflict, "%s exists", path).WithHint(hint)
 	}
-	if info.Mode().IsRegular() {
-		if files, err := collectFiles(nil, path); err == nil && len(files) == 1 {
-			if _, ours := documentNames(files[0].Text); ours {
-				return files[0].Text, nil
-			}
-		}
+	if !info.Mode().IsRegular() {
+		return "", fleet.Errorf(fleet.Conflict, "%s is not a plain file, so it is not replaced", path).WithHint(hint)
 	}
-	return "", fleet.Errorf(fleet.Conflict, "%s is not a plain file of the fleet's documents, so it is not replaced", path).WithHint(hint)
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return "", wrapReadError(err)
+	}
+	if reason := whyNotReplace(string(raw), export); reason != "" {
+		return "", fleet.Errorf(fleet.Conflict, "%s is not replaced: %s", path, reason).WithHint(hint)
+	}
+	return string(raw), nil
 }
 
-// documentNames returns "KIND NAME" for the documents in text, and reports whether all of them look like ours.
-func documentNames(text string) (names []string, ours bool) {
+// whyNotReplace returns "" if old looks like an earlier export of the same fleet. Other programs have a fleet.yaml, too, and the
+// export of a new manager must not replace the files that would restore it.
+func whyNotReplace(old, export string) string {
+	oldNames, ours := documentNames(old)
+	newNames, _ := documentNames(export)
+	if !ours {
+		return "it does not consist of the fleet's documents"
+	}
+	shared := false
+	for name := range oldNames {
+		if strings.HasPrefix(name, "Secrets ") && !newNames[name] {
+			return "it has secrets that an export does not write there"
+		}
+		shared = shared || newNames[name]
+	}
+	if len(oldNames) > 0 && !shared {
+		return "this manager has none of its documents"
+	}
+	return ""
+}
+
+// documentNames returns the set of "KIND NAME" of the documents in text, and reports whether all of them look like ours.
+func documentNames(text string) (names map[string]bool, ours bool) {
+	names = map[string]bool{}
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	for {
 		var doc *struct {
@@ -165,7 +189,7 @@ func documentNames(text string) (names []string, ours bool) {
 		if doc.Kind == "" || doc.Name == "" || doc.APIVersion != "" {
 			return names, false
 		}
-		names = append(names, doc.Kind+" "+doc.Name)
+		names[doc.Kind+" "+doc.Name] = true
 	}
 }
 
@@ -199,17 +223,13 @@ func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
 		p.noteWrapped("warning: the folder cannot be applied as it is: " + err.Error())
 		return
 	}
-	written := map[string]bool{}
-	names, _ := documentNames(text)
-	for _, name := range names {
-		written[name] = true
-	}
-
+	written, _ := documentNames(text)
 	var repeats []string
 	for _, f := range files {
 		names, _ := documentNames(f.Text)
-		if names = slices.DeleteFunc(names, func(name string) bool { return !written[name] }); len(names) > 0 && f.Name != path {
-			repeats = append(repeats, fmt.Sprintf("%s (%s)", f.Name, summarizeNames(names)))
+		maps.DeleteFunc(names, func(name string, _ bool) bool { return !written[name] })
+		if len(names) > 0 && f.Name != path {
+			repeats = append(repeats, fmt.Sprintf("%s (%s)", f.Name, summarizeNames(slices.Sorted(maps.Keys(names)))))
 		}
 	}
 	if len(repeats) > 0 {

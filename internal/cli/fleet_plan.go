@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
@@ -99,7 +100,7 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 	}
 }
 
-// formatFieldChange returns a line for the field, and those of a diff if its values are long. Long values of a new record are
+// formatFieldChange returns one line, or a diff if the values are long. Long values of a new record are
 // left out, because its file has them.
 func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 	before, after := strings.TrimSuffix(f.Old, "\n"), strings.TrimSuffix(f.New, "\n")
@@ -161,7 +162,7 @@ func needsReboot(g client.PlanGroup) bool {
 func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
 	for _, section := range groupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
 		if section[0].Prunable {
-			fmt.Fprintln(w, "No longer in the files, and kept unless you add --prune:")
+			fmt.Fprintln(w, "No longer in the files, and kept; --prune removes what is not in use:")
 		} else {
 			fmt.Fprintln(w, "Not in the files, and left alone:")
 		}
@@ -186,14 +187,11 @@ func (p *program) printFileWarnings(all []client.FileProblem) {
 func writeFileProblems(w io.Writer, prefix string, all []client.FileProblem) {
 	shown := min(len(all), 2*maxPlanItems)
 	for _, problem := range all[:shown] {
-		where := ""
-		switch {
-		case problem.Line > 0:
-			where = fmt.Sprintf("%s:%d: ", problem.File, problem.Line)
-		case problem.File != "":
-			where = problem.File + ": "
+		text := prefix + problem.Message
+		if problem.File != "" {
+			text = fmt.Sprintf("%s: %s", fleetfile.Position{File: problem.File, Line: problem.Line}, text)
 		}
-		writeIndented(w, "", where+prefix+problem.Message)
+		writeIndented(w, "", text)
 		if problem.Hint != "" {
 			writeIndented(w, "  ", "hint: "+problem.Hint)
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -38,6 +39,30 @@ func cmdMeanwhile(ts *testscript.TestScript, _ bool, commands []string) {
 	ts.Setenv("TALOS_MANAGER_URL", proxy.URL)
 }
 
+func TestTheNextStepNamesAPolicyThatApplies(t *testing.T) {
+	for policy, want := range map[string]bool{`{"apply": true}`: true, `{"apply": true, "stopped": true}`: false, `{"channel": "patch"}`: false} {
+		manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			const plan = `{"changes": [{"op": "change"}], "configs": {"groups": [{"servers": [{"id": "1", "node": true}], "verdict": {}}]}}`
+			w.Header().Set("Content-Type", "application/json")
+			switch path.Base(r.URL.Path) {
+			case "servers":
+				fmt.Fprint(w, `{"items": [{"id": "1", "assignment": {"cluster": {"name": "prod"}}}]}`)
+			case "policy":
+				fmt.Fprint(w, policy)
+			default:
+				fmt.Fprint(w, plan)
+			}
+		}))
+		defer manager.Close()
+
+		var out bytes.Buffer
+		Run("", []string{"apply", "-f", "-", "--yes", "--url", manager.URL, "--token", "t"}, strings.NewReader("{}"), &out, &out)
+		if text := out.String(); !strings.Contains(text, "cluster apply prod\n") || strings.Contains(text, "policy") != want {
+			t.Errorf("with the policy %s:\n%s", policy, text)
+		}
+	}
+}
+
 func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 	var plan client.FleetPlan
 	for i := range 1000 {
@@ -66,7 +91,7 @@ func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 	for _, want := range []string{
 		"+ Server new-worker-0 (fleet.yaml:1)\n    + privateIP: 10.0.0.0\n", "and 980 more\n    in privateIP; -o yaml",
 		"and 990 more\n    ~ config: a -> b\n", "Machine configs:\nworker-998:", "rule-15,", "rule-29\n", "and 461 more lines", "and 484 more:\n  other changes",
-		"add --prune:\n  Server other-worker-0,", "1000 to create, 1001 to change, 30 to remove, 0 unchanged; affects 499 nodes, 1\nwith a reboot",
+		"not in use:\n  Server other-worker-0,", "1000 to create, 1001 to change, 30 to remove, 0 unchanged; affects 499 nodes, 1\nwith a reboot",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing", want)

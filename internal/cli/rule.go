@@ -153,10 +153,10 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 	return p.show(v, func(t *table) {
 		for i, r := range l.Items {
 			if i == 0 {
-				t.row("NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
+				t.row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
 			}
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(ruleRef(r), r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
+			t.row(r.ID, r.Name, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
 		}
 	})
 }
