@@ -9,6 +9,7 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
@@ -21,7 +22,7 @@ import (
 // 1.13; before that: ReadOnlyWithAdminOnSiderolink of internal/app/machined/pkg/controllers/runtime/maintenance_service.go).
 func (n *Node) Facts(ctx context.Context) (fleet.Facts, error) {
 	var f fleet.Facts
-	for _, read := range []func(context.Context, *fleet.Facts) error{n.readBoard, n.readMemorySize, n.readNICs, n.readDisks} {
+	for _, read := range []func(context.Context, *fleet.Facts) error{n.readBoard, n.readMemorySize, n.readNICs, n.readGateway, n.readDisks} {
 		if err := read(ctx, &f); err != nil {
 			return fleet.Facts{}, err
 		}
@@ -87,6 +88,19 @@ func (n *Node) readNICs(ctx context.Context, f *fleet.Facts) error {
 	}
 
 	return nil
+}
+
+func (n *Node) readGateway(ctx context.Context, f *fleet.Facts) error {
+	routes, err := safe.StateListAll[*network.RouteStatus](ctx, n.c.COSI)
+	var lowest uint32
+	for route := range routes.All() {
+		r := route.TypedSpec()
+		isDefault := r.Table == nethelpers.TableMain && r.Destination.Bits() <= 0 && r.Gateway.Is4()
+		if isDefault && (f.Gateway == "" || r.Priority < lowest) {
+			f.Gateway, lowest = r.Gateway.String(), r.Priority
+		}
+	}
+	return n.wrapError("routes", err)
 }
 
 func (n *Node) readDisks(ctx context.Context, f *fleet.Facts) (err error) {

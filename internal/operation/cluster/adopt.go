@@ -31,9 +31,7 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	if err := o.RecordNodeUUID(ctx, s, node.UUID); err != nil {
 		return s, err
 	}
-	if s.Facts.At.IsZero() {
-		o.recordFacts(ctx, s)
-	}
+	o.recordFacts(ctx, &s)
 	if s.Assignment.Role == fleet.ControlPlane {
 		if err := o.adoptEtcd(ctx, cluster, s); err != nil {
 			return s, err
@@ -60,18 +58,28 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	return s, o.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
 }
 
-// recordFacts saves the hardware that a node reports, which variables such as ${mac} need. Talos before 1.8 does not report it.
-func (o *Operations) recordFacts(ctx context.Context, s fleet.Server) {
-	node, err := o.Connect(ctx, s)
+// recordFacts reads the hardware of a server from its node, unless it is known. Variables such as ${mac} need it. Failures are
+// tolerated, because Talos before 1.8 does not report it.
+func (o *Operations) recordFacts(ctx context.Context, s *fleet.Server) {
+	if !s.Facts.At.IsZero() {
+		return
+	}
+	node, err := o.Connect(ctx, *s)
 	if err != nil {
 		return
 	}
 	defer node.Close()
-	if facts, err := node.Facts(ctx); err == nil {
-		if err := o.Store.SetFacts(ctx, s.ID, facts); err != nil {
-			o.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
-		}
+
+	facts, err := node.Facts(ctx)
+	if err != nil {
+		return
 	}
+	facts.At = o.Now()
+	if err := o.Store.SetFacts(ctx, s.ID, facts); err != nil {
+		o.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
+		return
+	}
+	s.Facts = facts
 }
 
 func checkAdoptable(s fleet.Server) error {

@@ -60,8 +60,9 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		if n.Err == nil {
 			n.Err = cmp.Or(checkAdoptable(n.Server), checkMatchesAssignment(n.Server, n.RunningNode))
 		}
-		if n.Err == nil && n.Server.Assignment.Hostname == "" {
-			n.Server.Assignment.Hostname = n.Hostname
+		if n.Err == nil {
+			n.Server.Assignment.Hostname = cmp.Or(n.Server.Assignment.Hostname, n.Hostname)
+			o.recordFacts(ctx, &n.Server) // before its config is rendered
 		}
 		out.Nodes = append(out.Nodes, n)
 	}

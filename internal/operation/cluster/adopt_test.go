@@ -139,6 +139,12 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 			t.Errorf("it booted %d times", n-boots)
 		}
 
+		// Files bring patches for servers whose hardware this manager has never read.
+		text := "{kind: Server, name: metal-1, cluster: home, role: controlplane, patches: [{name: facts, patch: {machine: {nodeAnnotations: {facts: '${mac} ${gateway} ${uuid}'}}}}]}"
+		if _, err := l.Manager.ApplyFiles(t.Context(), "ada", client.FleetFiles{Files: []client.File{{Name: "f.yaml", Text: text}}}); err != nil {
+			t.Fatal(err)
+		}
+
 		checkStagedConfigStopsAdoption(t, l, c, files)
 		done, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{})
 		if err != nil || len(done.Nodes) != 2 || done.Unanswered != 1 {
@@ -152,6 +158,9 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 			if n.Err != nil || n.Server.Name != want.server || n.Server.Assignment.Role != want.role || n.Server.Assignment.ClusterID != c.ID || n.Talos != "v1.13.9" || n.Server.Assignment.Hostname != n.Hostname {
 				t.Errorf("%+v", n)
 			}
+		}
+		if got, want := done.Nodes[0].Server.Facts.Gateway, l.Machine(t, "metal-1").Gateway.String(); got != want {
+			t.Errorf("the gateway is %q, want %s", got, want)
 		}
 		if len(done.Skipped) > 0 || !strings.Contains(strings.Join(done.Imported, "\n"), "somaxconn") { // from the worker, whose config was not supplied
 			t.Errorf("taken over %q, left %q", done.Imported, done.Skipped)
