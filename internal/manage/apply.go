@@ -156,7 +156,8 @@ func stageEach[D interface{ Origin() fleetfile.Source }](ctx context.Context, a 
 	for _, doc := range docs {
 		a.current = doc.Origin()
 		id, err := stage(ctx, doc)
-		if a.changed[id] = err == nil; err == nil {
+		if err == nil {
+			a.changed[id] = true
 			continue
 		}
 		var path string
@@ -172,6 +173,8 @@ type fieldError struct {
 	error
 	path string
 }
+
+func (e fieldError) Unwrap() error { return e.error }
 
 // atField attributes err, which may be nil, to a field.
 func atField(path string, err error) error {

@@ -83,7 +83,8 @@ func (a *applier) stageAbsent(ctx context.Context) {
 		last, prunable := inventory[id][""]
 		if prunable && a.request.Prune {
 			err := a.prune(ctx, doc, id)
-			if a.changed[id] = err == nil; err == nil {
+			if err == nil {
+				a.changed[id] = true
 				continue
 			}
 			a.refuse(fleetfile.Position{}, fleet.Errorf(fleet.KindOf(err), "%s %s was in %s and cannot be pruned: %w", doc.kind, doc.name, last.File, err).

@@ -48,10 +48,11 @@ func (a *applier) refuseRenamedClusters(docs []fleetfile.Server) (refused bool) 
 	}
 	moves := map[string]map[string]bool{} // the targets of each cluster's servers
 	for id, s := range a.before.servers {
-		if from := s.Assignment.ClusterID; moves[from] == nil {
+		from := s.Assignment.ClusterID
+		if moves[from] == nil {
 			moves[from] = map[string]bool{}
 		}
-		moves[s.Assignment.ClusterID][targets[id]] = true
+		moves[from][targets[id]] = true
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(a.before.Clusters)) {
@@ -93,7 +94,7 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 		return to, err
 	}
 
-	pinned := s.State != fleet.Known // an install stores the disk that it chose
+	pinned := s.State != fleet.Known // an install stores the disk and the node name
 	from, change := s.Assignment, field.Convert[client.AssignmentChange](doc)
 	change.Cluster, change.Config, change.Schematic = &clusterID, &configID, &schematicID
 	for _, f := range []struct {
@@ -120,8 +121,10 @@ func (a *applier) assignmentOf(s fleet.Server, doc fleetfile.Server) (to fleet.A
 	if after.Hostname() == s.Hostname() && from.Assigned() {
 		to.Hostname = from.Hostname
 	}
-	ruleIsUsedUp := strings.HasPrefix(doc.InstallDisk, fleet.DiskRulePrefix) && (s.IsNode() || s.State == fleet.Installing || pinned && after.InstallDisk() == s.InstallDisk())
-	if doc.InstallDisk == from.InstallDisk || ruleIsUsedUp {
+
+	// An install replaces a rule with the disk that it chose. That is no difference from a file that still has the rule.
+	chosen := s.IsNode() || s.State == fleet.Installing || pinned && after.InstallDisk() == s.InstallDisk()
+	if doc.InstallDisk == from.InstallDisk || chosen && strings.HasPrefix(doc.InstallDisk, fleet.DiskRulePrefix) {
 		to.InstallDisk = from.InstallDisk
 	}
 	return to, nil
