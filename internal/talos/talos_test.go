@@ -206,7 +206,8 @@ func (l *lab) addNode(t *testing.T, number int, role fleet.Role) *talos.Node {
 	t.Helper()
 	l.addMachine(t, number)
 	m := l.openMaintenance(t, number, l.waitForFingerprint(t, number))
-	if _, err := m.ApplyAuto(t.Context(), l.renderConfig(t, number, role)); err != nil {
+	// On a busy machine the node may leave maintenance mode before it has answered. The wait below shows whether it got the config.
+	if _, err := m.ApplyAuto(t.Context(), l.renderConfig(t, number, role)); err != nil && fleet.KindOf(err) != fleet.Unavailable {
 		t.Fatal(err)
 	}
 	m.Close()
