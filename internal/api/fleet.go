@@ -8,7 +8,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
@@ -56,9 +55,7 @@ func toFleetPlan(p manage.FilesPlan) client.FleetPlan {
 	return out
 }
 
-func toFileProblem(p fleetfile.Problem) client.FileProblem {
-	return redactFileProblem(client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: p.Err.Error(), Hint: fleet.HintOf(p.Err)})
-}
+func toFileProblem(p fleetfile.Problem) client.FileProblem { return redactFileProblem(p.FileProblem()) }
 
 // redactFileProblem removes what looks like a secret, as for every error.
 func redactFileProblem(p client.FileProblem) client.FileProblem {

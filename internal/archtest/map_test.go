@@ -113,7 +113,7 @@ var allowedImports = map[string][]string{
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "sops", "verb", "wait"},
+	"internal/cli": {"/client", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
 		"access", "agekey", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/sops"
 )
@@ -45,7 +46,7 @@ func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY") { // it must not reach the manager
+		if agekey.ContainsSecret(text) { // it must not reach the manager
 			return nil, &usageError{text: "--seal: this is a private key", hint: "give its public key: age-keygen -y FILE prints it, and SSH has it in a .pub file"}
 		}
 

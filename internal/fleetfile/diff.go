@@ -14,7 +14,7 @@ import (
 
 // Diff compares documents by kind and name, and returns the changes in that order. It ignores Secrets documents, Source and Was,
 // and leaves File and Line empty.
-func Diff(before, after Fleet) (changes []client.RecordChange, unchanged int) {
+func Diff(before, after Fleet) (changes []client.RecordChange) {
 	before.Secrets, after.Secrets = nil, nil
 	old := map[definition]reflect.Value{}
 	for kind, list := range before.documentLists() {
@@ -36,8 +36,6 @@ func Diff(before, after Fleet) (changes []client.RecordChange, unchanged int) {
 
 			if fields := diffDocument(was, doc); len(fields) > 0 || !exists {
 				changes = append(changes, client.RecordChange{Op: op, Kind: kind, Name: id.name, Fields: fields})
-			} else {
-				unchanged++
 			}
 		}
 	}
@@ -48,7 +46,7 @@ func Diff(before, after Fleet) (changes []client.RecordChange, unchanged int) {
 	slices.SortFunc(changes, func(a, b client.RecordChange) int {
 		return cmp.Or(cmp.Compare(order[a.Kind], order[b.Kind]), fleet.CompareNames(a.Name, b.Name))
 	})
-	return changes, unchanged
+	return changes
 }
 
 // fieldChanges collects the differences in one document.

@@ -72,7 +72,7 @@ workers:
   patches: [{name: b, patch: {x: 2}}, {name: a, patch: {x: 4}}]
 `)
 
-	changes, unchanged := Diff(before, after)
+	changes := Diff(before, after)
 	var got []string
 	for _, c := range changes {
 		got = append(got, c.Op+" "+c.Kind+" "+c.Name)
@@ -102,7 +102,7 @@ workers:
 		"  patches.a.off:  -> true",
 		"create Server db-10",
 	}
-	if diff := cmp.Diff(want, got); diff != "" || unchanged != 2 {
-		t.Errorf("%d unchanged\n%s", unchanged, diff)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
 	}
 }

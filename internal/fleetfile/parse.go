@@ -10,14 +10,15 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Limits on what Read accepts.
 const (
-	MaxSize  = 32 << 20 // bytes of all files together, with their aliases expanded
-	maxDepth = 100      // levels of mappings and lists
-	nodeSize = 32       // bytes that each node of an expanded alias counts, beside its text
+	MaxSize  = client.MaxFleetBytes // bytes of all files together, with their aliases expanded
+	maxDepth = 100                  // levels of mappings and lists
+	nodeSize = 32                   // bytes that each node of an expanded alias counts, beside its text
 )
 
 // A parser turns a text into trees of nodes without aliases and merge keys.

@@ -3,6 +3,9 @@ package fleetfile
 import (
 	"fmt"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // maxProblemsShown limits the lines of Problems.Error.
@@ -19,6 +22,11 @@ func (p Problem) String() string {
 		return p.Err.Error()
 	}
 	return fmt.Sprintf("%s: %v", p.At, p.Err)
+}
+
+// FileProblem returns p as the API sends it.
+func (p Problem) FileProblem() client.FileProblem {
+	return client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: p.Err.Error(), Hint: fleet.HintOf(p.Err)}
 }
 
 // Problems is an error with one line for each mistake. It has the kind and the hint of the first.

@@ -134,7 +134,7 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\nin:\n%s", err, written)
 		}
-		if changes, _ := Diff(f, got); len(changes) > 0 {
+		if changes := Diff(f, got); len(changes) > 0 {
 			t.Fatalf("changes: %+v", changes)
 		}
 		if diff := cmp.Diff(f, got, sameDocuments); diff != "" {

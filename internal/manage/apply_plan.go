@@ -77,7 +77,7 @@ func (a *applier) planRecords() {
 	before.sealed, after.sealed = true, true
 	after.formerSecrets = before.secrets
 	oldDocs := before.documents(func(id string) bool { return a.changed[id] })
-	changes, _ := fleetfile.Diff(oldDocs, after.documents(func(id string) bool {
+	changes := fleetfile.Diff(oldDocs, after.documents(func(id string) bool {
 		_, inFiles := a.sources[id]
 		return a.changed[id] && inFiles
 	}))
@@ -155,7 +155,7 @@ func (a *applier) result() FilesPlan {
 
 func toFileProblems(problems fleetfile.Problems) (out []client.FileProblem) {
 	for _, p := range problems {
-		out = append(out, client.FileProblem{Kind: string(fleet.KindOf(p.Err)), File: p.At.File, Line: p.At.Line, Message: p.Err.Error(), Hint: fleet.HintOf(p.Err)})
+		out = append(out, p.FileProblem())
 	}
 	return out
 }

@@ -158,7 +158,7 @@ func unknownNameError(kind, name string, known []string) *fleet.Error {
 	return err
 }
 
-// serverNames indexes the servers, except those that are gone and in no cluster.
+// serverNames indexes the servers by name. It skips a missing server unless it is still assigned.
 func (st *fleetState) serverNames() nameIndex {
 	x := newNameIndex()
 	for _, s := range st.servers {

@@ -26,7 +26,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// recordFields lists the fields of each record that files hold, and those that they leave out.
+// recordFields splits each record's fields into settings, which files hold, and state.
 var recordFields = map[reflect.Type]struct{ settings, state string }{
 	reflect.TypeFor[fleet.Account]():   {"Name Provider Token User Password", "ID Address CreatedAt CheckedAt Problem SyncedAt ProblemKind ProblemSince"},
 	reflect.TypeFor[fleet.Schematic](): {"Name YAML", "ID CreatedAt"},

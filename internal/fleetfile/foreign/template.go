@@ -12,7 +12,7 @@ import (
 // errEncrypted replaces an error of a template that may quote an encrypted value.
 var errEncrypted = errors.New("the reason is not shown, because it may quote an encrypted value")
 
-// execute runs a Go template with sprig's functions, except those that use the network, the clock or chance.
+// execute runs a Go template. It offers sprig's functions without the network, time and random ones.
 func execute(text string, data any, getenv func(string) string) (string, error) {
 	if !strings.Contains(text, "{{") {
 		return text, nil

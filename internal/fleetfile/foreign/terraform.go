@@ -85,7 +85,7 @@ func (s *state) convertCluster(members []*stateNode) error {
 	return nil
 }
 
-// agreedAttribute returns an attribute of the first data source, and reports those that have another value.
+// agreedAttribute returns an attribute of the first data source. It reports each data source with a different value.
 func agreedAttribute(members []*stateNode, key string) string {
 	value := members[0].config.value(key)
 	for _, m := range members {
