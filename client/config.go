@@ -117,6 +117,7 @@ type Rule struct {
 	Taints    []Taint           `json:"taints,omitempty"`
 	CreatedAt time.Time         `json:"createdAt"`
 	Name      string            `json:"name"`
+	Off       bool              `json:"off,omitempty" doc:"saved, but not applied"`
 }
 
 // Taint is a Kubernetes node taint.
@@ -133,6 +134,7 @@ type NewRule struct {
 	Labels  map[string]string `json:"labels,omitempty"`
 	Taints  []Taint           `json:"taints,omitempty"`
 	Name    string            `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'; absent: derived from the match"`
+	Off     bool              `json:"off,omitempty" doc:"saved, but not applied"`
 }
 
 // Rules lists the rules, oldest first.
@@ -152,6 +154,7 @@ type RuleUpdate struct {
 	Labels  *map[string]string `json:"labels,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
 	Taints  *[]Taint           `json:"taints,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
 	Name    *string            `json:"name,omitempty" doc:"new name; absent: unchanged"`
+	Off     *bool              `json:"off,omitempty" doc:"switches it off or on; nodes lose what a rule that is off had set"`
 }
 
 // UpdateRule changes a rule, given by name or ID, and keeps its position. Nodes lose the labels and taints that no rule sets any more.

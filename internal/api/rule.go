@@ -19,7 +19,7 @@ func (a *api) listRules(ctx context.Context, _ *empty) (*body[client.List[client
 }
 
 func (a *api) createRule(ctx context.Context, in *body[client.NewRule]) (*body[client.Rule], error) {
-	r := fleet.Rule{Name: in.Body.Name, ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: fromTaints(in.Body.Taints)}
+	r := fleet.Rule{Name: in.Body.Name, ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: fromTaints(in.Body.Taints), Off: in.Body.Off}
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ type UpdateRuleInput struct {
 }
 
 func (a *api) updateRule(ctx context.Context, in *UpdateRuleInput) (*body[client.Rule], error) {
-	change := manage.RuleChange{Name: in.Body.Name, Match: in.Body.Match, Cluster: in.Body.Cluster, Labels: in.Body.Labels}
+	change := manage.RuleChange{Name: in.Body.Name, Match: in.Body.Match, Cluster: in.Body.Cluster, Labels: in.Body.Labels, Off: in.Body.Off}
 	if in.Body.Taints != nil {
 		taints := fromTaints(*in.Body.Taints)
 		change.Taints = &taints
@@ -66,7 +66,7 @@ func (a *api) deleteRule(ctx context.Context, in *ByRule) (*empty, error) {
 }
 
 func toRule(r fleet.Rule, n names) client.Rule {
-	out := client.Rule{ID: r.ID, Name: r.Name, Cluster: n.optionalRef(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt}
+	out := client.Rule{ID: r.ID, Name: r.Name, Cluster: n.optionalRef(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt, Off: r.Off}
 	for _, t := range r.Taints {
 		out.Taints = append(out.Taints, client.Taint(t))
 	}

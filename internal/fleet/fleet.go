@@ -164,6 +164,7 @@ type Rule struct {
 	Taints    []Taint
 	CreatedAt time.Time // orders the rules; later ones win
 	Name      string    // a unique DNS label; the store derives a missing one, see NameRules
+	Off       bool      // saved, but not applied: for nodes it is as if it were deleted
 }
 
 // Taint is a taint of a Kubernetes node.

@@ -139,9 +139,14 @@ func splitList(s string) []string {
 	return all
 }
 
-// AppliesTo reports whether the rule matches s, whose node has the given labels. It compares the cluster, if the rule has one,
-// the server's name and its attributes.
+// AppliesTo reports whether the rule is switched on and matches s.
 func (r *Rule) AppliesTo(s *Server, labels map[string]string) bool {
+	return !r.Off && r.Matches(s, labels)
+}
+
+// Matches reports whether the rule is meant for s, whose node has the given labels. It compares the cluster, if the rule has one,
+// the server's name and its attributes.
+func (r *Rule) Matches(s *Server, labels map[string]string) bool {
 	if r.ClusterID != "" && r.ClusterID != s.Assignment.ClusterID {
 		return false
 	}

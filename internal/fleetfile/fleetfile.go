@@ -159,6 +159,7 @@ type Rule struct {
 	Labels  map[string]string `json:"labels,omitempty" doc:"labels for the nodes that match"`
 	Taints  []string          `json:"taints,omitempty" doc:"taints for the nodes that match, like dedicated=db:NoSchedule"`
 	After   []string          `json:"after,omitempty" doc:"rules that this one overrides, where both set the same label or taint"`
+	Off     bool              `json:"off,omitempty"`
 }
 
 // Server is the assignment of a server. A server that no account lists also has its address.

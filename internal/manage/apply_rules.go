@@ -21,7 +21,7 @@ func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
 	for _, r := range a.after.rules {
 		old, exists := stored[r.ID]
-		same := exists && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
+		same := exists && r.Off == old.Off && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
 		if _, inFiles := a.sources[r.ID]; inFiles {
 			same = same && slices.Equal(overriddenRules(r, a.after.rules), overriddenRules(old, a.before.rules))
 		}
@@ -32,10 +32,10 @@ func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 				_, err := e.CreateRule(ctx, r)
 				return err
 			})
-			a.addEvent("rule.create", "rule", r.ID, "created "+r.Name+", for "+r.Match)
+			a.addEvent("rule.create", "rule", r.ID, ruleEventText(r, old))
 		case !same:
 			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
-			a.addEvent("rule.update", "rule", r.ID, "changed "+r.Name+", for "+r.Match)
+			a.addEvent("rule.update", "rule", r.ID, ruleEventText(r, old))
 		case !r.CreatedAt.Equal(old.CreatedAt):
 			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
 		}
@@ -59,7 +59,7 @@ func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, e
 	if r.ClusterID, err = a.clusterID("cluster", doc.Cluster); err != nil {
 		return "", err
 	}
-	r.Match, r.Labels, r.Taints = doc.Match, doc.Labels, nil
+	r.Match, r.Labels, r.Taints, r.Off = doc.Match, doc.Labels, nil, doc.Off
 	for _, text := range doc.Taints {
 		taint, err := fleet.ParseTaint(text)
 		if err != nil {
@@ -139,7 +139,7 @@ func (a *applier) warnAboutRule(r, old fleet.Rule) {
 		}
 	}
 	slices.SortFunc(nodes, fleet.CompareNames)
-	if r.UsesLabels() || old.ID != "" && old.UsesLabels() {
+	if !r.Off && r.UsesLabels() || !old.Off && old.UsesLabels() {
 		nodes = append(nodes, "the nodes with matching labels")
 	}
 	if len(nodes) > 0 {

@@ -263,7 +263,7 @@ func durationText(d time.Duration) string {
 
 func (x *exporter) rule(r fleet.Rule) fleetfile.Rule {
 	_, header := x.register(kindRule, r.Name, r.ID)
-	doc := fleetfile.Rule{Header: header, Cluster: x.Clusters[r.ClusterID].Name, Match: r.Match, Labels: r.Labels, After: overriddenRules(r, x.rules)}
+	doc := fleetfile.Rule{Header: header, Cluster: x.Clusters[r.ClusterID].Name, Match: r.Match, Labels: r.Labels, After: overriddenRules(r, x.rules), Off: r.Off}
 	for _, t := range r.Taints {
 		doc.Taints = append(doc.Taints, t.String())
 	}

@@ -337,6 +337,7 @@ func (b *fleetBuilder) addRules() {
 		r := fleet.Rule{
 			Name: pick(b, "name", append([]string{""}, recordNames...)...), Match: pick(b, "match", "role=worker", "db", "1"), Labels: map[string]string{},
 			Taints: pickSome(b, "taints", 2, fleet.Taint{Key: "db", Effect: "NoSchedule"}, fleet.Taint{Key: "db", Value: "1", Effect: "NoSchedule"}, fleet.Taint{Key: "db", Effect: "NoExecute"}),
+			Off:    b.flip("off"),
 		}
 		for _, key := range pickSome(b, "labels", 2, "tier", "example.com/on") {
 			r.Labels[key] = pick(b, "label", "", "true", "1.10")

@@ -42,7 +42,7 @@ var recordFields = map[reflect.Type]struct{ settings, state string }{
 	reflect.TypeFor[fleet.Gate]():       {"Name Check Kind Namespace Object Selector Expression URL Status StableFor Timeout", "ClusterID CreatedAt"},
 	reflect.TypeFor[fleet.BackupPlan](): {"Destination Region KeyID Secret Recipient Interval Keep KeepFor", "ClusterID KeyMadeAt KeySavedAt"},
 	reflect.TypeFor[fleet.Notifier]():   {"Name Kind Address QuietHours TimeZone UrgentOnly", "ID CreatedAt Problem ProblemAt"},
-	reflect.TypeFor[fleet.Rule]():       {"Name ClusterID Match Labels Taints", "ID CreatedAt"},
+	reflect.TypeFor[fleet.Rule]():       {"Name ClusterID Match Labels Taints Off", "ID CreatedAt"},
 }
 
 func TestEveryFieldOfARecordIsInFilesOrIsState(t *testing.T) {

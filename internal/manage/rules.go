@@ -16,7 +16,7 @@ func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (flee
 	if err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, "created "+r.Name+", for "+r.Match)
+	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, ruleEventText(r, fleet.Rule{}))
 }
 
 // RuleChange is a partial update of a rule. Nil fields stay unchanged.
@@ -24,6 +24,7 @@ type RuleChange struct {
 	Name, Match, Cluster *string
 	Labels               *map[string]string
 	Taints               *[]fleet.Taint
+	Off                  *bool
 }
 
 // ChangeRule updates a rule and keeps its position. Running nodes get the new labels and taints, and lose any that no rule sets any more.
@@ -32,12 +33,11 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	if err != nil {
 		return r, err
 	}
-	text := "changed " + r.Name
+	old := r
 	if change.Name != nil && *change.Name != r.Name {
 		if err := fleet.CheckName("rule", *change.Name); err != nil {
 			return r, err
 		}
-		text = "renamed " + r.Name + " to " + *change.Name
 		r.Name = *change.Name
 	}
 
@@ -53,6 +53,9 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	if change.Taints != nil {
 		r.Taints = *change.Taints
 	}
+	if change.Off != nil {
+		r.Off = *change.Off
+	}
 	if err := m.normalizeRule(ctx, &r); err != nil {
 		return r, err
 	}
@@ -60,7 +63,27 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	if err := m.Store.UpdateRule(ctx, r); err != nil {
 		return r, err
 	}
-	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, text+", for "+r.Match)
+	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, ruleEventText(r, old))
+}
+
+// ruleEventText describes how old became r. For a new rule, old is the zero value.
+func ruleEventText(r, old fleet.Rule) string {
+	text := "changed " + r.Name
+	switch {
+	case old.ID == "":
+		text = "created " + r.Name
+	case old.Name != r.Name:
+		text = "renamed " + old.Name + " to " + r.Name
+	}
+	text += ", for " + r.Match
+
+	switch {
+	case r.Off == old.Off:
+		return text
+	case r.Off:
+		return text + ": switched off"
+	}
+	return text + ": switched on"
 }
 
 // normalizeRule validates r and resolves its cluster reference to an ID.

@@ -7,20 +7,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
+// offPattern is the stored pattern of a rule that is off; see migration 0051. It matches no server in any release, because no
+// label's key has a space, and no server's name an equals sign.
+const offPattern = "switched off=yes"
+
+// ruleColumns lists the columns that are read.
+func ruleColumns(r *fleet.Rule) columns {
+	return append(plainRuleColumns(r), column{"id", &r.ID}, column{"COALESCE(off_pattern, pattern)", &r.Match}, column{"off_pattern IS NOT NULL", &r.Off})
+}
+
 // ruleUpdateColumns lists the columns that UpdateRule writes.
 func ruleUpdateColumns(r *fleet.Rule) columns {
+	if r.Off {
+		return append(plainRuleColumns(r), column{"pattern", offPattern}, column{"off_pattern", r.Match})
+	}
+	return append(plainRuleColumns(r), column{"pattern", r.Match}, column{"off_pattern", nil})
+}
+
+func plainRuleColumns(r *fleet.Rule) columns {
 	return columns{
 		{"name", &r.Name},
 		{"cluster_id", nullStringAdapter{&r.ClusterID}},
-		{"pattern", &r.Match},
 		{"labels", jsonAdapter{&r.Labels}},
 		{"taints", jsonAdapter{&r.Taints}},
 		{"created_at", timeAdapter{&r.CreatedAt}},
 	}
-}
-
-func ruleColumns(r *fleet.Rule) columns {
-	return append(ruleUpdateColumns(r), column{"id", &r.ID})
 }
 
 // CreateRule is Edit.CreateRule in a transaction of its own.
@@ -45,7 +56,7 @@ func (e *Edit) CreateRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error)
 	}
 	r = fleet.NameRules(append(all, r))[len(all)]
 	e.t.markChanged("rules", r.ID)
-	return r, ruleError(e.t.insert(ctx, "rules", ruleColumns(&r)), r)
+	return r, ruleError(e.t.insert(ctx, "rules", append(ruleUpdateColumns(&r), column{"id", r.ID})), r)
 }
 
 // UpdateRule is Edit.UpdateRule in a transaction of its own.

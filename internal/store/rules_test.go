@@ -84,3 +84,38 @@ func TestRulesCreatedAtOnceGetDifferentNames(t *testing.T) {
 		}
 	})
 }
+
+// The statements are those of the release before, which knows no rules that are off.
+func TestTheReleaseBeforeDoesNotApplyARuleThatIsOff(t *testing.T) {
+	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
+		ctx, s, db := t.Context(), d.Open(t), openSQL(t, d)
+		defer db.Close()
+		server := &fleet.Server{Name: "db-1", Assignment: fleet.Assignment{Role: fleet.Worker}}
+		releaseBeforeApplies := func() bool {
+			var r fleet.Rule
+			var unused any
+			row := db.QueryRowContext(ctx, `SELECT id, cluster_id, pattern, labels, taints, created_at FROM rules ORDER BY created_at, id`)
+			must(0, row.Scan(&r.ID, &unused, &r.Match, &unused, &unused, &unused))(t)
+			return r.AppliesTo(server, map[string]string{"disk": "nvme"})
+		}
+
+		for _, match := range []string{"db", "role=worker", "disk=nvme,db"} {
+			r := must(s.CreateRule(ctx, fleet.Rule{Match: match, Labels: map[string]string{"tier": "db"}, Off: true}))(t)
+			for _, off := range []bool{true, false, true} {
+				if r.Off != off {
+					r.Off = off
+					must(0, s.UpdateRule(ctx, r))(t)
+				}
+				if got := must(s.Rule(ctx, r.ID))(t); got.Off != off || got.Match != match || releaseBeforeApplies() == off {
+					t.Errorf("%s, off %t: stored as %+v; the release before applies it: %t", match, off, got, releaseBeforeApplies())
+				}
+			}
+
+			const update = `UPDATE rules SET cluster_id = $2, pattern = $3, labels = $4, taints = $5 WHERE id = $1`
+			if _, err := db.ExecContext(ctx, update, r.ID, nil, "db", `{"tier":"db"}`, `[]`); err == nil || releaseBeforeApplies() {
+				t.Errorf("%s: the release before switched it on with a new match", match)
+			}
+			must(db.ExecContext(ctx, `DELETE FROM rules WHERE id = $1`, r.ID))(t)
+		}
+	})
+}
