@@ -28,3 +28,14 @@ type ConfigEdit struct {
 func (c *Client) EditMachineConfig(ctx context.Context, server string, e ConfigEdit) (l List[Patch], err error) {
 	return l, c.call(ctx, http.MethodPost, apiPath("/servers/%s/machine-config", server), nil, e, &l)
 }
+
+// EditPreview is the request for PreviewEdit.
+type EditPreview struct {
+	Edit    ConfigEdit     `json:"edit"`
+	Options map[string]any `json:"options,omitempty" doc:"options of the apply, as for POST /servers/{ref}/apply"`
+}
+
+// PreviewEdit returns what the operation server.apply would do to a node after EditMachineConfig. It saves and starts nothing.
+func (c *Client) PreviewEdit(ctx context.Context, server string, e EditPreview) (p OperationPreview, err error) {
+	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/machine-config/preview", server), nil, e, &p)
+}

@@ -71,6 +71,7 @@ type PlannedInstall struct {
 type Problem struct {
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"`
+	Kind Kind   `json:"kind,omitempty" doc:"kind of the error with which the order would be refused; absent if it would be accepted"`
 }
 
 // PlannedPhase is a phase of an install. It waits from Start to Works, then runs until End.

@@ -53,6 +53,7 @@ type Plan struct {
 
 // PlanRefusal explains why saving a change would be rejected.
 type PlanRefusal struct {
+	Kind    Kind    `json:"kind,omitempty" doc:"kind of the error with which the save would be refused"`
 	Message string  `json:"message"`
 	Hint    string  `json:"hint,omitempty"`
 	Way     string  `json:"way,omitempty" doc:"a field that would make the save succeed if set to true: modernise, nextInstall"`

@@ -99,6 +99,9 @@ func (a *api) modernisePatch(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
+	if opts.DryRun && m.Prepared != nil {
+		m.Plan.Refusal = a.predictRefusal(ctx, m.Prepared, m.Plan, in.Body.LayerSave)
+	}
 	out := client.ModernisedPatch{
 		Rewriting: toRewriting(&m.Result), TalosVersion: m.TalosVersion, Patches: append([]string{}, m.Patches...), Schematics: m.Schematics,
 		Schematic: schematicRef(m.Schematic), Plan: toPlan(m.Plan), Saved: m.Saved,

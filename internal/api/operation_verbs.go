@@ -59,7 +59,7 @@ func (in *verbInput) optionsJSON() []byte {
 }
 
 func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) (*body[client.OperationPreview], error) {
-	result, err := a.Operations.DryRun(ctx, v.Kind, in.Ref, in.optionsJSON())
+	result, err := a.Operations.Preview(ctx, v.Kind, in.Ref, in.optionsJSON())
 	return respond(toOperationPreview(result), err)
 }
 
@@ -74,7 +74,7 @@ func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 		out.Texts = append(out.Texts, client.TextChange(text))
 	}
 	if result.Problem != nil {
-		out.Problems = []client.Problem{{Text: result.Problem.Error(), Hint: fleet.HintOf(result.Problem)}}
+		out.Problems = []client.Problem{{Text: result.Problem.Error(), Hint: fleet.HintOf(result.Problem), Kind: client.Kind(fleet.KindOf(result.Problem))}}
 	}
 	return out
 }

@@ -53,7 +53,10 @@ func toPlan(p patches.Plan) client.Plan {
 		Warnings: convertSliceOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(), Upgrades: convertSliceOrNil(p.Upgrades, toPendingUpgrade),
 	}
 	if p.Refusal != nil {
-		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal))}
+		out.Refusal = &client.PlanRefusal{
+			Kind: client.Kind(fleet.KindOf(p.Refusal)), Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal),
+			Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal)),
+		}
 	}
 	for _, g := range p.Groups {
 		out.Groups = append(out.Groups, client.PlanGroup{Servers: convertSlice(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
@@ -126,4 +129,13 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertSliceOrNil(warnings, toBrokenServers),
 		Removed: convertSlice(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
 	}, err)
+}
+
+// predictRefusal returns why saving an edit would be refused, or nil. The plan knows neither drafts nor rewrites that are not proven.
+func (a *api) predictRefusal(ctx context.Context, edit *patches.PreparedEdit, plan patches.Plan, save client.LayerSave) error {
+	err := a.Manager.CheckPrepared(ctx, edit, fromLayerSave(save))
+	if err != nil && plan.Refusal != nil {
+		return plan.Refusal // it suggests a way out
+	}
+	return err
 }

@@ -75,6 +75,9 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 		return nil, err
 	}
 
+	if use.DryRun {
+		result.Plan.Refusal = a.predictRefusal(ctx, result.Prepared, result.Plan, use.LayerSave)
+	}
 	plan := toPlan(result.Plan)
 	out := client.RecipeResult{
 		Recipe: result.Recipe, TalosVersion: result.TalosVersion, Patches: convertSlice(result.Patches, toPatch), Removed: result.Removed,

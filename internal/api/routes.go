@@ -36,6 +36,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "recover-uuid", "POST /servers/{ref}/recover-uuid", "Restore the UUID of a node after a new mainboard", a.recoverUUID, statusAccepted)
 	addRoute(a, h, "show-machine-config", "GET /servers/{ref}/machine-config", "Show the machine config of a server", a.showMachineConfig, jsonOrYAMLResponse(h))
 	addRoute(a, h, "edit-machine-config", "POST /servers/{ref}/machine-config", "Save edits of a server's machine config as a patch", a.editMachineConfig)
+	addRoute(a, h, "preview-machine-config-edit", "POST /servers/{ref}/machine-config/preview", "Show what applying edits of a machine config would do", a.previewEdit)
 	addRoute(a, h, "diff-machine-configs", "GET /servers/{ref}/machine-config/diff", "Show the difference between the machine configs of two servers", a.diffMachineConfigs)
 	addRoute(a, h, "explain-machine-config", "GET /servers/{ref}/machine-config/explain", "Show which patch set each line of a machine config", a.explainMachineConfig)
 

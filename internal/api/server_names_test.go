@@ -55,7 +55,8 @@ func TestEveryRouteRefusesANameThatMeansTwoServers(t *testing.T) {
 
 	bodies := map[string]string{ // by the end of the path, if an empty body is invalid
 		"power": `{"state": "on"}`, "power/preview": `{"state": "on"}`, "ssh": `{"key": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}`,
-		"machine-config": `{"from": "a", "to": "b"}`, "disk-window": `{"lasts": "1h"}`, "patches": `{"patch": {"name": "a", "text": "{}"}}`,
+		"machine-config/preview": `{"edit": {"from": "a", "to": "b"}}`,
+		"machine-config":         `{"from": "a", "to": "b"}`, "disk-window": `{"lasts": "1h"}`, "patches": `{"patch": {"name": "a", "text": "{}"}}`,
 		"patches/{name}": `{"off": true}`, "variables/{name}": `{"value": "a"}`,
 	}
 	fill := strings.NewReplacer("{ref}", "worker-1", "{scope}", "server", "{owner}", "worker-1", "{name}", "own", "{revision}", "abcdef", "{id}", "kubelet", "{do}", "restart")

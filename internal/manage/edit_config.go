@@ -34,8 +34,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 	if err != nil {
 		return nil, err
 	}
-	contents := layer.Clone()
-	contents.Patches = slices.DeleteFunc(contents.Patches, func(p fleet.Patch) bool { return strings.TrimSuffix(p.Name, "-removed") == EditedPatchName })
+	contents := withoutEdits(layer)
 	edits, err := m.patchesForEdit(ctx, s, layerRef, contents, wanted)
 	if err != nil {
 		return nil, err
@@ -53,6 +52,31 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 	}
 	_, err = m.SetLayer(ctx, actor, layerRef, contents, opts)
 	return edits, err
+}
+
+// PreviewConfigEdit returns the change that EditMachineConfig would save.
+func (m *Manager) PreviewConfigEdit(ctx context.Context, ref string, e client.ConfigEdit) (change patches.LayerChange, err error) {
+	s, err := m.Store.Server(ctx, ref)
+	if err != nil {
+		return change, err
+	}
+	e.DryRun = true
+	edits, err := m.EditMachineConfig(ctx, "", s.ID, e)
+	if err != nil {
+		return change, err
+	}
+
+	change.LayerRef = patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}
+	layer, _, err := m.Layer(ctx, change.LayerRef)
+	change.Contents = withoutEdits(layer)
+	change.Contents.Patches = append(change.Contents.Patches, edits...)
+	return change, err
+}
+
+func withoutEdits(layer fleet.Layer) fleet.Contents {
+	contents := layer.Clone()
+	contents.Patches = slices.DeleteFunc(contents.Patches, func(p fleet.Patch) bool { return strings.TrimSuffix(p.Name, "-removed") == EditedPatchName })
+	return contents
 }
 
 // editedConfig validates the edit and returns the edited config with its secrets restored.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -18,6 +20,8 @@ type Request struct {
 	Actor   string        // who ordered it; "" in a dry run
 	// Extensions, if set, replaces the own extensions of the server's settings. It is for previews of a change to them.
 	Extensions *[]fleet.Extension
+	// Unsaved holds changes to the settings that the preview of an apply takes as saved.
+	Unsaved []patches.LayerChange
 
 	etcd   *etcdCache    // if nil, etcd is queried every time
 	dryRun *DryRunResult // nil unless this is a dry run
@@ -123,12 +127,45 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 	return op, r.Audit(ctx, actor, kind, string(def.Target()), subject, def.Noun+" of "+req.targetName())
 }
 
-// DryRun reports what Start would do now.
+// DryRun reports what Start would do once no other operation is in its way.
 func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (DryRunResult, error) {
 	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
 	if err != nil {
 		return DryRunResult{}, err
 	}
+	return dryRun(ctx, def, req)
+}
+
+// Preview reports what Start would do now, if the unsaved changes were saved first.
+func (r *Runner) Preview(ctx context.Context, kind, ref string, options []byte, unsaved ...patches.LayerChange) (DryRunResult, error) {
+	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
+	if err != nil {
+		return DryRunResult{}, err
+	}
+	req.Unsaved = unsaved
+	result, err := dryRun(ctx, def, req)
+	if err == nil && result.Problem == nil && !def.ReadOnly { // commands wait until one that only reads can start
+		result.Problem = r.checkIdle(ctx, def, req)
+	}
+	return result, err
+}
+
+// checkIdle predicts the conflict with which the store refuses a second operation on a server, or of one kind on a cluster.
+func (r *Runner) checkIdle(ctx context.Context, def Definition, req Request) error {
+	f := store.OperationFilter{ServerID: req.Server.ID, Active: true, Limit: 1}
+	if def.Target() == verb.Cluster {
+		f.ClusterID, f.Kind, f.WholeCluster = req.Cluster.ID, def.Kind, true
+	}
+	active, err := r.Store.Operations(ctx, f)
+	if err != nil || len(active) == 0 {
+		return err
+	}
+	other := active[0]
+	return fleet.Errorf(fleet.Conflict, "%s %s is busy with %s (operation %s, %s)", def.Target(), req.targetName(), other.Kind, other.ID, other.State).
+		WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", other.ID))
+}
+
+func dryRun(ctx context.Context, def Definition, req Request) (DryRunResult, error) {
 	result := DryRunResult{Verb: def.Verb, Name: req.targetName()}
 	req.dryRun = &result
 	if def.Precheck != nil {

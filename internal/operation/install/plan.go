@@ -67,6 +67,7 @@ type PlannedInstall struct {
 type Problem struct {
 	Text, Hint string
 	Remedies   []fleet.Remedy // the commands in Hint
+	Kind       fleet.Kind     // of the error with which Install refuses; "" if the install would start
 }
 
 func problemFrom(err error) Problem {

@@ -60,17 +60,21 @@ func imageSectorSize(rendered patches.ServerConfig) (int, error) {
 	return cmp.Or(int(schematic.SectorSize), 512), err
 }
 
-// predictProblems returns why an install of the server would be refused now, and what it would ask.
+// predictProblems returns why an install of the server would be refused or fail now, and what it would ask.
 func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, options Options, maintenance bool) (problems []Problem, questions []string, err error) {
+	fails := func(err error) { problems = append(problems, problemFrom(err)) }
 	refused := func(err error) {
-		problems = append(problems, problemFrom(err))
+		fails(err)
+		problems[len(problems)-1].Kind = fleet.KindOf(err)
 	}
-	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
+	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery), o.checkNotAwaitingRetry(ctx, s)); err != nil {
 		if ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}
 		refused(err)
-	} else if err := o.checkTalosVersion(ctx, s, maintenance || options.Boot == fleet.BootKexec); err != nil {
+	} else if err := o.checkTalosVersion(ctx, s, maintenance || options.Boot == fleet.BootKexec); err != nil && s.Provider == fleet.Manual {
+		fails(err) // Install leaves this check to a step
+	} else if err != nil {
 		refused(err)
 	}
 
@@ -94,7 +98,7 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 	}
 
 	if err := o.checkUUID(ctx, s); err != nil && !options.OverrideUUID {
-		refused(err)
+		fails(err)
 	}
 	if !s.Assignment.Assigned() { // already refused above
 		return problems, nil, nil
@@ -102,11 +106,11 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 
 	v, _, err := o.predictVerdict(ctx, s, options, maintenance)
 	for _, err := range v.Refusals {
-		refused(err)
+		fails(err)
 	}
 	if v.AlreadyInstalled {
 		if err := o.precheckUpgradable(ctx, s); err != nil {
-			refused(err)
+			fails(err)
 		}
 	}
 	if v.Question.Text != "" {

@@ -59,7 +59,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if err != nil {
 		return plan, err
 	}
-	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, trialChanges...); err != nil {
+	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, append(trialChanges, req.Unsaved...)...); err != nil {
 		return plan, cmp.Or(checkTalosNotBehind(req.Server, version.Tag, req.Cluster, req.Cluster.NextKubernetes()), err)
 	}
 	if plan.runsWanted = plan.Diff.Empty(); !plan.runsWanted {
