@@ -87,3 +87,14 @@ func candidateDisks(s fleet.Server) (all []fleet.Disk) {
 	}
 	return all
 }
+
+// explainNamelessDisks replaces the advice of err, which is to assign a disk, if no disk that is large enough can be named.
+func explainNamelessDisks(s fleet.Server, err error) error {
+	large := slices.DeleteFunc(slices.Clone(s.Facts.Disks), func(d fleet.Disk) bool { return d.SizeBytes < fleet.MinDiskBytes })
+	if len(large) == 0 || slices.ContainsFunc(large, func(d fleet.Disk) bool { return d.ID() != "" }) {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "%w, and no disk can be chosen: none has a WWID or a serial number", err).
+		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
+		WithHint("give a virtual disk a serial number in the settings of its machine, or attach a disk that has one")
+}

@@ -75,3 +75,17 @@ func TestTheTitleOfAQuestionSaysWhatHappens(t *testing.T) {
 		}
 	}
 }
+
+func TestDisksWithoutANameAreNeitherOfferedNorRecommended(t *testing.T) {
+	for _, assigned := range []string{"", "eui.01"} {
+		s := fleet.Server{Name: "vm-1", Assignment: fleet.Assignment{InstallDisk: assigned}}
+		s.Facts.Disks = []fleet.Disk{{Name: "vda", SizeBytes: 40e9}, {Name: "vdb", SizeBytes: 80e9}}
+		v := Decide(Input{Server: s})
+		if v.Question.Text != "" || len(v.Refusals) != 1 {
+			t.Fatalf("it asks %q, and refuses with %v", v.Question.Text, v.Refusals)
+		}
+		if hint := fleet.HintOf(v.Refusals[0]); strings.Contains(hint, "--disk") || !strings.Contains(hint, "serial number") {
+			t.Errorf("the hint of %q is %q", v.Refusals[0], hint)
+		}
+	}
+}

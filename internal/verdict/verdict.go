@@ -66,7 +66,7 @@ func Decide(in Input) (v Verdict) {
 			v.Summary = "no disk is chosen: it asks"
 			return v
 		}
-		v.Refusals = []error{err}
+		v.Refusals = []error{explainNamelessDisks(in.Server, err)}
 		return v
 	}
 
