@@ -36,6 +36,8 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	for i, err := range errs {
 		if err != nil {
 			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.UnwrapCallError(err)), fleet.Command("server reboot", workers[i].Ref()))
+		} else {
+			run.Log(ctx, "the kubelet of %s restarts", workers[i].Name)
 		}
 	}
 	return ctx.Err()

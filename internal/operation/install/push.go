@@ -33,7 +33,6 @@ func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Ru
 			return err
 		}
 		if boot.MaintenanceFingerprint != "" {
-			run.Log(ctx, "left to Talos: it runs in maintenance mode already")
 			return nil
 		}
 		return do(ctx, run)

@@ -190,7 +190,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
-				wantLogInOrder(t, l, op, "in maintenance mode", "left to Talos", "config handed over to UUID "+b.m.UUID)
+				wantLogInOrder(t, l, op, "in maintenance mode", "config handed over to UUID "+b.m.UUID)
 				if n := b.m.BootCount(); n != 1 {
 					t.Errorf("the machine booted %d times", n)
 				}

@@ -194,7 +194,6 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	if !s.IsNode() {
-		run.Log(ctx, "%s is not a node: there is nothing to wait for", s.Name)
 		return nil
 	}
 	state, err := loadDowntimeState(run)

@@ -106,6 +106,9 @@ func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error
 		if fleet.KindOf(err) == fleet.NotFound {
 			return nil
 		}
+		if err == nil && (state.KeepCordon || !state.CordonedByOther) {
+			run.Log(ctx, "node %s takes new pods again", state.Node)
+		}
 		return err
 	})
 }

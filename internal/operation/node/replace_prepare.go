@@ -30,6 +30,7 @@ func (o *Operations) reserveSuccessor(ctx context.Context, run *workflow.Run) er
 	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, interim); err != nil {
 		return err
 	}
+	run.Log(ctx, "%s is assigned to the cluster", s.Name)
 	state.InstallHeld = true
 	return run.Set(ctx, replaceStateKey, state)
 }
