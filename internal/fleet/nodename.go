@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -23,6 +24,12 @@ func fullNodeName(server string) string {
 		return "node"
 	}
 	return strings.TrimRight(name[:min(len(name), 60)], "-")
+}
+
+// DNSLabel returns any text as the name of a record, with room for a number.
+func DNSLabel(text string) string {
+	name := strings.Trim(invalidNameChars.ReplaceAllString(strings.ToLower(text), "-"), "-")
+	return cmp.Or(strings.TrimRight(name[:min(len(name), 58)], "-"), "unnamed")
 }
 
 // NodeNameCandidates returns possible node names for a server, best first.

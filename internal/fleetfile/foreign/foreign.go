@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -163,8 +162,8 @@ func clusterName(n *node) string {
 	if fleet.CheckName("cluster", n.text()) == nil {
 		return n.text()
 	}
-	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), label(n.text()))
-	return label(n.text())
+	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), fleet.DNSLabel(n.text()))
+	return fleet.DNSLabel(n.text())
 }
 
 func (im *importer) hasServer(name string) bool {
@@ -200,19 +199,11 @@ func (im *importer) addSchematic(name, text string) string {
 
 // uniqueName returns text as a DNS label, with a number if that is taken.
 func uniqueName(text string, taken func(string) bool) string {
-	name := label(text)
+	name := fleet.DNSLabel(text)
 	for n := 2; taken(name); n++ {
-		name = fmt.Sprintf("%s-%d", label(text), n)
+		name = fmt.Sprintf("%s-%d", fleet.DNSLabel(text), n)
 	}
 	return name
-}
-
-var notInLabel = regexp.MustCompile(`[^a-z0-9]+`)
-
-// label returns text as a DNS label that has room for a number.
-func label(text string) string {
-	name := strings.Trim(notInLabel.ReplaceAllString(strings.ToLower(text), "-"), "-")
-	return cmp.Or(strings.TrimRight(name[:min(len(name), 58)], "-"), "unnamed")
 }
 
 // stem returns the name of a file without folder and extensions.

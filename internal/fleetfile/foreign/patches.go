@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
@@ -82,7 +83,7 @@ func (p patch) overlaps(other patch) bool {
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 
 // words turns nodeLabels into node-labels.
-func words(name string) string { return label(wordStart.ReplaceAllString(name, "$1-$2")) }
+func words(name string) string { return fleet.DNSLabel(wordStart.ReplaceAllString(name, "$1-$2")) }
 
 // subject returns a name for a patch that has none, like machine-kubelet.
 func (p patch) subject() string {

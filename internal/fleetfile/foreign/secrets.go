@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/redact"
@@ -21,7 +22,7 @@ func (im *importer) addSecret(name, text string) fleetfile.Value {
 // setBundle makes a cluster refer to its Talos secrets. It does so even if bundle is "", so that an apply does not generate
 // secrets that would lock out the running nodes.
 func (im *importer) setBundle(c *fleetfile.Cluster, bundle string) {
-	c.Secrets.Secret = "cluster/" + label(c.Name) + "/secrets"
+	c.Secrets.Secret = "cluster/" + fleet.DNSLabel(c.Name) + "/secrets"
 	if bundle != "" {
 		im.addSecret(c.Secrets.Secret, bundle)
 	}
@@ -35,7 +36,7 @@ func (im *importer) layers() map[*fleetfile.Layer]string {
 	}
 	for i := range im.Fleet.Clusters {
 		c := &im.Fleet.Clusters[i]
-		prefix := "cluster/" + label(c.Name) + "/"
+		prefix := "cluster/" + fleet.DNSLabel(c.Name) + "/"
 		layers[&c.Layer], layers[&c.ControlPlanes], layers[&c.Workers] = prefix, prefix+"controlPlanes.", prefix+"workers."
 	}
 	for i, s := range im.Fleet.Servers {

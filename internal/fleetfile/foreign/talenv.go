@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 )
 
@@ -117,7 +118,7 @@ func (t *talhelper) withVariables(text string) string {
 		name := marker.FindStringSubmatch(found)[1]
 		if t.variables[name] == "" { // the prefix keeps it apart from the built-in variables
 			t.variables[name] = uniqueName("env-"+name, func(v string) bool { return t.cluster.Variables[v].Secret != "" })
-			t.cluster.Variables[t.variables[name]] = t.addSecret("cluster/"+label(t.cluster.Name)+"/variables."+t.variables[name], t.sealedEnv[name])
+			t.cluster.Variables[t.variables[name]] = t.addSecret("cluster/"+fleet.DNSLabel(t.cluster.Name)+"/variables."+t.variables[name], t.sealedEnv[name])
 		}
 		return "${" + t.variables[name] + "}"
 	})

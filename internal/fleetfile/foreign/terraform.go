@@ -26,7 +26,7 @@ func Terraform(path string, o Options) (Result, error) {
 		m.patches = slices.Concat(s.readPatches(m.config, m.config.index != ""), s.readPatches(m.apply, true))
 		m.all = slices.Clone(m.patches)
 		m.schematic = s.schematicOf(m)
-		name := label(m.config.value("cluster_name"))
+		name := fleet.DNSLabel(m.config.value("cluster_name"))
 		clusters[name] = append(clusters[name], m)
 	}
 	for _, name := range slices.Sorted(maps.Keys(clusters)) {
