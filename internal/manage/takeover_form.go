@@ -51,30 +51,38 @@ func detectNodeConfigForms(c *fleet.Cluster, nodes []RunningNode) ([]string, err
 	return forms, nil
 }
 
-// detectConfigForms gives the cluster the oldest form of any node, because forms only move forward. Newer forms are recorded on their servers.
+// lowerConfigForm gives a cluster the oldest form of any node, because forms only move forward. It returns the forms of the nodes.
+func lowerConfigForm(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
+	for {
+		forms, err := detectNodeConfigForms(c, nodes)
+		if err != nil {
+			return nil, err
+		}
+		earliest := c.ConfigFormVersion()
+		for _, form := range forms {
+			if machineconfig.IsNewerMinor(earliest, form) {
+				earliest = form
+			}
+		}
+		if earliest == c.ConfigFormVersion() {
+			return forms, nil
+		}
+		c.ConfigForm = earliest
+	}
+}
+
+// detectConfigForms sets the form of the cluster, and records newer forms on their servers.
 func (ad *adoption) detectConfigForms() error {
 	nodes := make([]RunningNode, len(ad.nodes))
 	for i, n := range ad.nodes {
 		nodes[i] = RunningNode{Server: ad.Servers[i], Config: n.Config}
 	}
-	for {
-		forms, err := detectNodeConfigForms(&ad.Cluster, nodes)
-		if err != nil {
-			return err
+	forms, err := lowerConfigForm(&ad.Cluster, nodes)
+	for i, form := range forms {
+		ad.Servers[i].ConfigForm = ""
+		if machineconfig.IsNewerMinor(form, ad.Cluster.ConfigFormVersion()) {
+			ad.Servers[i].ConfigForm = form
 		}
-		earliest := ad.Cluster.ConfigFormVersion()
-		for i, form := range forms {
-			ad.Servers[i].ConfigForm = ""
-			if machineconfig.IsNewerMinor(form, ad.Cluster.ConfigFormVersion()) {
-				ad.Servers[i].ConfigForm = form
-			}
-			if machineconfig.IsNewerMinor(earliest, form) {
-				earliest = form
-			}
-		}
-		if earliest == ad.Cluster.ConfigFormVersion() {
-			return nil
-		}
-		ad.Cluster.ConfigForm = earliest
 	}
+	return err
 }

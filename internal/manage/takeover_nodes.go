@@ -20,10 +20,11 @@ type RunningNode struct {
 	Config []byte
 }
 
-// ImportVersions records the Talos version that a cluster's nodes run, and the Kubernetes version and form of a control plane's
-// config. A cluster that is already in use is left unchanged. If the Talos version or form changes, patches imported earlier
-// from a file are dropped, because the nodes are the better source.
-func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, config []byte) (report TakeoverReport, err error) {
+// ImportVersions records the versions of the first node, which should be a control plane, and the oldest form of all. A cluster that
+// is already in use is left unchanged. If the Talos version or form changes, patches imported earlier from a file are dropped,
+// because the nodes are the better source.
+func (m *Manager) ImportVersions(ctx context.Context, actor, ref string, nodes []RunningNode) (report TakeoverReport, err error) {
+	talos, config := nodes[0].Server.TalosVersion, nodes[0].Config
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return report, err
@@ -42,6 +43,9 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, 
 		if err := detectConfigForm(&running, config); err != nil {
 			return report, err
 		}
+		if _, err := lowerConfigForm(&running, nodes); err != nil {
+			return report, err
+		}
 	}
 	if running.TalosVersion == c.TalosVersion && running.KubernetesVersion == c.KubernetesVersion && running.ConfigForm == c.ConfigForm {
 		return report, nil
@@ -54,13 +58,27 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, 
 		}
 	}
 
-	change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &running.ConfigForm, Why: "its nodes run them"}
-	if _, err := m.UpdateCluster(ctx, actor, c.ID, change); err != nil {
+	if err := m.saveVersions(ctx, actor, c, running); err != nil {
 		report.Skipped = append(report.Skipped, "Talos "+talos+", Kubernetes "+running.KubernetesVersion+"\n"+err.Error())
 		return report, nil
 	}
 	report.Imported = append(report.Imported, "Talos "+talos, "Kubernetes "+running.KubernetesVersion)
 	return report, nil
+}
+
+// saveVersions gives a cluster the versions and the form of running. If its patches refuse that, the form follows in a second step,
+// which rewrites them.
+func (m *Manager) saveVersions(ctx context.Context, actor string, c, running fleet.Cluster) error {
+	update := func(form string) error {
+		change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &form, Why: "its nodes run them"}
+		_, err := m.UpdateCluster(ctx, actor, c.ID, change)
+		return err
+	}
+	err := update(running.ConfigForm)
+	if err != nil && machineconfig.IsNewerMinor(running.ConfigFormVersion(), c.ConfigFormVersion()) && update(c.ConfigFormVersion()) == nil {
+		return update(running.ConfigForm)
+	}
+	return err
 }
 
 func removeImportedPatches(c *fleet.Contents) error {
@@ -79,7 +97,7 @@ func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes [
 	if err != nil {
 		return report, err
 	}
-	if nodes, err = m.importConfigForms(ctx, c, nodes, save); err != nil {
+	if nodes, err = m.importConfigForms(ctx, c, nodes); err != nil {
 		return report, err
 	}
 	// In the second round, settings that another patch overrides or a shared layer rejects go to the servers' layers.
@@ -114,9 +132,9 @@ func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes [
 	return report, err
 }
 
-// importConfigForms records the form of nodes whose machine config has a newer form than their cluster. If save is false, it sets the
-// form only in the returned nodes.
-func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode, save bool) ([]RunningNode, error) {
+// importConfigForms records the form of nodes whose machine config has a newer form than their cluster. Without it, a plan would list
+// the defaults of that form as differences.
+func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode) ([]RunningNode, error) {
 	forms, err := detectNodeConfigForms(&c, nodes)
 	if err != nil {
 		return nil, err
@@ -128,10 +146,8 @@ func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes 
 		}
 		s := &nodes[i].Server
 		s.State, s.ConfigForm = fleet.Configured, form // the state after the takeover
-		if save {
-			if err := m.Store.SetConfigForm(ctx, s.ID, form); err != nil {
-				return nil, err
-			}
+		if err := m.Store.SetConfigForm(ctx, s.ID, form); err != nil {
+			return nil, err
 		}
 	}
 	return nodes, nil

@@ -108,9 +108,10 @@ func TestNodesOfAnImportedClusterAreTakenOverAsTheyRun(t *testing.T) {
 				s := ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: n.Hostname, Address: n.Server.Address()}))(t)
 				role := []fleet.Role{fleet.ControlPlane, fleet.Worker}[i]
 				s = ok(l.Assign(t.Context(), "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(role)), Hostname: &n.Hostname}))(t)
+				s.TalosVersion = e.talos
 				running = append(running, manage.RunningNode{Server: s, Config: n.Config})
 			}
-			ok(l.ImportVersions(t.Context(), "ada", c.ID, e.talos, nodes[0].Config))(t)
+			ok(l.ImportVersions(t.Context(), "ada", c.ID, running))(t)
 			if taken, err = l.ImportSettings(t.Context(), "ada", c.ID, running, true); err != nil || len(taken.Skipped) > 0 {
 				t.Errorf("left %q, %v", taken.Skipped, err)
 			}

@@ -218,13 +218,20 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 				}
 			}
 		}
-		for _, d := range facts.Disks {
-			if slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == "STATE" }) {
-				i.Disk = d.ID()
-			}
-		}
+		i.Disk = systemDisk(facts)
 	}
 	return err
+}
+
+// systemDisk returns the ID of the disk that Talos runs from. It is "" if several disks have Talos, because one may be a leftover.
+func systemDisk(facts fleet.Facts) string {
+	disks := slices.DeleteFunc(slices.Clone(facts.Disks), func(d fleet.Disk) bool {
+		return !slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == "STATE" })
+	})
+	if len(disks) != 1 {
+		return ""
+	}
+	return disks[0].ID()
 }
 
 // findServer finds the server that a node runs on by address, UUID or name. If none matches, it returns a new manual server with

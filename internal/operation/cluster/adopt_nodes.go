@@ -144,18 +144,16 @@ func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, 
 func (o *Operations) importVersionsAndSettings(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, createPatches bool) (report manage.TakeoverReport, err error) {
 	var running []manage.RunningNode
 	for _, n := range nodes {
-		if n.Err != nil {
-			continue
+		if n.Err == nil {
+			n.Server.TalosVersion = n.Talos
+			running = append(running, manage.RunningNode{Server: n.Server, Config: n.config})
 		}
-		if len(running) == 0 {
-			if report, err = m.ImportVersions(ctx, actor, cluster.ID, n.Talos, n.config); err != nil {
-				return report, err
-			}
-		}
-		running = append(running, manage.RunningNode{Server: n.Server, Config: n.config})
 	}
 	if len(running) == 0 {
 		return report, nil
+	}
+	if report, err = m.ImportVersions(ctx, actor, cluster.ID, running); err != nil {
+		return report, err
 	}
 	settingsReport, err := m.ImportSettings(ctx, actor, cluster.ID, running, createPatches)
 	report.Imported, report.Skipped = append(report.Imported, settingsReport.Imported...), append(report.Skipped, settingsReport.Skipped...)
