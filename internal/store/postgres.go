@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"strings"
 	"time"
@@ -25,11 +26,15 @@ const (
 // its locks for hours.
 const idleTimeoutParam = "idle_in_transaction_session_timeout"
 
-func (s *Store) openPostgres(ctx context.Context, o Options) error {
-	address := convertRailsURL(o.DatabaseURL)
-	config, err := pgxpool.ParseConfig(address)
+func isPostgresURL(address string) bool {
+	return strings.HasPrefix(address, "postgres://") || strings.HasPrefix(address, "postgresql://")
+}
+
+// postgresConfig parses the database's address, and names the store after it.
+func (s *Store) postgresConfig(o Options) (*pgxpool.Config, error) {
+	config, err := pgxpool.ParseConfig(convertRailsURL(o.DatabaseURL))
 	if err != nil {
-		return invalidURLError(err)
+		return nil, invalidURLError(err)
 	}
 
 	if o.Dial != nil {
@@ -45,7 +50,34 @@ func (s *Store) openPostgres(ctx context.Context, o Options) error {
 	s.configureTimeouts(config)
 	c := config.ConnConfig
 	s.name = fmt.Sprintf("%s on %s:%d", c.Database, c.Host, c.Port)
-	if err := s.probePostgres(ctx, config, address); err != nil {
+	return config, nil
+}
+
+// connectPostgres opens a single connection that also works behind a pooler.
+func (s *Store) connectPostgres(ctx context.Context, config *pgxpool.Config) (*pgx.Conn, error) {
+	single := config.ConnConfig.Copy()
+	single.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
+	conn, err := pgx.ConnectConfig(ctx, single)
+	return conn, s.wrapError("ask the database", err)
+}
+
+// connectOnce connects to a database that may not be ours. The store is only good for wrapping errors.
+func connectOnce(ctx context.Context, address string) (*Store, *pgx.Conn, error) {
+	s := &Store{log: slog.Default(), now: time.Now}
+	config, err := s.postgresConfig(Options{DatabaseURL: address})
+	if err != nil {
+		return nil, nil, err
+	}
+	conn, err := s.connectPostgres(ctx, config)
+	return s, conn, err
+}
+
+func (s *Store) openPostgres(ctx context.Context, o Options) error {
+	config, err := s.postgresConfig(o)
+	if err != nil {
+		return err
+	}
+	if err := s.probePostgres(ctx, config, o); err != nil {
 		return err
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
@@ -66,14 +98,14 @@ func (s *Store) openPostgres(ctx context.Context, o Options) error {
 
 // probePostgres adapts the config to the server. Behind a transaction pooler such as PgBouncer, statements cannot stay prepared,
 // and notifications from other replicas do not arrive.
-func (s *Store) probePostgres(ctx context.Context, config *pgxpool.Config, address string) error {
-	first := config.ConnConfig.Copy()
-	first.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
-	conn, err := pgx.ConnectConfig(ctx, first)
+func (s *Store) probePostgres(ctx context.Context, config *pgxpool.Config, o Options) error {
+	conn, err := s.connectPostgres(ctx, config)
 	if err != nil {
-		return s.wrapError("ask the database", err)
+		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
+
+	address := convertRailsURL(o.DatabaseURL)
 	var process, maxConns int
 	if err := conn.QueryRow(ctx, `SELECT pg_backend_pid(), current_setting('max_connections')::int`).Scan(&process, &maxConns); err != nil {
 		return s.wrapError("ask the database", err)
@@ -87,7 +119,7 @@ func (s *Store) probePostgres(ctx context.Context, config *pgxpool.Config, addre
 	if !strings.Contains(address, "pool_max_conns") {
 		config.MaxConns = int32(min(defaultPostgresConns, max(minPostgresConns, (maxConns-5)/5)))
 	}
-	return nil
+	return s.chooseSchema(ctx, conn, config.ConnConfig, o)
 }
 
 // railsParams are the DATABASE_URL parameters that only Rails understands and Postgres would reject. Each maps to its Postgres

@@ -14,7 +14,6 @@ import (
 	"context"
 	"database/sql"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -46,6 +45,8 @@ type Options struct {
 	SkipMigrations bool
 	// RequireEmpty rejects a database that has records, before migrating it: an earlier release may be running on it.
 	RequireEmpty bool
+	// BesideRails creates our tables in a schema of their own if the Postgres is the Rails application's. See FinishRailsImport.
+	BesideRails bool
 }
 
 // FileName is the name of the SQLite database in the data directory.
@@ -64,6 +65,8 @@ type Store struct {
 	hub    *hub
 	stop   func() // stops the notification goroutines and waits for them
 	unlock func() // releases the exclusive lock
+
+	importing bool // our tables are in importingSchema
 
 	batcher serveBatcher
 	health  writeHealth
@@ -102,7 +105,7 @@ func (s *Store) connect(ctx context.Context, o Options) error {
 		return fleet.Errorf(fleet.Invalid, "neither a data directory nor a database address is given")
 	case o.DatabaseURL == "":
 		return s.openSQLite(ctx, o)
-	case strings.HasPrefix(o.DatabaseURL, "postgres://"), strings.HasPrefix(o.DatabaseURL, "postgresql://"):
+	case isPostgresURL(o.DatabaseURL):
 		return s.openPostgres(ctx, o)
 	}
 	return fleet.Errorf(fleet.Invalid, "the database address does not begin with postgres://").
