@@ -41,15 +41,20 @@ const maxApplyAttempts = 4
 // ApplyFiles changes the records to what the files say, in one transaction. It touches no node. The error is fleetfile.Problems if
 // the files are refused, and store.ErrStale if the plan no longer has the request's fingerprint.
 func (m *Manager) ApplyFiles(ctx context.Context, actor string, r client.FleetFiles) (FilesPlan, error) {
+	return saveStaged(ctx, func() (*applier, error) { return m.stageFiles(ctx, actor, r) })
+}
+
+// saveStaged saves what stage returns. It stages again if the records have changed meanwhile.
+func saveStaged(ctx context.Context, stage func() (*applier, error)) (FilesPlan, error) {
 	tested := false
 	for attempt := 1; ; attempt++ {
-		a, err := m.stageFiles(ctx, actor, r)
+		a, err := stage()
 		switch {
 		case err != nil:
 			return FilesPlan{}, err
 		case len(a.refusals) > 0:
 			return a.result(), a.refusals
-		case r.Fingerprint != "" && r.Fingerprint != a.plan.Fingerprint:
+		case a.request.Fingerprint != "" && a.request.Fingerprint != a.plan.Fingerprint:
 			return a.result(), store.ErrStale
 		}
 
@@ -73,10 +78,11 @@ func (m *Manager) ApplyFiles(ctx context.Context, actor string, r client.FleetFi
 
 // applier changes a copy of the records to what files say, and collects the writes that do the same in the store.
 type applier struct {
-	m       *Manager
-	actor   string
-	request client.FleetFiles
-	secrets map[string]string // that the files define
+	m        *Manager
+	actor    string
+	request  client.FleetFiles
+	secrets  map[string]string // that the files define
+	imported *Import           // nil for files
 
 	before, after *fleetState
 	redact        func(fleet.Contents) fleet.Contents
@@ -105,9 +111,14 @@ type fileTest struct {
 	do func(ctx context.Context) error
 }
 
+func (m *Manager) newApplier(actor string) *applier {
+	return &applier{m: m, actor: actor, secrets: map[string]string{}, sources: map[string]fleetfile.Source{}, changed: map[string]bool{}}
+}
+
 // stageFiles reads the files and plans their apply.
 func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFiles) (*applier, error) {
-	a := &applier{m: m, actor: actor, request: r, secrets: map[string]string{}, sources: map[string]fleetfile.Source{}, changed: map[string]bool{}}
+	a := m.newApplier(actor)
+	a.request = r
 	docs, err := fleetfile.Read(r.Files)
 	if err != nil {
 		return a, a.refuseIfProblem(err)
@@ -119,36 +130,43 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 	for _, doc := range docs.Secrets {
 		maps.Copy(a.secrets, doc.Values)
 	}
+	return a, a.stageDocuments(ctx, docs)
+}
 
-	if a.before, err = m.loadState(ctx); err != nil {
-		return nil, err
+func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err error) {
+	if a.before, err = a.m.loadState(ctx); err != nil {
+		return err
 	}
-	a.after, a.redact = a.before.clone(), m.ContentsRedactor(a.before.Records)
+	a.after, a.redact = a.before.clone(), a.m.ContentsRedactor(a.before.Records)
 
 	stageEach(ctx, a, docs.Accounts, a.stageAccount)
 	if len(a.refusals) > 0 { // every server of such an account would be unknown
-		return a, ctx.Err()
+		return ctx.Err()
 	}
 	stageEach(ctx, a, docs.Schematics, a.stageSchematic)
 	stageEach(ctx, a, docs.Configs, a.stageConfig)
 	a.stageClusters(ctx, docs.Clusters)
 	if a.refuseRenamedClusters(docs.Servers) { // every server would be refused, too
-		return a, ctx.Err()
+		return ctx.Err()
 	}
 	a.stageServers(ctx, docs.Servers)
 	a.stageRules(ctx, docs.Rules)
 	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)
-	a.stageAbsent(ctx)
+	if a.imported == nil {
+		a.stageAbsent(ctx)
+	} else {
+		a.after.parts = a.before.parts // no file defines these records, so none may prune them
+	}
 
 	if len(a.refusals) == 0 {
 		a.checkImages(ctx)
 		a.checkNewClusters(ctx, docs.Clusters)
 		if err := a.planMachineConfigs(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	a.planRecords()
-	return a, ctx.Err()
+	return ctx.Err()
 }
 
 // stageEach stages documents of one kind, and collects their refusals. stage returns the ID of the document's record.

@@ -31,6 +31,9 @@ func (a *applier) stageAccount(ctx context.Context, doc fleetfile.Account) (id s
 	if account.Password, err = a.resolveRequired("password", doc.Password, old.Password); err != nil {
 		return "", err
 	}
+	if a.imported != nil && exists {
+		return account.ID, a.fillAccount(account)
+	}
 	if account == old {
 		return account.ID, nil
 	}
@@ -65,6 +68,9 @@ func (a *applier) addAccount(ctx context.Context, account fleet.Account) error {
 
 	if err := checkCredentialsUnique(account, maps.Values(a.after.accounts)); err != nil {
 		return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("files do not rename accounts: use the stored name")
+	}
+	if a.imported != nil {
+		return a.addListing(account, a.imported.Listings[account.Name])
 	}
 	driver, err := a.m.Drivers.New(account)
 	if err != nil {

@@ -144,8 +144,10 @@ func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte,
 			WithHint("add the file with the secret %s; export and import write it with --seal. If no node of the cluster runs, remove this line", v.Secret)
 	}
 	bundle := []byte(cmp.Or(text, v.Text))
-	a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already", c.Name).
-		WithHint("if they do, take them over after the apply: %s", fleet.Command("cluster adopt", c.Name)))
+	if a.imported == nil {
+		a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already", c.Name).
+			WithHint("if they do, take them over after the apply: %s", fleet.Command("cluster adopt", c.Name)))
+	}
 	return bundle, machineconfig.CheckSecrets(bundle, c.TalosVersion)
 }
 

@@ -37,6 +37,10 @@ func (a *applier) planMachineConfigs(ctx context.Context) (err error) {
 	if broken, ok := errors.AsType[*patches.BrokenServersError](p.Refusal); ok {
 		servers := keyBy(slices.Collect(maps.Values(a.after.servers)), fleet.Server.Ref)
 		for _, g := range broken.Groups {
+			if a.imported != nil {
+				a.refuseEach(g, servers)
+				continue
+			}
 			err := fleet.Errorf(fleet.Invalid, "%s would break: %s", fleet.JoinTruncated(g.Servers, 5), g.Reason)
 			a.refuse(a.locate(g.Locations, servers[g.Servers[0]]), err.WithHint("%s", fleet.Advice{Text: g.Hint, Remedies: g.Remedies}))
 		}

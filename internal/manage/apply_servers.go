@@ -31,7 +31,9 @@ func (a *applier) stageServers(ctx context.Context, docs []fleetfile.Server) {
 		}
 		return s.ID, a.stageServer(ctx, s, doc)
 	})
-	a.writes = slices.Insert(a.writes, first, fileWrite{do: a.releaseNames})
+	if len(a.writes) > first {
+		a.writes = slices.Insert(a.writes, first, fileWrite{do: a.releaseNames})
+	}
 
 	a.checkPrivateAddresses()
 }
