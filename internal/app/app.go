@@ -110,6 +110,9 @@ func (a *App) openDatabase(ctx context.Context) error {
 	if err := CheckNotMoved(a.Settings.DataDir); err != nil {
 		return err
 	}
+	if err := refuseRailsDatabase(ctx, a.Settings); err != nil && !a.Settings.importsRails {
+		return err
+	}
 	box, err := loadOrCreateSealKey(a.Settings)
 	if err != nil {
 		return err
@@ -120,7 +123,9 @@ func (a *App) openDatabase(ctx context.Context) error {
 		a.log.Warn("everybody on this machine can read the key that opens all secrets", "file", file,
 			"hint", "chmod 600, and give it to the user that runs the manager. If it is mounted: defaultMode 0400 and an fsGroup (Kubernetes), or mode 0400 and uid (Docker)")
 	}
-	a.Store, err = store.Open(ctx, store.Options{DataDir: a.Settings.DataDir, DatabaseURL: a.Settings.DatabaseURL, Box: box, Logger: a.log, Exclusive: true})
+	a.Store, err = store.Open(ctx, store.Options{
+		DataDir: a.Settings.DataDir, DatabaseURL: a.Settings.DatabaseURL, Box: box, Logger: a.log, Exclusive: true, BesideRails: a.Settings.importsRails,
+	})
 	if err != nil {
 		return err
 	}

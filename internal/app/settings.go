@@ -139,7 +139,8 @@ type Settings struct {
 	// AcceptDatabase accepts the database even if the data directory had another or a newer one. It applies to one start only.
 	AcceptDatabase bool
 
-	given map[string]string // values of the explicit settings, by variable name
+	given        map[string]string // values of the explicit settings, by variable name
+	importsRails bool              // see ImportRails
 }
 
 // Read merges and validates the settings. Flags override the environment, which overrides the file, which overrides the

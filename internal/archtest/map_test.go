@@ -109,15 +109,16 @@ var allowedImports = map[string][]string{
 	"internal/web/installs":   {"/client", "access", "field", "fleet", "machineconfig", "manage", "operation", "operation/install", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/home":       {"/client", "access", "condition", "fleet", "manage", "patches", "store", "web/page", "web/progress", "web/records"},
 	"internal/web/webtest":    {"skip"},
+	"internal/rails":          {"/client", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/modernise", "manage", "operation/cluster", "provider", "store"},
 	"internal/bootconfig":     {"fleet", "httpd", "patches", "store"},
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "sops", "verb", "wait"},
+	"internal/cli": {"/client", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
 		"access", "agekey", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
-		"provider/robot", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
+		"provider/robot", "rails", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},
 	"deploy":            {},

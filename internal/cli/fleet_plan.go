@@ -28,12 +28,7 @@ func (p *program) showFleetPlan(plan client.FleetPlan) error {
 
 // printFleetPlan prints a plan as text. The most important parts come last, where the terminal shows them.
 func (p *program) printFleetPlan(plan client.FleetPlan) {
-	for _, changes := range groupBy(plan.Changes, func(c client.RecordChange) string { return c.Op + c.Kind }) {
-		writeRecordChanges(p.out, changes)
-	}
-	if len(plan.Changes) > 0 {
-		fmt.Fprintln(p.out)
-	}
+	p.printRecordChanges(plan.Changes)
 	p.printConfigEffects(plan.Configs)
 	if len(plan.Refusals) > 0 { // the plan is incomplete, so a list of the rest or a sum would mislead
 		p.printFileWarnings(plan.Warnings)
@@ -43,6 +38,15 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 	writeKeptRecords(p.out, plan.NotInFiles)
 	p.printFileWarnings(plan.Warnings)
 	p.noteWrapped(formatFleetPlanSummary(plan))
+}
+
+func (p *program) printRecordChanges(all []client.RecordChange) {
+	for _, changes := range groupBy(all, func(c client.RecordChange) string { return c.Op + c.Kind }) {
+		writeRecordChanges(p.out, changes)
+	}
+	if len(all) > 0 {
+		fmt.Fprintln(p.out)
+	}
 }
 
 // groupBy groups items by key, in the order of their first appearance.
@@ -81,7 +85,7 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 	for _, g := range groups[:shown] {
 		where := ""
 		if len(g) == 1 && g[0].File != "" {
-			where = fmt.Sprintf(" (%s:%d)", g[0].File, g[0].Line)
+			where = fmt.Sprintf(" (%s)", fleetfile.Position{File: g[0].File, Line: g[0].Line})
 		}
 		writeIndented(w, "", title+fleet.JoinTruncated(names(g), maxPlanItems)+where)
 		for _, f := range g[0].Fields {

@@ -19,7 +19,8 @@ import (
 type converter func(path string, o foreign.Options) (foreign.Result, error)
 
 func (p *program) importCommand() *cobra.Command {
-	return p.newGroupCommand("import", "Convert the files of another tool, without a manager", "",
+	return p.newGroupCommand("import", "Bring what another tool manages", "Convert the files of another tool, or import the database of the Rails application.",
+		p.importRailsCommand(),
 		p.importFrom("talhelper", "a talconfig.yaml with its patches", "talos/", foreign.Talhelper),
 		p.importFrom("topf", "a topf.yaml with its patches", "talos/", foreign.Topf),
 		p.importFrom("omni", "a cluster template of Omni", "template.yaml", foreign.Omni),

@@ -151,6 +151,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"kinds":      cmdCheckKinds,
 		"tries":      cmdBeginTrial,
 		"volume":     cmdVolume,
+		"railsdb":    cmdWriteRailsFile,
 	}
 }
 

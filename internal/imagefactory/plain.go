@@ -15,17 +15,26 @@ type PlainSchematic struct {
 
 // Plain computes the plain form of a schematic locally.
 func (c *Client) Plain(yaml string) (p PlainSchematic, err error) {
-	parts, err := ParseSchematic(yaml)
-	if err != nil {
+	if yaml, err = RemoveConfigURL(yaml); err != nil {
 		return p, err
 	}
-	parts.KernelArgs = slices.DeleteFunc(parts.KernelArgs, func(arg string) bool { return strings.HasPrefix(arg, "talos.config=") })
-	if yaml, err = FormatSchematic(parts); err != nil {
+	parts, err := ParseSchematic(yaml)
+	if err != nil {
 		return p, err
 	}
 	p.Extensions = parts.Extensions
 	p.ID, err = c.SchematicID(yaml)
 	return p, err
+}
+
+// RemoveConfigURL returns a schematic without its talos.config argument.
+func RemoveConfigURL(yaml string) (string, error) {
+	parts, err := ParseSchematic(yaml)
+	if err != nil {
+		return "", err
+	}
+	parts.KernelArgs = slices.DeleteFunc(parts.KernelArgs, func(arg string) bool { return strings.HasPrefix(arg, "talos.config=") })
+	return FormatSchematic(parts)
 }
 
 // FetchPlain returns the plain form of the schematic with this ID. The answer is cached, because many nodes share a schematic.

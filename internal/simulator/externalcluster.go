@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -23,13 +24,15 @@ type ExternalCluster struct {
 	TalosVersion                                  string // v1.14.1
 	ControlPlaneConfig, WorkerConfig, Talosconfig []byte
 	ControlPlanes, Workers                        []*world.Machine // etcd is bootstrapped on the first
+	// Schematics holds the IDs of images with a talos.config argument. These machines fetch their configs, and get none applied.
+	Schematics map[*world.Machine]string
 }
 
 // CreateExternalCluster installs Talos on each machine's first disk, erasing it, applies the configs in maintenance mode and
 // bootstraps etcd. It returns when etcd is running and all workers respond.
 func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster) error {
 	for i, m := range append(e.ControlPlanes[:len(e.ControlPlanes):len(e.ControlPlanes)], e.Workers...) {
-		image, err := s.Factory.ImageSpec(factory.VanillaID, e.TalosVersion, "metal", m.Arch)
+		image, err := s.Factory.ImageSpec(cmp.Or(e.Schematics[m], factory.VanillaID), e.TalosVersion, "metal", m.Arch)
 		if err != nil {
 			return err
 		}
@@ -38,6 +41,9 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 			return err
 		}
 		m.PowerOn()
+		if e.Schematics[m] != "" {
+			continue
+		}
 		config := e.ControlPlaneConfig
 		if i >= len(e.ControlPlanes) {
 			config = e.WorkerConfig

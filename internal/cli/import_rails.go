@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rails"
+)
+
+func (p *program) importRailsCommand() *cobra.Command {
+	var file string
+	imp := app.RailsImport{Getenv: os.Getenv}
+	cmd := &cobra.Command{
+		Use: "rails", Short: "Import the database of the Talos Manager in Ruby on Rails", Args: expectArgs(),
+		Long: `Import the database of the Talos Manager in Ruby on Rails, and take its nodes over. No node changes, and rules come switched off.
+
+Run it where serve runs, with the same settings, and with AR_ENCRYPTION_PRIMARY_KEY and AR_ENCRYPTION_KEY_DERIVATION_SALT of the
+application. It writes to the database that serve would use. If that is the application's Postgres, it adds a schema, and leaves the
+old tables as they are. It adds only what is missing, so you can run it again.`,
+		Example: `  talos-manager import rails --dry-run
+  talos-manager import rails
+  talos-manager import rails --from storage/production.sqlite3`,
+	}
+	addSettingFlags(cmd, &file, "data-dir", "database-url", "seal-key", "seal-key-file", "seal-key-command")
+	f := cmd.Flags()
+	f.StringVar(&imp.From, "from", "", "Postgres URL or SQLite file of the application; the default is DATABASE_URL, or else storage/production.sqlite3")
+	f.BoolVar(&imp.DryRun, "dry-run", false, "only show what would be imported, and which nodes answer")
+	addFlagAlias(f, "plan", "dry-run")
+
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)
+		if err != nil {
+			return err
+		}
+		r, err := app.ImportRails(cmd.Context(), settings, app.Options{Version: p.build.Version}, imp)
+		if err != nil {
+			return err
+		}
+		if p.output != "table" {
+			return p.show(r, nil)
+		}
+		p.printRailsImport(r)
+		p.printRailsSummary(r, imp.DryRun, describeDataLocation(settings))
+		return nil
+	}
+	return cmd
+}
+
+func (p *program) printRailsImport(r rails.Result) {
+	p.printRecordChanges(r.Plan.Changes)
+	for _, a := range r.Accounts {
+		text := fmt.Sprintf("* account %s comes with %s", a.Name, formatCount(a.Servers, "server"))
+		if len(a.VSwitches) > 0 {
+			text += " and the vSwitch " + strings.Join(a.VSwitches, ", ")
+		}
+		if a.Problem != "" {
+			text += ", as the application last saw them. The sync failed: " + a.Problem
+		}
+		writeIndented(p.out, "", text)
+	}
+	if len(r.Plan.Changes) > 0 {
+		writeIndented(p.out, "", "* the installer images and Kubernetes versions of configs, and the disks and UUIDs of servers are not imported: the nodes tell what they have now")
+	}
+	for _, n := range r.Notes {
+		p.printRailsNote("", "* "+n.Text, n.Hint)
+	}
+	p.printFileWarnings(r.Plan.Warnings)
+
+	for _, c := range r.Clusters {
+		p.printRailsCluster(c)
+	}
+}
+
+func (p *program) printRailsNote(indent, text, hint string) {
+	writeIndented(p.out, indent, text)
+	if hint != "" {
+		writeIndented(p.out, indent+"  ", "hint: "+hint)
+	}
+}
+
+func (p *program) printRailsCluster(c rails.Cluster) {
+	running := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem != "" })
+	fmt.Fprintln(p.out)
+	if len(running) == 0 {
+		writeIndented(p.out, "", fmt.Sprintf("Cluster %s: no node was taken over, so Talos %s and Kubernetes %s are guesses.", c.Name, c.Talos, c.Kubernetes))
+	} else {
+		names := summarizeNames(mapSlice(running, func(n rails.Node) string { return n.Name }))
+		writeIndented(p.out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, formatCount(len(running), "node"), names))
+	}
+
+	if len(c.Silent) > 0 {
+		p.printRailsNote("  ", "No node answers on "+summarizeNames(c.Silent),
+			"if they run, open their port 50000 to the manager, and then: "+fleet.Command("cluster adopt", c.Name, "--leave-settings").String())
+	}
+	failed := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem == "" })
+	for _, n := range failed[:min(len(failed), maxPlanItems)] {
+		p.printRailsNote("  ", n.Server+": "+n.Problem, n.Hint)
+	}
+	if len(failed) > maxPlanItems {
+		fmt.Fprintf(p.out, "  and %d more; -o yaml shows all\n", len(failed)-maxPlanItems)
+	}
+
+	if len(c.Differences) > 0 {
+		fmt.Fprintln(p.out, "  Nodes run this differently from the imported settings:")
+	}
+	for _, text := range c.Differences[:min(len(c.Differences), maxPlanItems)] {
+		fmt.Fprintln(p.out, "    "+strings.ReplaceAll(stripControlChars(text), "\n", "\n    "))
+	}
+	if len(c.Differences) > maxPlanItems {
+		fmt.Fprintf(p.out, "    and %d more; -o yaml shows all\n", len(c.Differences)-maxPlanItems)
+	}
+}
+
+func (p *program) printRailsSummary(r rails.Result, dryRun bool, location string) {
+	records := formatCount(len(r.Plan.Changes), "record")
+	p.notef("")
+	switch {
+	case dryRun:
+		p.noteWrapped(records + " would be imported into " + location + ". Nothing was written.")
+	case len(r.Plan.Changes) == 0:
+		p.noteWrapped("no record was missing in " + location)
+	default:
+		p.noteWrapped(fmt.Sprintf("imported %s into %s. No node has changed. Start the manager with the same settings, and see what differs: %s",
+			records, location, fleet.Command("plan", "", "--running")))
+	}
+}
