@@ -93,6 +93,11 @@ func (c *Client) Version(ctx context.Context) (v Version, err error) {
 	return v, c.call(ctx, http.MethodGet, apiPath("/version"), nil, nil, &v)
 }
 
+// TalosReleases lists the recent Talos releases that the image factory has and the manager supports, newest first.
+func (c *Client) TalosReleases(ctx context.Context) (l List[string], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/talos-releases"), nil, nil, &l)
+}
+
 // SSHKey returns the manager's public key for rescue systems.
 func (c *Client) SSHKey(ctx context.Context) (k SSHKey, err error) {
 	return k, c.call(ctx, http.MethodGet, apiPath("/ssh-key"), nil, nil, &k)

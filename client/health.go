@@ -75,6 +75,8 @@ type KubernetesNode struct {
 	Since    time.Time `json:"since,omitzero"`
 	Kubelet  string    `json:"kubelet,omitempty" doc:"v1.36.3"`
 	Cordoned bool      `json:"cordoned,omitempty"`
+
+	Labels map[string]string `json:"labels,omitempty"`
 }
 
 // ClusterHealth checks a cluster's nodes and Kubernetes API now. It takes a few seconds at most.

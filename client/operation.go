@@ -44,6 +44,7 @@ type Operation struct {
 	Progress   *Progress `json:"progress,omitempty" doc:"progress of the current step"`
 	Nodes      []Rolled  `json:"nodes,omitempty" doc:"nodes of a roll-out, in order; not in lists"`
 	Skippable  string    `json:"skippable,omitempty" doc:"what is left undone if the current step is skipped; absent: it cannot be skipped now; not in lists"`
+	Resumable  bool      `json:"resumable,omitempty" doc:"a roll-out that is paused, was told to stop, or is bound to maintenance windows; not in lists"`
 	CreatedAt  time.Time `json:"createdAt"`
 	UpdatedAt  time.Time `json:"updatedAt"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`

@@ -16,6 +16,10 @@ func (a *api) showVersion(context.Context, *empty) (*body[client.Version], error
 	return &body[client.Version]{client.Version{Version: a.Version, Commit: vcsRevision(), Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes()}}, nil
 }
 
+func (a *api) listTalosReleases(ctx context.Context, _ *empty) (*body[client.List[string]], error) {
+	return respond(client.List[string]{Items: a.Manager.ListVersions(ctx).Talos}, nil)
+}
+
 // vcsRevision returns the commit that the toolchain stamped into the binary, or "".
 func vcsRevision() string {
 	info, ok := debug.ReadBuildInfo()

@@ -44,7 +44,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,
 			Nodes: toList(report.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
 				return client.KubernetesNode{
-					Name: v.Name, Server: n.optionalRef(v.ServerID), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned,
+					Name: v.Name, Server: n.optionalRef(v.ServerID), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned, Labels: v.Labels,
 				}
 			}).Items,
 		},

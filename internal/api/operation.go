@@ -214,7 +214,11 @@ func toCause(c fleet.Cause) *client.Cause {
 func (a *api) toOperationDetails(ctx context.Context, o fleet.Operation, n names) (out client.Operation, err error) {
 	out = toOperation(o, n)
 	out.Skippable = a.Operations.SkipConsequence(o)
-	out.Nodes, err = a.rolloutNodes(ctx, o)
+	if out.Nodes, err = a.rolloutNodes(ctx, o); err != nil || !verb.ByKind(o.Kind).IsRollout() {
+		return out, err
+	}
+	control, err := a.rollouts.ControlOf(ctx, o.ID)
+	out.Resumable = control.IsResumable(o)
 	return out, err
 }
 

@@ -5,6 +5,7 @@ import "github.com/danielgtaylor/huma/v2"
 // routes registers the routes of the API.
 func (a *api) routes(h huma.API) {
 	addRoute(a, h, "show-version", "GET /version", "Show the version of the manager", a.showVersion)
+	addRoute(a, h, "list-talos-releases", "GET /talos-releases", "List recent Talos releases, newest first; only one if the image factory does not answer", a.listTalosReleases)
 	addRoute(a, h, "show-ssh-key", "GET /ssh-key", "Show the public SSH key for rescue systems", a.showSSHKey)
 	addRoute(a, h, "check-address", "POST /address/check", "Check that the public address is usable by servers", a.checkPublicAddress)
 	addRoute(a, h, "list-vswitches", "GET /vswitches", "List the vSwitches", a.listVSwitches)

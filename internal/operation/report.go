@@ -69,6 +69,7 @@ type KubeNode struct {
 	Cordoned            bool
 	CordonedByOperation string // ID of the operation that cordoned it and will uncordon it, if any
 	ServerID            string // the server with this hostname; "" if there is none
+	Labels              map[string]string
 
 	addresses []string
 }
@@ -251,7 +252,7 @@ func (r *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, s
 }
 
 func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
-	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, addresses: n.IPs}
+	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, Labels: n.Labels, addresses: n.IPs}
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
 			out.ServerID = s.ID

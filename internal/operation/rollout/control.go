@@ -21,6 +21,11 @@ type Control struct {
 	WindowOverriddenBy string            `json:"free,omitempty"`   // it continues outside maintenance windows
 }
 
+// IsResumable reports whether Resume has something to lift from the roll-out op: a pause, a stop, or its maintenance windows.
+func (c Control) IsResumable(op fleet.Operation) bool {
+	return !op.State.IsFinal() && (c.PausedBy+c.StoppedBy != "" || c.WindowOverriddenBy == "" && op.Actor == fleet.PolicyActor)
+}
+
 func controlKey(id string) string { return "rollout." + id }
 
 // ControlOf reads the instructions given to a roll-out.
