@@ -162,13 +162,14 @@ func (p *program) showAccounts(l client.List[client.Account], v any) error {
 
 func (p *program) accountList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts", Example: "  talos-manager account list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Accounts(ctx)
+		Use: "list [ACCOUNT...]", Aliases: []string{"ls"}, Short: "List the accounts", Example: "  talos-manager account list", Args: expectArgs("[ACCOUNT]..."),
+		ValidArgsFunction: p.completeArgs(accountNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			l, v, err := listOrGet(ctx, p, names, c.Accounts, c.Account)
 			if err != nil {
 				return err
 			}
-			return p.showAccounts(l, l)
+			return p.showAccounts(l, v)
 		}),
 	}
 }

@@ -34,7 +34,7 @@ func Run(version string, args []string, in io.Reader, out, err io.Writer) int {
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once
 	p := &program{build: readBuildInfo(version), in: in, out: out, err: err, now: time.Now, args: args, interrupted: ctx.Done()}
 	root := p.root()
-	root.SetArgs(args)
+	root.SetArgs(nounFirst(root, args))
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(err)
@@ -64,7 +64,11 @@ type program struct {
 
 	// Global flags.
 	url, token, context string
-	output              string
+	output              string // table, json, yaml or jsonpath
+	format              outputFormat
+
+	watch     *listWatch        // set during --watch
+	collected *client.List[any] // set while a show command gathers the JSON of several names
 }
 
 // reportError prints err with its hints and returns the exit code.

@@ -56,6 +56,9 @@ func (p *program) withClient(f func(ctx context.Context, c *client.Client, args 
 			return err
 		}
 		if err = p.chooseServersOfCommand(cmd.Context(), c, cmd, args); err == nil {
+			err = p.resolveOperationArgs(cmd.Context(), c, cmd, args)
+		}
+		if err == nil {
 			err = f(cmd.Context(), c, args)
 		}
 		return p.addStoppedManagerHint(p.addTokenSourceHint(addCLIHint(err)))
@@ -167,12 +170,6 @@ func ruleNames(ctx context.Context, c *client.Client) ([]string, error) {
 func tokenNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Tokens(ctx)
 	return mapSlice(l.Items, func(v client.Token) string { return v.Name }), err
-}
-
-// operationIDs returns IDs with a description, which shells show next to them.
-func operationIDs(ctx context.Context, c *client.Client) ([]string, error) {
-	l, err := c.Operations(ctx, client.OperationFilter{Limit: 50})
-	return mapSlice(l.Items, func(v client.Operation) string { return v.ID + "\t" + v.Kind + " " + v.Subject() + ", " + v.State }), err
 }
 
 func mapSlice[T, U any](all []T, f func(T) U) []U {

@@ -52,7 +52,6 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	addStructFlags(cmd, client.NewCluster{})
 	addFlagAlias(f, "talos", "talos-version")
 	addFlagAlias(f, "kubernetes", "kubernetes-version")
-	completeVersions(cmd, "talos-version")
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -89,13 +88,14 @@ func (p *program) showClusters(l client.List[client.Cluster], v any) error {
 
 func (p *program) clusterList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the clusters", Example: "  talos-manager cluster list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Clusters(ctx)
+		Use: "list [CLUSTER...]", Aliases: []string{"ls"}, Short: "List the clusters", Example: "  talos-manager cluster list", Args: expectArgs("[CLUSTER]..."),
+		ValidArgsFunction: p.completeArgs(clusterNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			l, v, err := listOrGet(ctx, p, names, c.Clusters, c.Cluster)
 			if err != nil {
 				return err
 			}
-			return p.showClusters(l, l)
+			return p.showClusters(l, v)
 		}),
 	}
 }

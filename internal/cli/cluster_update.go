@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 func (p *program) clusterUpdate() *cobra.Command {
@@ -27,8 +28,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
-	completeVersions(cmd, "talos-version")
-	completeVersions(cmd, "config-form")
+	completeFlagValues(cmd, "config-form", machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		var change client.ClusterChange
 		readStructFlags(f, &change)
@@ -88,7 +88,6 @@ layers, and which ones can be updated. The exit code is 3 if that version refuse
 		}),
 	}
 	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version to check")
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }

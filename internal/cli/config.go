@@ -104,13 +104,14 @@ func formatPatchNames(c client.ConfigContents) (text string) {
 
 func (p *program) configList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the configs", Example: "  talos-manager config list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Configs(ctx)
+		Use: "list [CONFIG...]", Aliases: []string{"ls"}, Short: "List the configs", Example: "  talos-manager config list", Args: expectArgs("[CONFIG]..."),
+		ValidArgsFunction: p.completeArgs(configNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			l, v, err := listOrGet(ctx, p, names, c.Configs, c.Config)
 			if err != nil {
 				return err
 			}
-			return p.showConfigs(l, l)
+			return p.showConfigs(l, v)
 		}),
 	}
 }

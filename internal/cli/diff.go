@@ -58,7 +58,6 @@ never shown. With --talos-version it also says whether a node of that version mu
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 when they differ")
 	cmd.Flags().BoolVar(&unified, "unified", false, "as a unified diff of the YAML, secrets left out")
 	cmd.MarkFlagsMutuallyExclusive("unified", "talos-version")
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }

@@ -54,7 +54,8 @@ func TestCommandsOfTheDocsExist(t *testing.T) {
 // validateCommandLine checks a command's name, flags and arguments without running it.
 func validateCommandLine(args []string) error {
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
-	c, rest, err := p.root().Find(args)
+	root := p.root()
+	c, rest, err := root.Find(nounFirst(root, args))
 	if err != nil {
 		return err
 	}

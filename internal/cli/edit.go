@@ -62,7 +62,7 @@ the file, nothing happens.`,
 		return nil
 	})
 
-	addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
+	p.addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
 	addDryRunFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
 	cmd.Flags().StringVar(&e.Why, "why", "", "reason, for the history")
 	addNextInstallFlag(cmd, &e.NextInstall)

@@ -104,7 +104,7 @@ func (p *program) etcdForfeit() *cobra.Command {
 		Use: "forfeit CLUSTER [MEMBER]", Short: "Transfer etcd leadership to another member",
 		Long: `Transfer etcd leadership to another member, for example before maintenance on its server. Talos chooses the next leader. With MEMBER, nothing
 happens if another one leads. All members must be healthy.`,
-		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completeClusterAndServer,
+		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completeAfter(clusterNames, etcdMemberNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.ForfeitEtcdLeadership(ctx, args[0], strings.Join(args[1:], ""))
 			if err != nil {
@@ -140,7 +140,7 @@ func (p *program) etcdRemove() *cobra.Command {
 		Long: `Remove a member from etcd whose server is lost for good. The command rejects a running member, and a member that etcd needs for its quorum.
 MEMBER is its hostname, its ID or its server.
 You confirm it by its name, or with --yes.`,
-		Example: "  talos-manager etcd remove prod control-plane-3", Args: expectArgs("CLUSTER", "MEMBER"), ValidArgsFunction: p.completeClusterAndServer,
+		Example: "  talos-manager etcd remove prod control-plane-3", Args: expectArgs("CLUSTER", "MEMBER"), ValidArgsFunction: p.completeAfter(clusterNames, etcdMemberNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.Etcd(ctx, args[0])
 			if err != nil {

@@ -34,6 +34,7 @@ func (p *program) eventCommand() *cobra.Command {
 						t.row(t.timeHeader("TIME"), "BY", "WHAT", "TEXT")
 					}
 					t.row(formatLocalTime(e.At, t.now, time.DateTime), e.Actor, e.Verb, e.Text)
+					t.name(e.ID)
 				}
 			})
 			if err != nil {

@@ -102,7 +102,6 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 		return problems.Err()
 	}
 	cmd.Flags().StringVar(&o.Talos, "talos-version", "", "Talos version that it must work on; the default is what the manifest says")
-	completeVersions(cmd, "talos-version")
 	cmd.ValidArgsFunction = completeDirectory
 
 	return cmd

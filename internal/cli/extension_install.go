@@ -88,7 +88,7 @@ It asks you to type the name before it begins. Scripts add --yes.`,
 func (p *program) addExtensionFlags(cmd *cobra.Command, o *extensionOperation) {
 	cmd.Flags().StringVar(&o.cluster, "cluster", "", "for all nodes of this cluster")
 	cmd.Flags().StringVar(&o.server, "server", "", "for this server only")
-	addOptionFlags(cmd, o.onCluster)
+	p.addOptionFlags(cmd, o.onCluster)
 	addDryRunFlag(cmd, &o.dryRun, "only show what it would do (or --plan)")
 	o.addFlags(cmd)
 	p.completeFlag(cmd, "cluster", clusterNames)

@@ -53,7 +53,7 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
   talos-manager gate set prod shop --address https://shop.example.com/health --for 2m
   talos-manager gate set prod db --kind apps/v1/StatefulSet --namespace db --object postgres \
     --expression 'object.status.readyReplicas == object.spec.replicas'`, Args: expectArgs("CLUSTER", "GATE"),
-		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		ValidArgsFunction: p.completeAfter(clusterNames, settableGateNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			v, err := c.SetGate(ctx, args[0], args[1], g)
 			if err != nil {
@@ -81,7 +81,7 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
 func (p *program) gateRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove CLUSTER GATE", Aliases: []string{"rm", "delete"}, Short: "Remove a gate from a cluster", Example: "  talos-manager gate remove prod shop", Args: expectArgs("CLUSTER", "GATE"),
-		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		ValidArgsFunction: p.completeAfter(clusterNames, gateNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveGate(ctx, args[0], args[1]); err != nil {
 				return err

@@ -144,7 +144,6 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f.StringSliceVarP(&types, "output-types", "t", []string{"controlplane", "worker", "talosconfig"}, "what to write")
 	output.addFlags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
 	completeFlagValues(cmd, "output-types", "controlplane", "worker", "talosconfig")
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }
@@ -218,7 +217,6 @@ cluster, so only you can read the file.`,
 	f.BoolVarP(&force, "force", "f", false, "overwrite the file")
 	cmd.MarkFlagsMutuallyExclusive("from-controlplane-config", "from-kubernetes-pki")
 	must(cmd.MarkFlagFilename("output"))
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }

@@ -8,17 +8,7 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
-
-	"github.com/spf13/cobra"
 )
-
-func allCommands(c *cobra.Command) []*cobra.Command {
-	all := []*cobra.Command{c}
-	for _, sub := range c.Commands() {
-		all = append(all, allCommands(sub)...)
-	}
-	return all
-}
 
 // stdoutOf runs a command that needs no manager.
 func stdoutOf(t *testing.T, args ...string) string {

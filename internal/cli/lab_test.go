@@ -149,6 +149,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"until":      cmdUntil,
 		"types":      cmdTypeAtTerminal,
 		"kinds":      cmdCheckKinds,
+		"lists":      cmdCheckLists,
 		"tries":      cmdBeginTrial,
 		"volume":     cmdVolume,
 		"railsdb":    cmdWriteRailsFile,

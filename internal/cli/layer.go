@@ -43,7 +43,7 @@ func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) 
 		if err != nil || len(args) >= len(argNames) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return p.completeArgs(layerPartNames(l, strings.Trim(argNames[len(args)], "[]")), true)(cmd, args, word)
+		return p.completeArgs(layerPartNames(l, strings.Trim(argNames[len(args)], "[].")), true)(cmd, args, word)
 	}
 	var out []string
 	for scope, lister := range map[string]nameLister{client.ScopeConfig: configNames, client.ScopeCluster: clusterNames, client.ScopeServer: serverNames} {

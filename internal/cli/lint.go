@@ -83,7 +83,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 	cmd.Flags().StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to lint for")
 	cmd.Flags().StringVar(&kubernetes, "kubernetes-version", "", "Kubernetes version to lint for (the default depends on the Talos version)")
 	cmd.Flags().StringVar(&from, "from", "", "list only what is new since this Talos version")
-	completeVersions(cmd, "talos-version", "from")
+	must(cmd.RegisterFlagCompletionFunc("from", p.completeTalosVersions()))
 
 	return cmd
 }
@@ -138,11 +138,4 @@ func (p *program) showFindings(found []fileFinding) error {
 		}
 	}
 	return nil
-}
-
-// completeVersions completes the flags with one Talos release per minor version, newest first.
-func completeVersions(cmd *cobra.Command, flags ...string) {
-	for _, f := range flags {
-		completeFlagValues(cmd, f, machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
-	}
 }

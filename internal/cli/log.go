@@ -69,7 +69,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVar(&f.Nodes, "node", nil, "only lines of these servers, separated by commas")
+	fs.StringSliceVarP(&f.Nodes, "node", "n", nil, "only lines of these servers, separated by commas")
 	fs.StringSliceVar(&f.Services, "service", nil, "only lines of these services: kubelet, etcd, kernel, …")
 	fs.StringVar(&since, "since", "", "only after this: 10m, 1h, 2d ago, or a time like '2027-01-31 13:00:00'")
 	fs.StringVar(&until, "until", "", "only before this, written the same way")
@@ -80,6 +80,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 	fs.BoolVarP(&follow, "follow", "f", false, "keep printing new lines")
 	completeFlagValues(cmd, "level", "debug", "info", "warn", "error")
 	p.markServerFlag(cmd, "node", anyServer)
+	must(cmd.RegisterFlagCompletionFunc("service", p.completeLoggedServices))
 	return cmd
 }
 
@@ -126,23 +127,26 @@ func formatNodeLogLine(l client.NodeLine, now time.Time) string {
 // followNodeLogs prints lines as they arrive. Gaps are reported on stderr.
 func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client.NodeLogFilter) error {
 	p.noteTimeZone(1)
-	enc := json.NewEncoder(p.out)
-	enc.SetEscapeHTML(false)
-	return c.FollowNodeLog(ctx, f, func(n client.NodeLogNews) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	err := c.FollowNodeLog(ctx, f, func(n client.NodeLogNews) {
 		switch {
 		case n.Lost != nil:
 			p.notef("connection lost, reconnecting: %v", n.Lost)
 		case n.Missed > 0:
 			p.notef("%d lines came faster than they could be shown: narrow the search with --node, --service or --level", n.Missed)
-		case p.output == "json":
-			must(enc.Encode(n.Line))
-		case p.output == "yaml":
-			fmt.Fprintln(p.out, "---")
-			must(printYAML(p.out, n.Line))
+		case p.output != "table":
+			if err := p.printStreamed(n.Line); err != nil {
+				stop(err)
+			}
 		default:
 			fmt.Fprintln(p.out, formatNodeLogLine(*n.Line, p.now()))
 		}
 	})
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
 }
 
 func (p *program) logStatus() *cobra.Command {

@@ -61,7 +61,6 @@ nodes do the same with the old patch and the new one. A part that only control p
 	must(cmd.MarkFlagFilename("write"))
 	must(cmd.MarkFlagFilename("control-plane-output"))
 	completeFlagValues(cmd, "role", "controlplane", "worker")
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }

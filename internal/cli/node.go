@@ -99,7 +99,7 @@ func (p *program) noteWaitingServices(ctx context.Context, c *client.Client, nod
 	}
 }
 
-func diskRows(_ *table, n client.NodeInside, row func(...string)) {
+func diskRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, v := range n.Volumes {
 		used := ""
 		if v.Used > 0 && v.Size > 0 {
@@ -117,6 +117,7 @@ func diskRows(_ *table, n client.NodeInside, row func(...string)) {
 			what += " (Talos is on it)"
 		}
 		row("disk", "/dev/"+d.Name, formatBytes(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
+		t.name("/dev/" + d.Name)
 	}
 }
 
@@ -136,13 +137,14 @@ func linkRows(t *table, n client.NodeInside, row func(...string)) {
 	}
 }
 
-func containerRows(_ *table, n client.NodeInside, row func(...string)) {
+func containerRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, c := range n.Containers {
 		pod := c.Pod
 		if c.System {
 			pod = "Talos"
 		}
 		row(pod, c.Name, c.State, c.Image, c.ID)
+		t.name(c.ID)
 	}
 }
 
@@ -231,7 +233,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 func (p *program) nodeLogs() *cobra.Command {
 	var o client.NodeLogOptions
 	cmd := &cobra.Command{
-		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container on nodes", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container on nodes", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeNodesAndService,
 		Long: `Print the last lines of a log, read directly from the nodes. SOURCE is a service, as "talos-manager node services" lists them, or the ID of a container, as
 "talos-manager node containers" does.`,
 		Example: "  talos-manager node logs worker-1 kubelet --follow\n  talos-manager node logs control-plane-1 control-plane-2 etcd --last 20",
@@ -283,6 +285,7 @@ func (p *program) nodeEvents() *cobra.Command {
 
 func addNodeLogFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
 	cmd.Flags().IntVar(&o.Last, "last", 100, "how many past lines to print; -1 is all")
+	addFlagAlias(cmd.Flags(), "tail", "last")
 	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep printing new lines")
 }
 
@@ -312,11 +315,11 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 
 func (p *program) nodeService() *cobra.Command {
 	return &cobra.Command{
-		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeArgs(serverNames, false),
+		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeServiceAction,
 		Long:    "Start, stop or restart a service of a node. Talos allows it for the services of system extensions; kubelet can be restarted.",
 		Example: "  talos-manager node service worker-1 restart kubelet\n  talos-manager node service worker-1 stop ext-tailscale",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if !slices.Contains([]string{"start", "stop", "restart"}, args[1]) {
+			if !slices.Contains(serviceActions, args[1]) {
 				return &usageError{text: fmt.Sprintf("%q is not an action for a service", args[1]), hint: "write start, stop or restart"}
 			}
 			if err := c.ChangeService(ctx, args[0], args[2], args[1]); err != nil {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -15,22 +14,29 @@ import (
 )
 
 func (p *program) operationCommand() *cobra.Command {
-	return p.newGroupCommand("operation", "Operations, such as installs: follow, answer, retry, cancel", "",
+	return p.newGroupCommand("operation", "Operations, such as installs: follow, answer, retry, cancel",
+		`Operations, such as installs. Name one by its id, by the first or last six or more characters of it, or by its server or cluster. A
+server or cluster means its unfinished operation, or else its newest.`,
 		p.operationList(), p.operationShow(), p.operationLogs(), p.operationCancel(), p.operationRetry(), p.operationSkip(), p.operationApprove())
 }
 
 func (p *program) operationList() *cobra.Command {
 	var f client.OperationFilter
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List operations, newest first",
-		Example: "  talos-manager operation list --state active\n  talos-manager operation list --server worker-1 --kind server.install", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Operations(ctx, f)
+		Use: "list [OPERATION...]", Aliases: []string{"ls"}, Short: "List operations, newest first",
+		Example: "  talos-manager operation list --state active\n  talos-manager operation list --server worker-1 --kind server.install",
+		Args:    expectArgs("[OPERATION]..."), ValidArgsFunction: p.completeArgs(operationIDs(), true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, ids []string) (err error) {
+			if f.Before, err = p.resolveOperation(ctx, c, f.Before); err != nil {
+				return err
+			}
+			list := func(ctx context.Context) (client.List[client.Operation], error) { return c.Operations(ctx, f) }
+			l, v, err := listOrGet(ctx, p, ids, list, c.Operation)
 			if err != nil {
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "operations", "")
-			if err := p.showOperations(l, l); err != nil {
+			if err := p.showOperations(l, v); err != nil {
 				return err
 			}
 			return noteOlderRecords(p, l, f.Limit, func(o client.Operation) string { return o.ID }, func(last string) (client.List[client.Operation], error) {
@@ -54,6 +60,9 @@ func (p *program) operationList() *cobra.Command {
 	return cmd
 }
 
+// wholeIDWidth is the narrowest terminal that has room for the whole IDs of operations.
+const wholeIDWidth = 120
+
 // showOperations prints l as a table, or v as JSON or YAML.
 func (p *program) showOperations(l client.List[client.Operation], v any) error {
 	return p.show(v, func(t *table) {
@@ -61,7 +70,12 @@ func (p *program) showOperations(l client.List[client.Operation], v any) error {
 			if i == 0 {
 				t.row("ID", "KIND", "SUBJECT", "STATE", "STEP", "BY", "AGE", "DETAIL")
 			}
-			t.row(o.ID, o.Kind, o.Subject(), o.State, o.Step, o.Actor, t.age(o.CreatedAt), operationDetail(o))
+			id := o.ID
+			if t.w.width > 0 && t.w.width < wholeIDWidth {
+				id = shortID(id)
+			}
+			t.row(id, o.Kind, o.Subject(), o.State, o.Step, o.Actor, t.age(o.CreatedAt), operationDetail(o))
+			t.name(o.ID)
 		}
 	})
 }
@@ -94,8 +108,8 @@ func formatPercent(o client.Operation) string {
 
 func (p *program) operationShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show OPERATION", Short: "Show an operation with its steps", Example: "  talos-manager operation show ID", Args: expectArgs("OPERATION"),
-		ValidArgsFunction: p.completeArgs(operationIDs, false),
+		Use: "show OPERATION", Short: "Show an operation with its steps", Example: "  talos-manager operation show ID\n  talos-manager operation show worker-1", Args: expectArgs("OPERATION"),
+		ValidArgsFunction: p.completeArgs(operationIDs(), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o, err := c.Operation(ctx, args[0])
 			if err != nil {
@@ -233,7 +247,7 @@ func (p *program) operationLogs() *cobra.Command {
 		Use: "logs OPERATION", Aliases: []string{"log"}, Short: "Print the log of an operation",
 		Long:    "Print the log of an operation. --follow continues until the operation is over, even if the manager restarts. With -o json it\nprints one line of JSON for each line of the log.",
 		Example: "  talos-manager operation logs ID --follow", Args: expectArgs("OPERATION"),
-		ValidArgsFunction: p.completeArgs(operationIDs, false),
+		ValidArgsFunction: p.completeArgs(operationIDs(), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if follow {
 				return p.followOperationLog(ctx, c, args[0])
@@ -261,8 +275,8 @@ func formatLogLine(l client.LogLine, now time.Time) string {
 
 // followOperationLog prints log lines to stdout as they arrive. Questions and the result go to stderr.
 func (p *program) followOperationLog(ctx context.Context, c *client.Client, id string) error {
-	enc := json.NewEncoder(p.out)
-	enc.SetEscapeHTML(false)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	lastQuestion, outages := "", outageTracker{}
 	p.noteTimeZone(1)
 	last, err := c.WaitOperation(ctx, id, func(e client.Event) {
@@ -271,11 +285,10 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 		}
 		switch {
 		case e.Lost != nil:
-		case e.Line != nil && p.output == "json":
-			must(enc.Encode(e.Line))
-		case e.Line != nil && p.output == "yaml":
-			fmt.Fprintln(p.out, "---")
-			must(printYAML(p.out, e.Line))
+		case e.Line != nil && p.output != "table":
+			if err := p.printStreamed(e.Line); err != nil {
+				stop(err)
+			}
 		case e.Line != nil:
 			fmt.Fprintln(p.out, formatLogLine(*e.Line, p.now()))
 		case e.Operation.State == client.Asking && e.Operation.Question != lastQuestion:
@@ -284,7 +297,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 		}
 	})
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 
 	if err := last.Err(); err != nil {
@@ -297,7 +310,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 func (p *program) operationCancel() *cobra.Command {
 	return &cobra.Command{
 		Use: "cancel OPERATION", Short: "Stop an operation; nothing is undone", Example: "  talos-manager operation cancel ID", Args: expectArgs("OPERATION"),
-		ValidArgsFunction: p.completeArgs(operationIDs, false),
+		ValidArgsFunction: p.completeArgs(operationIDs("active"), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o, err := c.CancelOperation(ctx, args[0])
 			if err != nil {
@@ -316,7 +329,7 @@ func (p *program) operationSkip() *cobra.Command {
 		Long: "Continue an operation without the step at which it waits or failed. You can skip only steps that protect nothing and that no later\n" +
 			"step needs. talos-manager operation show says what is then not done.",
 		Example: "  talos-manager operation skip ID --step 'label the node'", Args: expectArgs("OPERATION"),
-		ValidArgsFunction: p.completeArgs(operationIDs, false),
+		ValidArgsFunction: p.completeArgs(skippableOperationIDs, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if step == "" {
 				return p.missingStepError(ctx, c, args[0])
@@ -325,6 +338,7 @@ func (p *program) operationSkip() *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&step, "step", "", "step to skip; it must be the current step of the operation")
+	p.completeFromOperation(cmd, "step", skippableStep)
 	w.addFlags(cmd)
 	return cmd
 }

@@ -20,7 +20,7 @@ func (p *program) operationRetry() *cobra.Command {
 		Long: `Continue failed or cancelled operations. Steps that are safe to repeat may run again. --alike also continues all others that stopped for the
 same reason. If one is refused, the others continue. No operation starts twice.`,
 		Example: "  talos-manager operation retry ID --wait\n  talos-manager operation retry ID --alike", Args: expectArgs("OPERATION..."),
-		ValidArgsFunction: p.completeArgs(operationIDs, true),
+		ValidArgsFunction: p.completeArgs(operationIDs(client.Failed, client.Cancelled), true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		change := client.RetryChange{ImageSHA256: optionalStringFlag(cmd.Flags(), "image-sha256")}
@@ -52,7 +52,7 @@ func (p *program) operationApprove() *cobra.Command {
 Two answers work for several operations, because no data is lost: "smallest" installs each server on its smallest disk, if that
 is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.`,
 		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --alike --answer smallest",
-		Args:    expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs, true),
+		Args:    expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs(client.Asking), true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) > 1 || alike {
 				if answer == "" {
@@ -75,6 +75,7 @@ is blank; "hide" hides old systems on other disks. To delete data, give the seri
 		}),
 	}
 	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the question says which ones are possible")
+	p.completeFromOperation(cmd, "answer", acceptedAnswers)
 	cmd.Flags().BoolVar(&alike, "alike", false, "also all others with the same question")
 	w.addFlags(cmd)
 	return cmd

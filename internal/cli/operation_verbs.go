@@ -83,15 +83,15 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		return p.confirmAndStart(ctx, c, v, refs, options, w)
 	})
 
-	addOptionFlags(cmd, v)
+	p.addOptionFlags(cmd, v)
 	if cmd.Flags().Lookup("yes") == nil { // scripts pass it to every operation
 		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
 	}
 	for _, o := range v.OptionList() {
 		switch use := serverUseOf(o); {
 		case use == "":
-		case o.Positional:
-			cmd.ValidArgsFunction = p.completeClusterAndServer
+		case o.Source == verb.EtcdMembers:
+			cmd.ValidArgsFunction = p.completeAfter(clusterNames, etcdMemberNames)
 		default:
 			p.markServerFlag(cmd, o.Flag(), use)
 		}
@@ -137,7 +137,7 @@ func (p *program) retryWhileBusy(ctx context.Context, w waitFlags, start func() 
 }
 
 // addOptionFlags adds a flag for each option of an operation, except the named ones.
-func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
+func (p *program) addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 	for _, o := range v.OptionList() {
 		if o.Positional || slices.Contains(without, o.Name) {
 			continue
@@ -148,10 +148,24 @@ func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 		default:
 			cmd.Flags().StringP(o.Flag(), o.Short, o.Default, o.Doc)
 			if serverUseOf(o) == "" { // server names are completed from the manager
-				completeFlagValues(cmd, o.Flag(), o.Values...)
+				must(cmd.RegisterFlagCompletionFunc(o.Flag(), p.completeOption(v, o)))
 			}
 		}
 	}
+}
+
+func (p *program) completeOption(v verb.Verb, o verb.Option) cobra.CompletionFunc {
+	switch {
+	case o.Source == verb.TalosVersions && v.Target() == verb.Cluster:
+		return p.completeTalosVersions(verb.Newest, verb.Current)
+	case o.Source == verb.TalosVersions:
+		return p.completeTalosVersions(verb.Current)
+	case o.Source == verb.KubernetesVersions:
+		return completeKubernetesVersions()
+	case o.Source == verb.LaterKubernetesVersions:
+		return completeKubernetesVersions(verb.Newest)
+	}
+	return cobra.FixedCompletions(o.Values, cobra.ShellCompDirectiveNoFileComp)
 }
 
 // addDryRunFlag adds --dry-run and its alias --plan.

@@ -17,17 +17,36 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// show prints v as JSON or YAML, or calls render for the table format.
+// show prints v as JSON or YAML or through jsonpath, or calls render for the table format.
 func (p *program) show(v any, render func(t *table)) error {
-	switch p.output {
-	case "json":
-		return printJSON(p.out, v)
-	case "yaml":
-		return printYAML(p.out, v)
+	switch {
+	case p.watch != nil:
+		return p.showChanges(v, render)
+	case p.collected != nil:
+		p.collected.Items = append(p.collected.Items, v)
+		return nil
+	case p.output != "table":
+		return p.printData(v)
+	case isList(p.cmd):
+		return p.showList(render)
 	}
-	t := &table{w: newTableWriter(p.out), now: p.now()}
+	t := p.newTable(p.now())
 	render(t)
 	return t.w.Flush()
+}
+
+func (p *program) newTable(now time.Time) *table {
+	w := newTableWriter(p.out)
+	w.width = p.tableWidth()
+	return &table{w: w, now: now, wide: p.format.wide}
+}
+
+// tableWidth returns the width that tables must fit into, or 0 if there is no limit.
+func (p *program) tableWidth() int {
+	if p.format.wide || p.format.onlyNames {
+		return 0
+	}
+	return terminalWidth(p.out)
 }
 
 func printJSON(w io.Writer, v any) error {
@@ -69,8 +88,10 @@ func resetYAMLStyle(n *yaml.Node) {
 
 // table builds human-readable output: aligned rows, fields and blocks.
 type table struct {
-	w   *tableWriter
-	now time.Time
+	w     *tableWriter
+	now   time.Time
+	wide  bool           // extra columns are wanted
+	names map[int]string // for -o name, by row
 }
 
 // stripControlChars replaces characters that a terminal would interpret. The text may come from servers or other users.
@@ -213,16 +234,20 @@ func (p *program) noteIfEmpty(count int, what, hint string) {
 // noteIfNoMatch is like noteIfEmpty for a list whose flags are filters. If any is given, it names them instead of the hint,
 // because records may well exist.
 func (p *program) noteIfNoMatch(count int, what, hint string) {
-	var filters []string
-	p.cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"limit", "sort", "missing"}, f.Name) { // these hide no record
-			filters = append(filters, "--"+f.Name)
-		}
-	})
-	if len(filters) > 0 {
+	if filters := p.givenFilters(); len(filters) > 0 {
 		what, hint = what+" match "+strings.Join(filters, " and "), ""
 	}
 	p.noteIfEmpty(count, what, hint)
+}
+
+// givenFilters returns the flags on the command line that may hide records of a list.
+func (p *program) givenFilters() (filters []string) {
+	p.cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && !slices.Contains([]string{"limit", "tail", "sort", "missing", "watch", "no-headers"}, f.Name) {
+			filters = append(filters, "--"+f.Name)
+		}
+	})
+	return filters
 }
 
 // defaultPageSize is the manager's default limit for lists without a total.
@@ -230,7 +255,7 @@ const defaultPageSize = 100
 
 // noteOlderRecords prints a hint to stderr if a full page is followed by older records. next fetches the records before an ID.
 func noteOlderRecords[T any](p *program, l client.List[T], limit int, id func(T) string, next func(last string) (client.List[T], error)) error {
-	if p.output != "table" || len(l.Items) < cmp.Or(limit, defaultPageSize) {
+	if p.output != "table" || p.watch != nil || len(l.Items) < cmp.Or(limit, defaultPageSize) {
 		return nil
 	}
 	last := id(l.Items[len(l.Items)-1])

@@ -32,7 +32,6 @@ draft, and publish it after the upgrade.`
 	f.BoolVar(&request.All, "all", false, "also update deprecated fields that the version still accepts")
 	f.StringVar(&request.Schematic, "schematic", "", "schematic that gets the parts that now belong in a schematic")
 	save, dryRun = addDraftFlags(cmd)
-	completeVersions(cmd, "talos-version")
 	p.completeFlag(cmd, "schematic", schematicNames)
 
 	return cmd

@@ -33,9 +33,15 @@ func completeRecipes(_ *cobra.Command, args []string, prefix string) (names []co
 
 func (p *program) recipeList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the recipes", Example: "  talos-manager recipe list", Args: expectArgs(),
-		RunE: func(*cobra.Command, []string) error {
+		Use: "list [RECIPE...]", Short: "List the recipes", Example: "  talos-manager recipe list", Args: expectArgs("[RECIPE]..."), ValidArgsFunction: completeRecipes,
+		RunE: func(_ *cobra.Command, names []string) error {
 			all := recipe.List()
+			for _, name := range names {
+				if _, err := recipe.Get(name); err != nil {
+					return err
+				}
+			}
+			all = slices.DeleteFunc(slices.Clone(all), func(r recipe.Recipe) bool { return len(names) > 0 && !slices.Contains(names, r.Name) })
 			return p.show(all, func(t *table) {
 				t.row("NAME", "GROUP", "TALOS", "WHAT IT IS FOR")
 				for _, r := range all {
@@ -192,7 +198,6 @@ use. The Talos version then comes from the clusters that use the layer.`,
 	f.StringVarP(&directory, "directory", "d", "", "write the patches into this directory")
 	f.BoolVarP(&force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagDirname("directory"))
-	completeVersions(cmd, "talos-version")
 	must(cmd.RegisterFlagCompletionFunc("set", completeRecipeParameters))
 	layerFlags = p.addRecipeLayerFlags(cmd)
 

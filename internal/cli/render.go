@@ -91,7 +91,6 @@ line.`,
 	must(cmd.MarkFlagRequired("cluster"))
 	must(cmd.MarkFlagRequired("endpoint"))
 	completeFlagValues(cmd, "role", "controlplane", "worker")
-	completeVersions(cmd, "talos-version")
 
 	return cmd
 }

@@ -24,7 +24,8 @@ func (p *program) rolloutCommand() *cobra.Command {
 
 func (p *program) newRolloutActionCommand(name, short string, do func(*client.Client, context.Context, string) (client.Operation, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: name + " CLUSTER", Short: short, Example: "  talos-manager rollout " + name + " prod", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		Use: name + " CLUSTER", Short: short, Example: "  talos-manager rollout " + name + " prod", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clustersWithRollout(name == "resume"), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return p.actOnRollout(ctx, c, args[0], func(id string) (client.Operation, error) { return do(c, ctx, id) })
 		}),
@@ -35,7 +36,9 @@ func (p *program) rolloutSkip() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use: "skip CLUSTER SERVER", Short: "Leave out a node that has not begun", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: expectArgs("CLUSTER", "SERVER"),
-		ValidArgsFunction: p.completeClusterAndServer,
+		ValidArgsFunction: p.completeAfter(clustersWithRollout(false), func(ctx context.Context, c *client.Client, cluster string) ([]string, error) {
+			return filteredServerNames(client.ServerFilter{Cluster: cluster, Missing: true})(ctx, c)
+		}),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return p.actOnRollout(ctx, c, args[0], func(id string) (client.Operation, error) {
 				return c.LeaveOut(ctx, id, client.LeftOut{Node: args[1], Why: why})
@@ -56,6 +59,10 @@ func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string
 		}
 		id = l.Items[i].ID
 	} else if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind != client.NotFound {
+		return err
+	}
+	id, err := p.resolveOperation(ctx, c, id)
+	if err != nil {
 		return err
 	}
 	o, err := do(id)

@@ -16,7 +16,7 @@ func (p *program) root() *cobra.Command {
 "demo" one on a simulated Hetzner. Commands that work on files need no manager. All others find it by --url and --token, by
 TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN, or by the context that "up" or "context add" saved.
 
-Tables leave out columns that do not fit the terminal. A pipe gets all columns; -o json and -o yaml print every field.
+Tables leave out columns that do not fit the terminal. A pipe and -o wide get all columns; -o json and -o yaml print every field.
 
 Exit codes:
    0  success                  6  refused, because it would do harm
@@ -43,20 +43,20 @@ Exit codes:
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		p.cmd = cmd
-		return p.checkOutputFormat()
+		return p.parseOutputFormat()
 	}
 	flags := root.PersistentFlags()
 	flags.StringVar(&p.url, "url", "", "address of the manager (TALOS_MANAGER_URL)")
 	flags.StringVar(&p.token, "token", "", "API token (TALOS_MANAGER_TOKEN)")
 	flags.StringVar(&p.context, "context", "", "context to use instead of the current one")
-	flags.StringVarP(&p.output, "output", "o", "table", "table, json or yaml")
-	completeFlagValues(root, "output", "table", "json", "yaml")
+	p.addOutputFlag(root)
 	completeFlagValues(root, "context", p.contextNames()...)
 	for _, g := range []struct {
 		id, title string
 		commands  []*cobra.Command
 	}{
 		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.demoCommand()}},
+		{"look", "Look around:", []*cobra.Command{p.statusCommand(), p.logsCommand(), getCommand(), describeCommand()}},
 		{"servers", "Servers:", []*cobra.Command{p.accountCommand(), p.serverCommand(), p.vswitchCommand(), p.sshKeyCommand()}},
 		{"clusters", "Clusters:", []*cobra.Command{p.clusterCommand(), p.nodeCommand(), p.etcdCommand(), p.gateCommand(), p.configCommand(), p.layerCommand(), p.patchCommand(), p.variableCommand(), p.planCommand(), p.machineConfigCommand(), p.secretsCommand(), p.recipeCommand(), p.schematicCommand(), p.extensionCommand(), p.ruleCommand()}},
 		{"files", "The fleet in files:", []*cobra.Command{p.exportCommand(), p.applyCommand(), p.importCommand()}},
@@ -71,6 +71,15 @@ Exit codes:
 	}
 	root.SetHelpCommandGroupID("manager")
 	root.SetCompletionCommandGroupID("manager")
+	for _, c := range allCommands(root) {
+		p.completeVersionFlags(c)
+		switch {
+		case isList(c):
+			p.addListFlags(c)
+		case c.Name() == "show":
+			p.acceptSeveralNames(c)
+		}
+	}
 	addUsualWords(root)
 	p.setHelp(root)
 	return root
@@ -94,12 +103,4 @@ func (p *program) newGroupCommand(name, short, long string, subcommands ...*cobr
 	cmd.SuggestionsMinimumDistance = 2
 	cmd.AddCommand(subcommands...)
 	return cmd
-}
-
-func (p *program) checkOutputFormat() error {
-	switch p.output {
-	case "table", "json", "yaml":
-		return nil
-	}
-	return &usageError{text: fmt.Sprintf("--output: %q is not table, json or yaml", p.output), hint: "-o json"}
 }

@@ -166,6 +166,7 @@ func ruleRef(r client.Rule) string { return cmp.Or(r.Name, r.ID) }
 
 func (p *program) ruleList() *cobra.Command {
 	var cluster string
+	var selector selectorFlag
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the rules, in the order they are applied", Example: "  talos-manager rule list --cluster prod", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -180,10 +181,12 @@ func (p *program) ruleList() *cobra.Command {
 				}
 				l.Items = slices.DeleteFunc(l.Items, func(r client.Rule) bool { return r.Cluster != nil && r.Cluster.ID != v.ID })
 			}
+			l.Items = slices.DeleteFunc(l.Items, func(r client.Rule) bool { return !selector.matches(r.Labels) })
 			return p.showRules(l, l)
 		}),
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "", "only rules for this cluster")
+	selector.addTo(cmd, "only rules that set matching labels, as in kubectl: tier=db")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	return cmd
 }

@@ -76,13 +76,14 @@ func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
 
 func (p *program) schematicList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the schematics", Example: "  talos-manager schematic list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Schematics(ctx)
+		Use: "list [SCHEMATIC...]", Aliases: []string{"ls"}, Short: "List the schematics", Example: "  talos-manager schematic list", Args: expectArgs("[SCHEMATIC]..."),
+		ValidArgsFunction: p.completeArgs(schematicNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			l, v, err := listOrGet(ctx, p, names, c.Schematics, c.Schematic)
 			if err != nil {
 				return err
 			}
-			return p.showSchematics(l, l)
+			return p.showSchematics(l, v)
 		}),
 	}
 }
@@ -201,7 +202,6 @@ that use it, or the newest. The exit code is 3 if a part is missing: the factory
 		return missingPartsError(args[0], l.Items)
 	})
 	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version")
-	completeVersions(cmd, "talos-version")
 	return cmd
 }
 
@@ -289,7 +289,6 @@ func (p *program) schematicOverlays() *cobra.Command {
 func addFactoryFilterFlags(cmd *cobra.Command, f *client.FactoryFilter) {
 	cmd.Flags().StringVar(&f.TalosVersion, "talos-version", "", "Talos version; the default is the newest")
 	cmd.Flags().StringVar(&f.Search, "search", "", "part of the name or description")
-	completeVersions(cmd, "talos-version")
 }
 
 func (p *program) schematicDelete() *cobra.Command {

@@ -50,7 +50,6 @@ func (p *program) addSchematicFlags(cmd *cobra.Command) *schematicFlags {
 	must(cmd.MarkFlagFilename("file", "yaml", "yml"))
 	p.completeFlag(cmd, "extension", extensionNames)
 	p.completeFlag(cmd, "overlay", overlayNames)
-	completeVersions(cmd, "talos-version")
 	completeFlagValues(cmd, "bootloader", "auto", "dual-boot", "sd-boot", "grub")
 	completeFlagValues(cmd, "secureboot-enroll-keys", "off", "manual", "if-safe", "force")
 

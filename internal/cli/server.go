@@ -23,16 +23,19 @@ func (p *program) serverCommand() *cobra.Command {
 
 func (p *program) serverList() *cobra.Command {
 	var f client.ServerFilter
+	var selector selectorFlag
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List servers",
-		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state known --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Servers(ctx, f)
+		Use: "list [SERVER...]", Aliases: []string{"ls"}, Short: "List servers",
+		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state known --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8\n  talos-manager server list -l role=worker,tier=db -o name",
+		Args:    expectArgs("[SERVER]..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			list := func(ctx context.Context) (client.List[client.Server], error) { return selector.listServers(ctx, c, f) }
+			l, v, err := listOrGet(ctx, p, names, list, c.Server)
 			if err != nil {
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
-			if err := p.show(l, func(t *table) { writeServerTable(t, l.Items) }); err != nil {
+			if err := p.show(v, func(t *table) { writeServerTable(t, l.Items) }); err != nil {
 				return err
 			}
 			if more := l.Total - f.Offset - len(l.Items); more > 0 && p.output == "table" {
@@ -55,6 +58,7 @@ func (p *program) serverList() *cobra.Command {
 	fs.StringVar(&f.Sort, "sort", "", "name, hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; a leading - reverses the order")
 	fs.IntVar(&f.Limit, "limit", 0, "maximum number; 0 is all")
 	fs.IntVar(&f.Offset, "offset", 0, "skip this many")
+	selector.addTo(cmd, "only servers that match, as in kubectl: role=worker,tier!=db. The keys are role, location, product and the Kubernetes labels of nodes")
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "cluster", clusterNames)
 	completeFlagValues(cmd, "state", "known", "installing", "configured", "ready", "unhealthy", "broken")
@@ -68,23 +72,30 @@ func (p *program) serverList() *cobra.Command {
 }
 
 func writeServerTable(t *table, all []client.Server) {
-	const nodeColumn = 4 // it comes and goes, so it follows the columns that scripts read
+	const (
+		nodeColumn  = 4  // it comes and goes, so it follows the columns that scripts read
+		wideColumns = 10 // the first of those that only -o wide has; NOW follows them
+	)
 	hasNodeNames := slices.ContainsFunc(all, func(s client.Server) bool { return s.NodeName() != "" })
 	row := func(cells ...string) {
-		if !hasNodeNames {
+		if !t.wide {
+			cells = slices.Delete(cells, wideColumns, len(cells)-1)
+		}
+		if !t.wide && !hasNodeNames {
 			cells = slices.Delete(cells, nodeColumn, nodeColumn+1)
 		}
 		t.row(cells...)
 	}
 	for i, s := range all {
 		if i == 0 {
-			row("NAME", "STATE", "CLUSTER", "ROLE", "NODE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW")
+			row("NAME", "STATE", "CLUSTER", "ROLE", "NODE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "TALOS", "KUBERNETES", "ID", "NOW")
 		}
 		cluster, role := "", ""
 		if a := s.Assignment; a != nil {
 			cluster, role = a.Cluster.Name, a.Role
 		}
-		row(s.Name, serverState(s), cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, currentActivity(s, t))
+		row(s.Name, serverState(s), cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, s.TalosVersion, s.KubernetesVersion, s.ID, currentActivity(s, t))
+		t.name(s.Arg())
 	}
 }
 
@@ -281,6 +292,7 @@ func (p *program) vswitchCommand() *cobra.Command {
 							t.row("ID", "NAME", "VLAN", "ACCOUNT", "MISSING")
 						}
 						t.row(v.ID, v.Name, strconv.Itoa(v.VLAN), v.Account.Name, t.age(v.MissingSince))
+						t.name(v.ID)
 					}
 				})
 			}),

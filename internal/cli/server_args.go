@@ -72,14 +72,6 @@ func (p *program) completeClusterServers(cmd *cobra.Command, args []string, word
 	return mapSlice(names, func(name string) string { return earlier + name }), directive
 }
 
-// completeClusterAndServer completes the arguments CLUSTER SERVER.
-func (p *program) completeClusterAndServer(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	if len(args) == 1 {
-		return p.completeClusterServers(cmd, args, word)
-	}
-	return p.completeArgs(clusterNames, false)(cmd, args, word)
-}
-
 // argumentUses returns the serverUse of each of n arguments by the command's usage line; "" if it names no server.
 func argumentUses(cmd *cobra.Command, n int) []serverUse {
 	var uses []serverUse

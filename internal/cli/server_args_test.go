@@ -58,7 +58,7 @@ func TestEveryCommandRefusesAnAmbiguousNameBeforeItBegins(t *testing.T) {
 		}
 	}
 	twin := func(word string) string {
-		if strings.EqualFold(word, "layer") || word == "publish" {
+		if strings.EqualFold(strings.TrimSuffix(word, "..."), "layer") || word == "publish" {
 			return "server/twin"
 		}
 		return "twin"

@@ -55,14 +55,34 @@ func (w *tableWriter) flushRows() {
 	w.rows = nil
 }
 
+// alignRows fits a table to width, and returns the text of each row. A wrapped row has several lines.
+func alignRows(rows [][]string, width int) (texts []string) {
+	var aligned strings.Builder
+	w := newTableWriter(&aligned)
+	w.rows, w.width = rows, width
+	must(w.Flush())
+
+	fitted := fitToWidth(rows, width)
+	for i, line := range slices.Collect(strings.Lines(aligned.String())) {
+		if fitted[i][0] == "" { // it continues a wrapped row
+			texts[len(texts)-1] += line
+		} else {
+			texts = append(texts, line)
+		}
+	}
+	return texts
+}
+
 // droppableColumns are dropped in this order when a table is too wide. wrappableColumns are wrapped if they come last.
 var (
-	droppableColumns = []string{"ACCOUNT", "POWER", "BY", "BOOTSTRAPPED", "ATTEMPTS", "GROUP", "PRODUCT", "LOCATION", "KIND", "SERVER", "AGE", "KUBELET", "KUBERNETES", "STEP", "ADDRESS", "CLUSTER"}
+	droppableColumns = []string{"ACCOUNT", "POWER", "BY", "BOOTSTRAPPED", "ATTEMPTS", "GROUP", "PRODUCT", "LOCATION", "MAC", "SERVER", "STEP", "AGE", "KUBELET", "KUBERNETES", "ADDRESS", "CLUSTER"}
 	wrappableColumns = []string{"NOW", "DETAIL", "ERROR", "PROBLEM", "TEXT", "WAITS FOR", "WHY", "WHAT IT IS FOR"}
 )
 
-// minWrapWidth is how narrow a wrapped column may get before other columns are dropped.
-const minWrapWidth = 24
+const (
+	minWrapWidth   = 24 // how narrow a wrapped column may get before other columns are dropped
+	tightWrapWidth = 12 // and when no more can be dropped
+)
 
 // fitToWidth shrinks a table: it drops empty columns, then droppable ones, and finally wraps the last column.
 func fitToWidth(rows [][]string, width int) [][]string {
@@ -83,7 +103,7 @@ func fitToWidth(rows [][]string, width int) [][]string {
 	if tableWidth(rows, false) <= width || !slices.Contains(wrappableColumns, rows[0][last]) {
 		return rows
 	}
-	available := max(minWrapWidth, width-tableWidth(dropColumns(rows, func(i int) bool { return i == last }), false)-2)
+	available := max(tightWrapWidth, width-tableWidth(dropColumns(rows, func(i int) bool { return i == last }), false)-2)
 	var out [][]string
 	for _, r := range rows {
 		if len(r) <= last {

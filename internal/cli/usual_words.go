@@ -21,10 +21,31 @@ func addUsualWords(root *cobra.Command) {
 	} {
 		cmd, _, err := root.Find(strings.Fields(path))
 		must(err)
-		cmd.Aliases = append(cmd.Aliases, word)
-		cmd.Annotations = map[string]string{usualWordAnnotation: word}
-		cmd.Parent().ValidArgsFunction = completeUsualWords
+		addUsualWord(cmd, word)
 	}
+
+	for _, noun := range allCommands(root) {
+		list, show := subcommand(noun, "list"), subcommand(noun, "show")
+		switch {
+		case list != nil && show != nil:
+			addUsualWord(list, "get")
+			addUsualWord(show, "describe")
+		case list != nil:
+			if subcommand(noun, "get") == nil { // cluster backup get downloads one
+				addUsualWord(list, "get")
+			}
+			list.SuggestFor = []string{"show", "describe"}
+		case show != nil:
+			addUsualWord(show, "describe")
+			show.Aliases, show.SuggestFor = append(show.Aliases, "get"), []string{"list", "ls"}
+		}
+	}
+}
+
+func addUsualWord(cmd *cobra.Command, word string) {
+	cmd.Aliases = append(cmd.Aliases, word)
+	cmd.Annotations = map[string]string{usualWordAnnotation: word}
+	cmd.Parent().ValidArgsFunction = completeUsualWords
 }
 
 // completeUsualWords adds to cobra's completions, which have only the names of subcommands.

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+// completeVersionFlags completes --talos-version and --kubernetes-version, also under their other names.
+func (p *program) completeVersionFlags(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		name := f.Name
+		if alias, ok := f.Value.(*flagAlias); ok {
+			name = alias.name
+		}
+		switch name {
+		case "talos-version":
+			must(cmd.RegisterFlagCompletionFunc(f.Name, p.completeTalosVersions()))
+		case "kubernetes-version":
+			must(cmd.RegisterFlagCompletionFunc(f.Name, completeKubernetesVersions()))
+		}
+	})
+}
+
+// completeTalosVersions completes words, and the newest release of each minor version. A manager may know later releases than
+// this program.
+func (p *program) completeTalosVersions(words ...string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		published, _ := p.completeArgs(func(ctx context.Context, c *client.Client) ([]string, error) {
+			l, err := c.TalosReleases(ctx)
+			return l.Items, err
+		}, true)(cmd, args, word)
+
+		releases := mapSlice(machineconfig.FormsUpTo(machineconfig.NewestTalos()), func(version string) string {
+			minor := version[:strings.LastIndex(version, ".")+1]
+			if i := slices.IndexFunc(published, func(r string) bool { return strings.HasPrefix(r, minor) }); i >= 0 {
+				return published[i]
+			}
+			return version
+		})
+		return versionCompletions(releases, words, word)
+	}
+}
+
+// completeKubernetesVersions completes words, and the version that comes with each minor version of Talos.
+func completeKubernetesVersions(words ...string) cobra.CompletionFunc {
+	return func(_ *cobra.Command, _ []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		releases := mapSlice(machineconfig.FormsUpTo(machineconfig.NewestTalos()), machineconfig.DefaultKubernetesFor)
+		return versionCompletions(slices.Compact(releases), words, word)
+	}
+}
+
+// versionCompletions keeps releases newest first, and leaves out their v if the user does.
+func versionCompletions(releases, words []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if strings.HasPrefix(typed, "1") {
+		releases = mapSlice(releases, func(version string) string { return strings.TrimPrefix(version, "v") })
+	}
+	return append(releases, words...), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+}

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// kubectl and talosctl put the verb first. nounFirst turns such a command line into ours, so the commands get and describe run
+// only if the noun is missing or unknown.
+
+func getCommand() *cobra.Command {
+	return newVerbFirstCommand("get", "List records, as in kubectl: get servers",
+		`"get NOUN" is the same as "NOUN list", with all its flags. The noun may be plural, and "nodes" means servers.`,
+		"  talos-manager get servers -o wide\n  talos-manager get server worker-1 --watch")
+}
+
+func describeCommand() *cobra.Command {
+	return newVerbFirstCommand("describe", "Show records, as in kubectl: describe server NAME",
+		`"describe NOUN" is the same as "NOUN show", with all its flags. The noun may be plural, and "nodes" means servers.`,
+		"  talos-manager describe server worker-1\n  talos-manager describe cluster prod")
+}
+
+func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
+	nouns := func(cmd *cobra.Command) (names []string) {
+		for _, c := range allCommands(cmd.Root()) {
+			if subcommandFor(c, verb) != nil {
+				names = append(names, c.Name())
+			}
+		}
+		slices.Sort(names)
+		return names
+	}
+	return &cobra.Command{
+		Use: verb + " NOUN [NAME...]", Short: short, Long: long, Example: example, Args: cobra.ArbitraryArgs,
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // they are the noun's
+		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			return nouns(cmd), cobra.ShellCompDirectiveNoFileComp
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u := &usageError{text: cmd.CommandPath() + ": NOUN is missing", hint: "choose from " + strings.Join(nouns(cmd), ", ")}
+			if len(args) > 0 {
+				u.text = fmt.Sprintf("%s: there is no noun %q", cmd.CommandPath(), args[0])
+			}
+			return u
+		},
+	}
+}
+
+// nounFirst turns "get servers" into "server list", "describe server/db-1" into "server show db-1", and "node list" into
+// "server list". Other command lines stay as they are.
+func nounFirst(root *cobra.Command, args []string) []string {
+	if last := len(args) - 1; last > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // the last word is being typed
+		return slices.Concat(args[:1], nounFirst(root, args[1:last]), args[last:])
+	}
+	cmd, rest, err := root.Find(args)
+	if err != nil || cmd.Parent() != root {
+		return args
+	}
+
+	for i, word := range rest {
+		isGlobalValue := i > 0 && strings.HasPrefix(rest[i-1], "--") && root.PersistentFlags().Lookup(rest[i-1][2:]) != nil
+		if isGlobalValue || strings.HasPrefix(word, "-") {
+			continue
+		}
+		var start []string
+		switch cmd.Name() {
+		case "get", "describe":
+			start = commandForNoun(root, cmd.Name(), word)
+		case "node":
+			if slices.Contains([]string{"list", "ls", "get", "show", "describe"}, word) {
+				start = []string{"server", word}
+			}
+		}
+		if start != nil {
+			return slices.Concat(start, rest[:i], rest[i+1:])
+		}
+	}
+	return args
+}
+
+// commandForNoun returns the words of our command for "VERB NOUN" or "VERB NOUN/NAME", or nil if there is no such noun.
+func commandForNoun(root *cobra.Command, verb, word string) []string {
+	noun, name, _ := strings.Cut(word, "/")
+	if isFormOf(noun, "node") {
+		noun = "server"
+	}
+	for _, c := range allCommands(root) {
+		isNoun := slices.ContainsFunc(append([]string{c.Name()}, c.Aliases...), func(singular string) bool { return isFormOf(noun, singular) })
+		if !isNoun || subcommandFor(c, "get") == nil {
+			continue
+		}
+		if sub := subcommandFor(c, verb); sub != nil { // otherwise the noun says what it has instead
+			verb = sub.Name()
+		}
+		return slices.Concat(strings.Fields(c.CommandPath())[1:], dropEmpty([]string{verb, name}))
+	}
+	return nil
+}
+
+// isFormOf reports whether word is singular or its plural, with or without hyphens.
+func isFormOf(word, singular string) bool {
+	word, singular = strings.ReplaceAll(strings.ToLower(word), "-", ""), strings.ReplaceAll(singular, "-", "")
+	return word == singular || word == singular+"s" || word == singular+"es"
+}
+
+// subcommandFor returns the command of a noun that does what get or describe does in kubectl, or nil.
+func subcommandFor(noun *cobra.Command, verb string) *cobra.Command {
+	if list := subcommand(noun, "list"); list != nil && verb == "get" {
+		return list
+	}
+	return subcommand(noun, "show")
+}
+
+func subcommand(parent *cobra.Command, name string) *cobra.Command {
+	for _, c := range parent.Commands() {
+		if c.Name() == name {
+			return c
+		}
+	}
+	return nil
+}
+
+// allCommands returns c and all commands below it.
+func allCommands(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, sub := range c.Commands() {
+		all = append(all, allCommands(sub)...)
+	}
+	return all
+}

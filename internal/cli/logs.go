@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+// logsCommand returns log search under the name that kubectl, talosctl and flyctl have, with a node and a service as arguments.
+func (p *program) logsCommand() *cobra.Command {
+	cmd := p.logSearch()
+	cmd.Use, cmd.Short = "logs [NODE] [SERVICE]", "Print the logs of all nodes, of one, or of a service"
+	cmd.Long = `Print the last lines that nodes have logged, from the manager's store: see "log search" and docs/logs.md.
+
+With NODE and SERVICE, the lines come from the node itself, so the manager need not store any. A filter or an output format still
+needs the store. As in talosctl, -n may name the nodes instead.`
+	cmd.Example = `  talos-manager logs --follow
+  talos-manager logs worker-1 --since 1h
+  talos-manager logs worker-1 kubelet --tail 20
+  talos-manager logs etcd -n control-plane-1,control-plane-2`
+	cmd.Args, cmd.ValidArgsFunction = expectArgs("[NODE]", "[SERVICE]"), p.completeAfter(serverNames, serviceNames(""))
+	flags := cmd.Flags()
+	addFlagAlias(flags, "tail", "limit")
+
+	search := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		isFiltered := slices.ContainsFunc(p.givenFilters(), func(flag string) bool { return flag != "--node" && flag != "--follow" })
+		meanings := []string{"node", "service"}
+		if len(args) == 1 && flags.Changed("node") {
+			meanings = meanings[1:]
+		}
+		for i, arg := range args {
+			if err := flags.Set(meanings[i], arg); err != nil {
+				return &usageError{text: err.Error()}
+			}
+		}
+
+		if services, _ := flags.GetStringSlice("service"); len(services) == 1 && !isFiltered && p.output == "table" {
+			return p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+				nodes, _ := flags.GetStringSlice("node")
+				o := client.NodeLogOptions{Source: services[0]}
+				o.Last, _ = flags.GetInt("limit")
+				o.Follow, _ = flags.GetBool("follow")
+				return p.printLogs(ctx, c, nodes, o)
+			})(cmd, nil)
+		}
+
+		err := search(cmd, nil)
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Conflict { // the manager stores no logs
+			e.Hint += "; or read from a node: talos-manager logs NODE kubelet"
+		}
+		return err
+	}
+	return cmd
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+func (p *program) statusCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "status [CLUSTER...]", Short: "Show how all clusters are, and what needs you",
+		Long: `Show how all clusters are, as of their last check. A cluster that needs you is checked now, and its causes and remedies
+follow the table. The exit code does not depend on their health; that of "cluster health" does.`,
+		Example: "  talos-manager status\n  talos-manager status prod --watch", Args: expectArgs("[CLUSTER]..."),
+		ValidArgsFunction: p.completeArgs(clusterNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			l, v, err := listOrGet(ctx, p, names, c.Clusters, c.Cluster)
+			if err != nil {
+				return err
+			}
+			p.noteIfEmpty(len(l.Items), "clusters", "talos-manager up")
+			if err := p.show(v, func(t *table) { writeStatusTable(t, l.Items) }); err != nil {
+				return err
+			}
+			if p.output != "table" || p.watch != nil || p.format.noHeaders || len(p.format.columns) > 0 { // only rows are wanted
+				return nil
+			}
+			return p.printCauses(ctx, c, l.Items)
+		}),
+	}
+}
+
+func writeStatusTable(t *table, all []client.Cluster) {
+	for i, c := range all {
+		if i == 0 {
+			t.row("NAME", "STATE", "NODES", "TALOS", "KUBERNETES", "WHY")
+		}
+		s, why := c.Servers, ""
+		if c.Condition != nil {
+			why = c.Condition.Why
+		}
+		nodes := fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes+s.ReadyWorkers, s.ControlPlanes+s.Workers)
+		t.row(c.Name, conditionWord(c.Condition), nodes, c.TalosVersion, c.KubernetesVersion, why)
+	}
+}
+
+// printCauses checks the clusters that need a person, all at the same time, and prints their causes.
+func (p *program) printCauses(ctx context.Context, c *client.Client, clusters []client.Cluster) error {
+	health, problems := make([]client.ClusterHealth, len(clusters)), make([]error, len(clusters))
+	var checks sync.WaitGroup
+	for i, cluster := range clusters {
+		if v := cluster.Condition; v != nil && (v.Level == "attention" || v.Level == "broken") {
+			checks.Go(func() { health[i], problems[i] = c.ClusterHealth(ctx, cluster.ID) })
+		}
+	}
+	checks.Wait()
+
+	t := p.newTable(p.now())
+	for _, h := range health {
+		writeCauses(t, h.Causes)
+	}
+	return errors.Join(append(problems, t.w.Flush())...)
+}
