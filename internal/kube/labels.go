@@ -103,7 +103,7 @@ func taintsToSet(n *corev1.Node, taints []fleet.Taint) ([]corev1.Taint, error) {
 	return next, nil
 }
 
-// Cordon marks a node unschedulable until it is uncordoned. An operation that held the cordon no longer does.
+// Cordon marks a node unschedulable until it is uncordoned. If an operation or Talos held the cordon, it no longer does.
 func (c *Cluster) Cordon(ctx context.Context, node string) error {
 	return c.setUnschedulable(ctx, node, "cordon", true)
 }
@@ -138,7 +138,7 @@ func (c *Cluster) UncordonFor(ctx context.Context, node, operationID string) err
 
 func (c *Cluster) setUnschedulable(ctx context.Context, node, action string, unschedulable bool) error {
 	return c.updateNode(ctx, node, action, func(n *corev1.Node) (map[string]any, error) {
-		if n.Spec.Unschedulable == unschedulable && n.Annotations[cordonedByAnnotation] == "" {
+		if n.Spec.Unschedulable == unschedulable && n.Annotations[cordonedByAnnotation] == "" && n.Annotations[cordonedAnnotation] == "" {
 			return nil, nil
 		}
 		return cordonPatch(n, unschedulable, ""), nil
@@ -146,13 +146,14 @@ func (c *Cluster) setUnschedulable(ctx context.Context, node, action string, uns
 }
 
 // cordonPatch returns a patch that sets the cordon and its holder together. The patch fails if the node has changed since n was read.
+// It removes the mark of an earlier cordon by Talos, which would uncordon the node after its next boot.
 func cordonPatch(n *corev1.Node, unschedulable bool, holder string) map[string]any {
 	var annotation any
 	if holder != "" {
 		annotation = holder
 	}
 	return map[string]any{
-		"metadata": map[string]any{"resourceVersion": n.ResourceVersion, "annotations": map[string]any{cordonedByAnnotation: annotation}},
+		"metadata": map[string]any{"resourceVersion": n.ResourceVersion, "annotations": map[string]any{cordonedByAnnotation: annotation, cordonedAnnotation: nil}},
 		"spec":     map[string]any{"unschedulable": unschedulable},
 	}
 }

@@ -139,7 +139,9 @@ func TestWhatTalosOwnsIsRefused(t *testing.T) {
 
 func TestCordonAndUncordon(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
-		l.addNode("cordon-1", nil)
+		l.addNode("cordon-1", func(n *corev1.Node) { // as Talos leaves a node that it has shut down
+			n.Spec.Unschedulable, n.Annotations = true, map[string]string{"talos.dev/cordoned": "true"}
+		})
 		for _, step := range []struct {
 			name string
 			do   func() error
@@ -149,12 +151,13 @@ func TestCordonAndUncordon(t *testing.T) {
 			{"cordon again", func() error { return l.Cordon(l.Context(), "cordon-1") }, true},
 			{"uncordon", func() error { return l.Uncordon(l.Context(), "cordon-1") }, false},
 			{"uncordon again", func() error { return l.Uncordon(l.Context(), "cordon-1") }, false},
+			{"cordon a schedulable node", func() error { return l.Cordon(l.Context(), "cordon-1") }, true},
 		} {
 			if err := step.do(); err != nil {
 				l.Fatalf("%s: %v", step.name, err)
 			}
-			if n := l.rawNode("cordon-1"); n.Spec.Unschedulable != step.want {
-				l.Errorf("after %s unschedulable is %v", step.name, n.Spec.Unschedulable)
+			if n := l.rawNode("cordon-1"); n.Spec.Unschedulable != step.want || n.Annotations["talos.dev/cordoned"] != "" {
+				l.Errorf("after %s unschedulable is %v, with annotations %v", step.name, n.Spec.Unschedulable, n.Annotations)
 			}
 		}
 	})

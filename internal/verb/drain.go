@@ -17,7 +17,7 @@ var Drain = Verb{
 	RetryHelp:     "It starts over.",
 	Duration:      2 * time.Minute,
 	Page: Page{
-		Common: true, Keywords: "cordon evict maintenance pods",
+		Common: true, Keywords: "evict maintenance pods",
 		Summary: "Its pods move to other nodes, and it takes no new ones until you uncordon it. The server keeps running.",
 	},
 	FollowUp: FollowUp{Command: "server uncordon", Title: "Uncordon when your work is done", Meaning: "A drained node takes no new pods until then.", CordonedOnly: true},

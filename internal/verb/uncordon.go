@@ -11,7 +11,7 @@ var Uncordon = Verb{
 	Loses:    "nothing.",
 	Duration: time.Minute,
 	Page: Page{
-		Common: true, Several: true, Keywords: "cordon schedule pods undrain",
+		Common: true, Several: true, Keywords: "schedule pods undrain",
 		Button:  "Uncordon %s",
 		Summary: "The node takes new pods again. Pods that left it do not come back by themselves.",
 	},

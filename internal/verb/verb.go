@@ -57,6 +57,7 @@ type Verb struct {
 	NodesOnly         bool
 	ControlPlanesOnly bool
 	CordonedOnly      bool
+	UncordonedOnly    bool
 	ProviderOnly      bool     // not for manually added servers
 	StopsNode         bool     // the node is down meanwhile
 	Wipes             bool     // can delete or overwrite data on its servers
@@ -125,7 +126,7 @@ type CancelEffect struct {
 }
 
 // registry holds all operations in display order.
-var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
+var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
 
 // All returns all operations in display order.
 func All() []Verb { return slices.Clone(registry) }

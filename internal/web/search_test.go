@@ -208,7 +208,7 @@ func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
 		"etcd":                     "/clusters/",
 		"reboot server-3":          node + "/reboot",
 		"server-3 restart":         node + "/reboot",
-		"cordon node-3":            node + "/drain",
+		"cordon node-3":            node + "/cordon",
 		"logs server-3":            node + "/logs",
 		"logs":                     "/logs",
 		"notifier":                 "/notifiers",

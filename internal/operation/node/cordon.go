@@ -5,8 +5,32 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
+
+func (o *Operations) cordonDefinition() operation.Definition {
+	return operation.Definition{Verb: verb.Cordon, Precheck: checkIsKubernetesNode, Steps: operation.FixedSteps(workflow.Step{Name: "cordon the node", Do: o.cordon})}
+}
+
+func (o *Operations) cordon(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return o.cordonPermanently(ctx, run, req, k) })
+}
+
+// cordonPermanently sets a cordon that only a person removes.
+func (o *Operations) cordonPermanently(ctx context.Context, run *workflow.Run, req operation.Request, k *kube.Cluster) error {
+	if err := k.Cordon(ctx, req.Server.Hostname()); err != nil {
+		return err
+	}
+	run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
+	return o.recordCordon(ctx, req, true)
+}
 
 // recordCordon records that a node was cordoned or uncordoned. The checkup would find out only after a minute or two, and pages
 // would show "Ready" until then.

@@ -55,7 +55,7 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run)
 		return err
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
-		if err := k.Cordon(ctx, req.Server.Hostname()); err != nil {
+		if err := o.cordonPermanently(ctx, run, req, k); err != nil {
 			return err
 		}
 		stayed, err := k.PodsToEvict(ctx, req.Server.Hostname(), false)
@@ -63,8 +63,7 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run)
 			return err
 		}
 		reportRemainingPods(ctx, run, stayed)
-		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
-		return o.recordCordon(ctx, req, true)
+		return nil
 	})
 }
 

@@ -105,6 +105,8 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 			if _, remove := kind.Options.(verb.ExtensionOptions).Change(); !remove {
 				managetest.AddExtension(t, a.Manager, "hello", "v1.0.0")
 			}
+		case 31:
+			kind, options = verb.Cordon, ""
 		}
 		users.Go(func() {
 			op, err := a.TryStart(t, kind.Kind, name, options)

@@ -167,8 +167,9 @@ func (l *SmallLab) IsCordonExplained(t testing.TB, n *SmallNode) bool {
 	defer l.Mu.Unlock()
 	explains := func(op fleet.Operation) bool {
 		drains := op.Kind == verb.Drain.Kind && (op.State == fleet.Succeeded || !op.State.IsFinal())
+		cordons := op.Kind == verb.Cordon.Kind                                 // a cancel does not undo it
 		justFinished := time.Since(op.FinishedAt) < l.Ops.Paced(2*time.Minute) // the node may still be shutting down
-		return drains || op.ID == holder && (!op.State.IsFinal() || justFinished || l.lastOutage.After(op.CreatedAt))
+		return drains || cordons || op.ID == holder && (!op.State.IsFinal() || justFinished || l.lastOutage.After(op.CreatedAt))
 	}
 	return !n.Cordoned || n.cordonedBy != holder || slices.ContainsFunc(all, explains)
 }

@@ -61,6 +61,8 @@ func serverVerbOffers(subject Subject) []offer {
 			o.applies = s.IsNode()
 		case v.CordonedOnly:
 			o.applies = applies && subject.Cordoned
+		case v.UncordonedOnly:
+			o.applies = applies && !subject.Cordoned
 		case !s.IsNode(): // only its provider can restart it
 			o.applies = applies && s.Provider != fleet.Manual
 			o.Href, o.Common = ActionURL(v, s.ID, url.Values{"hard": {"true"}}), false
@@ -100,7 +102,7 @@ func serverSetupOffers(subject Subject) []offer {
 		handWritten{"server install", "Install Talos…", "Install Talos on %s", "/install?server=" + url.QueryEscape(s.ID), "setup provision", !node && ours}.offer(s.Name).common(true),
 		assign.offer(s.Name).common(!node),
 		handWritten{"server boot", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
-		handWritten{"server rescue", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy}.offer(s.Name).common(s.IsLost()),
+		handWritten{"server rescue", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
 		handWritten{"server rename", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
 		handWritten{"server vswitch", "Move to another vSwitch…", "Move %s to another vSwitch", at + "vswitch", "vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
 		handWritten{"server recover-uuid", "Give Talos its UUID back…", "Give Talos on %s its UUID back", at + "recover-uuid", "mainboard recover", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),

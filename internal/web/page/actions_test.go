@@ -15,7 +15,7 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		change       func(*Subject)
 		want, absent []string
 	}{
-		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Drain…", "Logs", "Wipe and remove…"}, []string{"Switch on", "Uncordon", "Install Talos…"}},
+		{"a healthy node", func(*Subject) {}, []string{"Reboot…", "Cordon", "Drain…", "Logs", "Wipe and remove…"}, []string{"Switch on", "Uncordon", "Install Talos…"}},
 		{"off", func(s *Subject) { s.Server.Power = fleet.PowerOff }, []string{"Switch on", "Replace with another server…"}, []string{"Reboot…", "Switch off…"}},
 		{"off and lost", func(s *Subject) {
 			s.Server.Power, s.Server.State, s.Server.Lost.At = fleet.PowerOff, fleet.Known, time.Now()
@@ -23,7 +23,7 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		{"lost, and in the rescue system", func(s *Subject) {
 			s.Server.State, s.Server.Lost.At, s.InRescue = fleet.Known, time.Now(), true
 		}, []string{"Switch off…"}, []string{"Reboot…", "Leave the rescue system…"}},
-		{"cordoned", func(s *Subject) { s.Cordoned = true }, []string{"Uncordon"}, nil},
+		{"cordoned", func(s *Subject) { s.Cordoned = true }, []string{"Uncordon"}, []string{"Cordon"}},
 		{"busy", func(s *Subject) { s.Busy = true }, []string{"Logs"}, []string{"Reboot…"}},
 	} {
 		subject := Subject{Server: &fleet.Server{ID: "s1", Name: "db-1", Provider: fleet.HetznerCloud, Power: fleet.PowerOn, State: fleet.Ready}}
