@@ -279,12 +279,12 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 	}
 	text := fmt.Sprintf("It is a node of cluster %s. %s", req.Cluster.Name, pods)
 	if verb.ByKind(req.Kind).Part != "Talos" { // Talos upgrades and rollbacks mention this themselves
-		version, err := o.stagedTalosVersion(ctx, req.Server)
+		_, warning, err := o.stagedTalos(ctx, req.Server)
 		if err != nil {
 			return "", err
 		}
-		if version != "" {
-			text += req.Warn(stagedTalosWarning(version))
+		if warning != "" {
+			text += req.Warn(warning)
 		}
 	}
 	if !operation.HasVote(req) {
@@ -298,10 +298,6 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
 	}
 	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil
-}
-
-func stagedTalosWarning(version string) string {
-	return fmt.Sprintf("Talos %s is installed on it, and waits: from its next boot on, it runs that.", version)
 }
 
 // loseQuorumHint returns the same request as a command with --lose-quorum.

@@ -28,7 +28,7 @@ func (o *Operations) rebootClusterDefinition() operation.Definition {
 
 // previewReboot describes what takes effect when the node reboots.
 func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req operation.Request) (change rollout.Change, err error) {
-	version, err := o.stagedTalosVersion(ctx, req.Server)
+	version, warning, err := o.stagedTalos(ctx, req.Server)
 	if err != nil {
 		return change, err
 	}
@@ -37,7 +37,7 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		pending = append(pending, req.Server.PendingReboot.Summary())
 	}
 	if version != "" {
-		pending, change.Warnings = append(pending, "Talos "+version), []string{stagedTalosWarning(version)}
+		pending, change.Warnings = append(pending, "Talos "+version), []string{warning}
 	}
 	expiryText := ""
 	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {

@@ -188,6 +188,8 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	added := strings.Join(subtract(installer.Own, b.OwnExtensions), ", ")
 	switch {
 	case err != nil || b.BootID != installer.BootID:
+	case installer.Problem != "":
+		run.Warn(ctx, "the installer has failed, and may have changed what %s boots next", s.Name)
 	case added != "" && !installer.hasEnded():
 		run.Warn(ctx, "the installer still runs, and cannot be stopped. %s runs extension %s from its next reboot on. To give that up when the installer has ended: %s", s.Name, added, fleet.Command("server rollback", s.Ref()))
 	case added != "":

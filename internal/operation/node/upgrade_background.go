@@ -49,16 +49,20 @@ func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (inst
 	return installer, json.Unmarshal([]byte(text), &installer)
 }
 
-// stagedTalosVersion returns the Talos version that the node runs from its next boot on, or "" if none is staged.
-func (o *Operations) stagedTalosVersion(ctx context.Context, s fleet.Server) (version string, err error) {
+// stagedTalos returns the Talos version that the node may run from its next boot on, and a warning that says so. Both are "" if
+// none is staged.
+func (o *Operations) stagedTalos(ctx context.Context, s fleet.Server) (version, warning string, err error) {
 	installer, err := o.lastInstallerRun(ctx, s)
 	if err != nil || installer.BootID == "" || installer.WroteNothing {
-		return "", err
+		return "", "", err
 	}
 	if boot, err := o.BootID(ctx, s); err != nil || boot != installer.BootID {
-		return "", nil // it has rebooted since, or is unreachable
+		return "", "", nil // it has rebooted since, or is unreachable
 	}
-	return installer.Version, nil
+	if installer.Problem != "" {
+		return installer.Version, "The installer of Talos " + installer.Version + " has failed on it: its next boot shows which Talos it has.", nil
+	}
+	return installer.Version, "Talos " + installer.Version + " is installed on it, and waits: from its next boot on, it runs that.", nil
 }
 
 func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, installer installerRun) error {

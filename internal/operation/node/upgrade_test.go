@@ -94,6 +94,10 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = 7 })
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
 	fails(id, "the installer ended with exit code 7", "server reboot worker-1", "operation retry")
+	if l.LogContains(t, id, "is installed on") {
+		t.Error("the log calls a Talos installed whose installer has failed")
+	}
+	wantWorkerQuestion(t, l, verb.Reboot, "The installer of Talos v1.14.1 has failed on it")
 	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode, f.TalosFailsVersion = 0, "v1.14.1" })
 	again(id)
 	fails(id, "may be installed", "reboot it first: talos-manager server reboot worker-1")
