@@ -204,7 +204,7 @@ func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers
 // updateReadyServer updates the record of a server whose node is Ready, and applies the rules to the node.
 func (r *Reconciler) updateReadyServer(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
 	if s.State != fleet.Ready && s.Power != fleet.PowerOn && s.Provider != fleet.Manual { // Robot's listings do not include the power state
-		if err := r.recordPower(ctx, s, fleet.PowerOn); err != nil {
+		if err := r.Operations.RecordPower(ctx, s, fleet.PowerOn); err != nil {
 			return err
 		}
 	}

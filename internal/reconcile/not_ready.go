@@ -44,7 +44,7 @@ func (r *Reconciler) markNotReady(ctx context.Context, down []notReadyServer) er
 		s := &down[i]
 		if s.State != fleet.Unhealthy {
 			if s.Power == fleet.PowerOn {
-				errs = append(errs, r.recordPower(ctx, s.Server, fleet.PowerUnknown))
+				errs = append(errs, r.Operations.RecordPower(ctx, s.Server, fleet.PowerUnknown))
 			}
 			s.Power = fleet.PowerUnknown // the recorded state predates the failure
 		}
@@ -95,7 +95,7 @@ func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServ
 		}
 		s.Power = power
 		_, err = r.setState(ctx, s.Server, fleet.Unhealthy, s.stateReason())
-		errs = append(errs, err, r.recordPower(ctx, s.Server, power))
+		errs = append(errs, err, r.Operations.RecordPower(ctx, s.Server, power))
 	}
 	return errors.Join(errs...)
 }
@@ -137,13 +137,6 @@ func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Drive
 		}
 	}
 	return nil
-}
-
-func (r *Reconciler) recordPower(ctx context.Context, s fleet.Server, power fleet.Power) error {
-	if !s.MissingAt.IsZero() {
-		return nil
-	}
-	return r.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, r.Now())
 }
 
 // isPowerQueryDue reports whether to query a server's power now. The first query is due as soon as its node fails.

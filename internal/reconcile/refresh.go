@@ -197,7 +197,7 @@ func (r *Reconciler) refreshPowerOf(ctx context.Context, clusterID string, repor
 	errs := make([]error, len(servers))
 	operation.ForEachParallel(len(servers), func(i int) {
 		if power, err := r.queryPower(queryCtx, servers[i], onRequest); err == nil && power != fleet.PowerUnknown { // without an answer, the record stays
-			errs[i] = r.recordPower(ctx, servers[i], power)
+			errs[i] = r.Operations.RecordPower(ctx, servers[i], power)
 		}
 	})
 	return errors.Join(errs...)

@@ -277,7 +277,7 @@ func (o *Operations) escalateTalosBoot(ctx context.Context, run *workflow.Run, s
 			if err := run.Set(ctx, talosResetsKey, history); err != nil {
 				return err
 			}
-			err := driver.Reset(ctx, s.ProviderID, history.last().Kind)
+			err := o.ResetServer(ctx, s, driver, history.last().Kind)
 			if err != nil {
 				before := resetHistory{Attempts: history.Attempts[:len(history.Attempts)-1], Offered: history.Offered}
 				return cmp.Or(run.Set(ctx, talosResetsKey, before), err)

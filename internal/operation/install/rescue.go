@@ -21,7 +21,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := checkRescuable(s); err != nil {
+	if err := o.checkRescuable(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
 	if err := o.checkQuorumForRescue(ctx, s); err != nil {
@@ -34,10 +34,11 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	return op, o.Audit(ctx, actor, verb.Rescue.Kind, "server", s.ID, "boot "+s.Name+" into the rescue system")
 }
 
-func checkRescuable(s fleet.Server) error {
-	if s.State == fleet.Ready || s.State == fleet.Configured {
+func (o *Operations) checkRescuable(ctx context.Context, s fleet.Server) error {
+	if (s.State == fleet.Ready || s.State == fleet.Configured) && !o.isOff(ctx, s) {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster; the rescue system would stop it without warning", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+			WithHint("shut it down first: %s. If you have done that, wait a minute until it is no longer ready", fleet.Command("server shutdown", s.Ref(), "--wait"))
 	}
 	if s.IsUnadopted() && !s.WasNode() {
 		return unadoptedNodeError(s)
@@ -45,17 +46,27 @@ func checkRescuable(s fleet.Server) error {
 	return nil
 }
 
+// isOff reports whether the provider confirms that the server is off. Its node counts as ready for a minute after a shutdown.
+func (o *Operations) isOff(ctx context.Context, s fleet.Server) bool {
+	driver, err := o.Drivers.Driver(ctx, s.AccountID)
+	if err != nil {
+		return false
+	}
+	power, err := driver.Power(ctx, s.ProviderID)
+	return err == nil && power == fleet.PowerOff
+}
+
 func (o *Operations) rescueDefinition() operation.Definition {
 	steps := o.rescueSteps()
 	return operation.Definition{
-		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
+		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: o.rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
 	}
 }
 
 // rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
-func rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-	return func(_ context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-		return v.RetryStep, operation.ValuesToClear(rescueStateKey, rebootedAtKey, talosResetsKey), checkRescuable(s)
+func (o *Operations) rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+	return func(ctx context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+		return v.RetryStep, operation.ValuesToClear(rescueStateKey, rebootedAtKey, talosResetsKey), o.checkRescuable(ctx, s)
 	}
 }
 

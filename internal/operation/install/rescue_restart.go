@@ -91,7 +91,7 @@ func (boot rescueState) withoutLastReset() rescueState {
 // sendReset sends a reset through the provider or, for SSHReboot, through the running rescue system with these host keys.
 func (o *Operations) sendReset(ctx context.Context, s fleet.Server, driver provider.Driver, kind provider.Reset, hostKeys []string) error {
 	if kind != operation.SSHReboot {
-		return driver.Reset(ctx, s.ProviderID, kind)
+		return o.ResetServer(ctx, s, driver, kind)
 	}
 	session, err := o.openRescue(ctx, s, hostKeys)
 	if err != nil {

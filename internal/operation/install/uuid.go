@@ -109,7 +109,7 @@ func (o *Operations) recoverUUIDDefinition() operation.Definition {
 		workflow.Step{Name: stepLabel, Do: o.labelNode},
 	)
 	return operation.Definition{
-		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.joinSkipRules(), RetryPoint: rescueRetryPoint(verb.RecoverUUID),
+		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.joinSkipRules(), RetryPoint: o.rescueRetryPoint(verb.RecoverUUID),
 		OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
 	}
 }

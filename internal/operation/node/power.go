@@ -120,18 +120,10 @@ func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s
 }
 
 func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
-	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
+	if err := o.ResetServer(ctx, s, driver, kind); err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
-
-	power := fleet.PowerOn // lists would show the old state until the next sync
-	if kind == provider.PowerOff {
-		power = fleet.PowerOff
-	}
-	if err := o.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
-		o.Log.Warn("cannot save the power state of a server", "server", s.ID, "error", err) // do not fail: the reset was sent and must not be repeated
-	}
 	return nil
 }
 

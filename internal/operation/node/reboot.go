@@ -128,7 +128,7 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 		return fleet.Errorf(fleet.Refused, "the provider of %s offers no reboot for it now", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	}
-	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
+	if err := o.ResetServer(ctx, s, driver, kind); err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))

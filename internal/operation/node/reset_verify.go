@@ -242,6 +242,7 @@ func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run,
 		return o.wipePause(run, s, "to switch the server off", bootPollInterval)
 	case power == fleet.PowerOff:
 		run.Log(ctx, "%s is wiped: it is off", s.Name)
+		return o.RecordPower(ctx, s, power)
 	default:
 		run.Log(ctx, "%s is silent, and the manager cannot tell whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
 			s.Name, fleet.FormatDuration(maxBootTime), fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(verifyOffStep)))

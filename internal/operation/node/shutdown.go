@@ -110,7 +110,7 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 	}
 	if power != fleet.PowerUnknown {
 		run.Log(ctx, "%s is off", s.Name)
-		return nil
+		return o.RecordPower(ctx, s, power)
 	}
 
 	var unreachableSince time.Time

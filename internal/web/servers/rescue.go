@@ -14,8 +14,8 @@ func describeRescue(t actionTarget) actionData {
 		Steps:   append(rescueBootSteps(t.Server), "Talos Manager reads its hardware, its disks and their contents."),
 		Command: serverCommand("Boot the rescue system", t.Server, "rescue", "--wait", formatServerCall("POST", "/rescue", t.Server, nil)),
 	}
-	if t.State == fleet.Ready || t.State == fleet.Configured {
-		d.Problem = t.Name + " is a node of " + t.Cluster + ", and the rescue system would stop it without warning. Take it out of its cluster first."
+	if (t.State == fleet.Ready || t.State == fleet.Configured) && t.Power != fleet.PowerOff {
+		d.Problem = t.Name + " is a node of " + t.Cluster + ", and the rescue system would stop it without warning. Shut it down first."
 	}
 	return d
 }
