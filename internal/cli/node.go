@@ -18,7 +18,7 @@ import (
 )
 
 func (p *program) nodeCommand() *cobra.Command {
-	return p.newGroupCommand("node", "Inspect running nodes: services, load, disks, logs", `Inspect the current state of nodes: their services, load, disks, network, containers, and logs. Several nodes share one table.`,
+	group := p.newGroupCommand("node", "Inspect running nodes: services, load, disks, logs", `Inspect the current state of nodes: their services, load, disks, network, containers, and logs. Several nodes share one table.`,
 		p.newNodeTableCommand("services", "List the services of nodes", "services", "SERVICE, STATE, HEALTH, SINCE, LAST EVENT", serviceRows),
 		p.nodeTop(),
 		p.newNodeTableCommand("disks", "List the disks and volumes of nodes", "disks", "VOLUME, AT, SIZE, USED, FILE SYSTEM, MOUNTED, STATE", diskRows),
@@ -27,6 +27,10 @@ func (p *program) nodeCommand() *cobra.Command {
 		p.newNodeTableCommand("system", "List the system extensions, kernel modules and kernel arguments of nodes", "system", "KIND, NAME, VERSION, ABOUT", systemRows),
 		p.newNodeTableCommand("certificates", "Show when the certificates of nodes expire", "certificates", "CERTIFICATE, VALID UNTIL, LEFT", certificateRows),
 		p.nodeLogs(), p.nodeDmesg(), p.nodeEvents(), p.nodeService(), p.nodeRead(), p.nodeSupport())
+	for _, cmd := range group.Commands() {
+		p.addNodesFlag(cmd)
+	}
+	return group
 }
 
 // inspectNodes queries several nodes concurrently. It returns the results of the reachable ones and the errors of the rest.

@@ -47,6 +47,7 @@ func TestEveryCommandRefusesAnAmbiguousNameBeforeItBegins(t *testing.T) {
 	serverFlag := regexp.MustCompile(`^(with|servers?|nodes?|lost|member|target|canary|layer|publish)$`)
 	exempt := []string{
 		"server accept --layer", "server apply --layer", "server edit --layer", // a scope, not a layer's name
+		"node read --nodes", "node service --nodes", // in place of their one NODE, which is checked
 		"up --servers", // it may first have to start the manager and add an account, and then calls chooseServers itself
 	}
 	count := 0

@@ -1,0 +1,17 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// addNodesFlag lets a command whose first arguments are nodes also take them as talosctl does: -n 10.0.1.1,10.0.1.2.
+func (p *program) addNodesFlag(cmd *cobra.Command) {
+	nodes := cmd.Flags().StringSliceP("nodes", "n", nil, "names or addresses of nodes, with commas between, in place of the argument NODE")
+	p.completeFlag(cmd, "nodes", serverNames)
+
+	checkArgs, run := cmd.Args, cmd.RunE
+	cmd.Args = func(cmd *cobra.Command, args []string) error { return checkArgs(cmd, slices.Concat(*nodes, args)) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return run(cmd, slices.Concat(*nodes, args)) }
+}
