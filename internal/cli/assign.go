@@ -113,6 +113,12 @@ func (p *program) printAssignmentNotes(s client.Server, change client.Assignment
 	if a.HostnameNote != "" && !isNode(s) {
 		p.notef("note: %s", a.HostnameNote)
 	}
+	if change.DiskPolicy != nil && isNode(s) {
+		p.notef("note: %s needs no apply for its disk policy, which counts from its next install on", s.Name)
+	}
+	if change.PrivateIP != nil && a.PrivateIP != "" && isNode(s) {
+		p.notef("note: unless %s has that address already, it needs a patch with ${private_ip}", s.Name)
+	}
 	if a.SchematicNote != "" && change.Schematic != nil {
 		p.notef("note: %s", a.SchematicNote)
 	}

@@ -16,7 +16,7 @@ const maxTextWidth = 80
 // writeFacts adds a server's hardware facts and install history to t.
 func writeFacts(t *table, s client.Server) {
 	if i := s.Installed; i != nil {
-		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk), cmp.Or(i.Cluster, "unknown"), t.ago(i.At)))
+		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk, "on a disk without a serial number"), cmp.Or(i.Cluster, "unknown"), t.ago(i.At)))
 	}
 	if l := s.Lost; l != nil {
 		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.ago(l.At)))

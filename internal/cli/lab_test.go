@@ -142,6 +142,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"journal":    cmdJournal,
 		"plug":       cmdPowerOn,
 		"checkup":    cmdCheckUp,
+		"compare":    cmdCompareConfigs,
 		"port":       cmdFreePort,
 		"await":      cmdAwaitURL,
 		"mode":       cmdCheckMode,
@@ -201,6 +202,11 @@ func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 // cmdCheckUp runs the manager's periodic cluster check once.
 func cmdCheckUp(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckClusters(context.Background()))
+}
+
+// cmdCompareConfigs runs the manager's periodic comparison of nodes with their settings once.
+func cmdCompareConfigs(ts *testscript.TestScript, _ bool, _ []string) {
+	ts.Check(ts.Value("app").(*app.App).Reconciler.CompareConfigs(context.Background()))
 }
 
 // cmdEventually implements "eventually COMMAND…", which repeats a command until it succeeds.

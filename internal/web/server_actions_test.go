@@ -78,7 +78,7 @@ func TestAnAssignmentHasADiskRuleAndAPolicy(t *testing.T) {
 	l.submit(t, p, action, oneValue("diskRule", "type=hdd"), http.StatusUnprocessableEntity).assertText(t, "disks of server ")
 }
 
-func TestANodeGetsASchematicOfItsOwn(t *testing.T) {
+func TestANodeGetsASchematicAndConfigOfItsOwn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)
@@ -96,6 +96,14 @@ func TestANodeGetsASchematicOfItsOwn(t *testing.T) {
 	for _, path := range []string{"/servers/" + before.ID, "/clusters/" + want.ClusterID, "/schematics/" + gpu.ID} {
 		l.get(t, path, http.StatusOK).assertText(t, "lacks schematic gpu (i915)")
 	}
+
+	rendered, err := l.app.Operations.Renderer.MachineConfig(t.Context(), l.serverNamed(t, "tab-node-1"))
+	must(t, err)
+	must(t, l.store.SetConfigDrift(t.Context(), before.ID, 0, rendered.Hash(), rendered.HashWithoutImage()))
+	contents := fleet.Contents{Patches: []fleet.Patch{{Name: "all", Text: "machine: {certSANs: [db.example.com]}"}}}
+	config, err := l.store.CreateConfig(t.Context(), fleet.Config{Name: "db", Contents: contents}, "admin")
+	must(t, err)
+	l.submitServerAction(t, "tab-node-1", "assign", oneValue("config", config.ID), http.StatusOK).assertText(t, "does not run the saved settings")
 }
 
 func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
