@@ -24,11 +24,12 @@ func ParseRecipient(text string) (age.Recipient, error) {
 		return r, nil
 	}
 	if ContainsSecret(text) {
-		return nil, fleet.Errorf(fleet.Invalid, "this is the secret key of the recipient").WithHint("keep it where it is, and give the public one: the line that begins with age1")
+		return nil, fleet.Errorf(fleet.Invalid, "this is the secret key of the recipient").WithHint("keep it where it is, and give the public one: age-keygen -y KEYFILE prints it, and SSH has it in a .pub file")
 	}
 	all, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil || len(all) != 1 {
-		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not an age public key").WithHint("it begins with age1: age-keygen -y KEYFILE")
+		return nil, fleet.Errorf(fleet.Invalid, "the recipient is not a public key of age or SSH").
+			WithHint("give a line that begins with age1, ssh-ed25519 or ssh-rsa: that of an SSH .pub file, or of age-keygen -y KEYFILE (from the package age)")
 	}
 	return all[0], nil
 }
@@ -46,7 +47,7 @@ var ageSecretPattern = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]+`)
 func ParseIdentities(key []byte) (all []age.Identity, err error) {
 	key = incoming.Normalize(key)
 	if bytes.Contains(key, []byte("PRIVATE KEY-----")) {
-		id, err := agessh.ParseIdentity(key)
+		id, err := agessh.ParseIdentity([]byte(RestoreLineEnds(string(key))))
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "the SSH key cannot be used: %w", err).WithHint("if it has a passphrase, remove that: ssh-keygen -p")
 		}
@@ -65,4 +66,18 @@ func ParseIdentities(key []byte) (all []age.Identity, err error) {
 		return nil, fleet.Errorf(fleet.Invalid, "the secret key is incomplete, or has a wrong character").WithHint("copy its whole line again")
 	}
 	return nil, fleet.Errorf(fleet.Invalid, "this is not an age or SSH secret key").WithHint("use the saved key: it has a line that begins with AGE-SECRET-KEY-")
+}
+
+// pemBlock matches a PEM block without headers. Headers have colons, and mean that the key has a passphrase.
+var pemBlock = regexp.MustCompile(`(-----BEGIN [A-Z0-9 ]+-----)([^:-]*)(-----END [A-Z0-9 ]+-----)`)
+
+// RestoreLineEnds repairs a private SSH key whose line ends have become blanks or the two characters \n, as they do in a form
+// field, an unquoted shell variable or an env file.
+func RestoreLineEnds(key string) string {
+	key = strings.NewReplacer(`\r`, "", `\n`, "\n").Replace(key)
+	m := pemBlock.FindStringSubmatch(key)
+	if m == nil {
+		return key + "\n"
+	}
+	return m[1] + "\n" + strings.Join(strings.Fields(m[2]), "\n") + "\n" + m[3] + "\n"
 }

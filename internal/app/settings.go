@@ -377,8 +377,7 @@ func (p *settingsParser) parseSSHKey(name string) ssh.Signer {
 	if p.values[name] == "" {
 		return nil
 	}
-	pem := []byte(strings.ReplaceAll(p.values[name], `\n`, "\n") + "\n")
-	signer, err := ssh.ParsePrivateKey(pem)
+	signer, err := ssh.ParsePrivateKey([]byte(agekey.RestoreLineEnds(p.values[name])))
 	if err != nil {
 		p.fail(name, "%v", err)
 	}

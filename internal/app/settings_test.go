@@ -1,6 +1,8 @@
 package app
 
 import (
+	"crypto/ed25519"
+	"encoding/pem"
 	"flag"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -89,6 +92,23 @@ func TestHostDefaultsToTheHerokuDomain(t *testing.T) {
 		env := map[string]string{"HOST": host, "HEROKU_APP_DEFAULT_DOMAIN_NAME": "my-app-123.herokuapp.com"}
 		if s, err := Read(nil, func(k string) string { return env[k] }, ""); err != nil || s.URL != want {
 			t.Errorf("with HOST=%s: %q, %v", host, s.URL, err)
+		}
+	}
+}
+
+func TestAnSSHKeyIsReadWhateverBecameOfItsLineEnds(t *testing.T) {
+	_, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	block, err := ssh.MarshalPrivateKey(private, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, end := range []string{"\n", "\r\n", `\n`, `\r\n`, " ", ""} {
+		p := settingsParser{values: map[string]string{"ssh-private-key": strings.ReplaceAll(string(pem.EncodeToMemory(block)), "\n", end)}}
+		if p.parseSSHKey("ssh-private-key") == nil {
+			t.Errorf("the key with the line end %q is not read", end)
 		}
 	}
 }

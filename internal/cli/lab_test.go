@@ -136,6 +136,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"registry":   cmdStartRegistry,
 		"nodelogs":   cmdSendNodeLogs,
 		"disks":      cmdServeKMS,
+		"flatkey":    cmdFlatSSHKey,
 		"unzip":      cmdUnzip,
 		"receives":   cmdReceiveLogs,
 		"field":      cmdJSONField,

@@ -314,7 +314,7 @@ func TestEncryptRefuses(t *testing.T) {
 		recipients []string
 	}{
 		{"needs a recipient", "a: 1", nil},
-		{"not an age public key", "a: 1", []string{u.recipient(), "age1nothing"}},
+		{"not a public key of age or SSH", "a: 1", []string{u.recipient(), "age1nothing"}},
 		{"secret key of the recipient", "a: 1", []string{u.age.String()}},
 		{"one YAML mapping", "a: 1\n---\nb: 2", []string{u.recipient()}},
 		{"one YAML mapping", "", []string{u.recipient()}},
