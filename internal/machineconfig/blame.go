@@ -125,7 +125,7 @@ func (r *rendering) blameProblem(ctx context.Context, p problem) (*fleet.Error, 
 		if strings.HasPrefix(p.text, path) || strings.HasPrefix(p.text, "."+path) {
 			path = "" // the message already has the path
 		}
-		found := errorAtNode(node, path, "%s", p.text)
+		found := errorAtNode(node, path, "%s", explainProblem(p.text, r.contract))
 		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", hint).WithLocations(r.errorLocations(s, found)...), s.user.Patch
 	}
 

@@ -8,6 +8,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
+// explainProblem replaces a message of the library that points away from the cause. contract is the form of the config.
+func explainProblem(text string, contract *config.VersionContract) string {
+	if contract.UnattendedInstallConfig() && strings.Contains(text, "either install disk or diskSelector") { // a disk would not help
+		return "machine configs for Talos 1.14 and later no longer have this section; kernel arguments and extensions come with the image"
+	}
+	return text
+}
+
 // hintForError returns a fix for the library's error text, or "" if none is known. These errors typically come from patches
 // written for another Talos version. contract is the form of the config.
 func hintForError(text string, contract *config.VersionContract) string {
