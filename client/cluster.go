@@ -31,6 +31,7 @@ type Cluster struct {
 	CreatedAt               time.Time    `json:"createdAt"`
 	BootstrapServer         *Ref         `json:"bootstrapServer,omitempty" doc:"control plane that was chosen to bootstrap etcd"`
 	BootstrappedAt          time.Time    `json:"bootstrappedAt,omitzero" doc:"absent: not yet"`
+	Authorities             []string     `json:"authorities,omitempty" doc:"SHA-256 fingerprints of its CAs for Talos and Kubernetes, hex; only when one cluster is shown"`
 	FormerAuthorities       []string     `json:"formerAuthorities,omitempty" doc:"SHA-256 fingerprints of its CAs before a rotation, hex"`
 	// TakenOver and NotTakenOver are set only by CreateCluster.
 	TakenOver    []string `json:"takenOver,omitempty" doc:"settings imported from the machine config of a running cluster; only in the response to its creation"`
@@ -49,8 +50,8 @@ type ServerCounts struct {
 type NewCluster struct {
 	Name              string `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: from the machine config in secrets"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1; default: from the machine config in secrets, else from TALOS_AMD64_IMAGE_URL, else the newest known"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3; default: from the machine config in secrets, else the default of the Talos version"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1, or v1.14 for its newest release; default: from the machine config in secrets, else from TALOS_AMD64_IMAGE_URL, else the newest known"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3 or v1.36; default: from the machine config in secrets, else the default of the Talos version"`
 	Config            string `json:"config,omitempty"`
 	Schematic         string `json:"schematic,omitempty"`
 	VSwitch           string `json:"vSwitch,omitempty"`

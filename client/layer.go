@@ -40,12 +40,20 @@ func ParseLayer(name string) (LayerRef, error) {
 	case len(parts) == 2 && (parts[0] == ScopeCluster || parts[0] == ScopeConfig || parts[0] == ScopeServer) && parts[1] != "":
 		return LayerRef{Scope: parts[0], Owner: parts[1]}, nil
 	case len(parts) == 3 && parts[0] == ScopeRole && parts[1] != "":
-		return LayerRef{Scope: ScopeRole, Owner: parts[1], Role: parts[2]}, nil
+		return LayerRef{Scope: ScopeRole, Owner: parts[1], Role: NormalizeRole(parts[2])}, nil
 	}
 	return LayerRef{}, &Error{
 		Kind: Invalid, Message: "there is no layer " + name,
 		Hint: "write config/NAME, cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker or server/NAME",
 	}
+}
+
+// NormalizeRole returns ControlPlane for "control-plane", as Kubernetes spells it. It returns any other role unchanged.
+func NormalizeRole(role string) string {
+	if role == "control-plane" {
+		return ControlPlane
+	}
+	return role
 }
 
 // String returns the layer name in the form that ParseLayer accepts.

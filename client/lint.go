@@ -109,7 +109,7 @@ type PatchModernise struct {
 	TalosVersion string `json:"talosVersion,omitempty" doc:"target version; absent: the version of the clusters that use the layer"`
 	All          bool   `json:"all,omitempty" doc:"also rewrite fields that are deprecated but still accepted"`
 	DryRun       bool   `json:"dryRun,omitempty" doc:"only show what would be done"`
-	Schematic    string `json:"schematic,omitempty" doc:"name or id of the schematic that receives the extensions and kernel arguments removed from the patch"`
+	Schematic    string `json:"schematic,omitempty" doc:"name or id of the schematic that receives the extensions and kernel arguments removed from the patch; a new name creates one"`
 }
 
 // ModernisedPatch is the result of ModernisePatch. It contains no secrets.

@@ -66,7 +66,7 @@ type RecipeUse struct {
 	Layer        *LayerRef      `json:"layer,omitempty" doc:"layer that gets the patches; absent: they are only shown"`
 	As           string         `json:"as,omitempty" doc:"name for its patches instead of the recipe's name, to use a recipe twice"`
 	DryRun       bool           `json:"dryRun,omitempty" doc:"only show what would change in the layer"`
-	Schematic    string         `json:"schematic,omitempty" doc:"name or id of the schematic that receives the recipe's extensions and kernel arguments"`
+	Schematic    string         `json:"schematic,omitempty" doc:"name or id of the schematic that receives the recipe's extensions and kernel arguments; a new name creates one"`
 }
 
 // RecipeResult is the result of ApplyRecipe. Secrets in its patches are redacted.

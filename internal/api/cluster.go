@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -26,7 +27,11 @@ func (a *api) showCluster(ctx context.Context, in *ByRef) (*body[client.Cluster]
 	if err != nil {
 		return nil, err
 	}
-	return a.clusterResponse(ctx, c)
+	out, err := a.clusterResponse(ctx, c)
+	if err == nil {
+		out.Body.Authorities = machineconfig.CAFingerprints(&c)
+	}
+	return out, err
 }
 
 func (a *api) clusterResponse(ctx context.Context, c fleet.Cluster) (*body[client.Cluster], error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
 func (p *program) clusterAccess() *cobra.Command {
@@ -62,7 +63,7 @@ func (p *program) accessInfo() *cobra.Command {
 		Use: "info FILE", Short: "Show the users, roles and expiry in a talosconfig or kubeconfig", Example: "  talos-manager cluster access info ~/.talos/config",
 		Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := readCredentialContexts(args[0])
+			all, err := p.readCredentialContexts(args[0])
 			if err != nil {
 				return err
 			}
@@ -83,12 +84,15 @@ func (p *program) accessInfo() *cobra.Command {
 	}
 }
 
-func readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
+func (p *program) readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, withFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
 	}
-	all, err := machineconfig.ParseIdentities(text)
+	all, err := machineconfig.ParseIdentities(incoming.Normalize(text))
+	if _, asItIs := machineconfig.ParseIdentities(text); err == nil && asItIs != nil {
+		p.notef("warning: talosctl and kubectl cannot read %s as it is: %v", file, asItIs)
+	}
 	return all, withFileName(file, err)
 }
 
@@ -101,7 +105,7 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 		Example: "  talos-manager cluster access renew prod ~/.talos/config", Args: expectArgs("CLUSTER", "FILE"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cluster, file := args[0], args[1]
-			all, err := readCredentialContexts(file)
+			all, err := p.readCredentialContexts(file)
 			if err != nil {
 				return err
 			}
@@ -109,10 +113,10 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if err != nil {
 				return withFileName(file, err)
 			}
-			kind := credentialKind{api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
+			kind := credentialKind{name: "talosconfig", api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
 			request := client.NewAccess{Opens: kind.api}
 			if current.API == fleet.KubernetesAPI {
-				kind.merge = mergeKubeconfig
+				kind.name, kind.merge = "kubeconfig", mergeKubeconfig
 			} else {
 				request.Endpoints, request.Nodes = current.Endpoints, current.Nodes
 			}
@@ -132,12 +136,11 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if !current.isAdmin() {
 				request.For, request.As, request.Lasts = cmp.Or(current.Name, request.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
 			}
-			text, err := kind.issue(ctx, c, cluster, request)
-			if err != nil {
+			if err := checkDestination(file, true); err != nil {
 				return err
 			}
 			kind.merge = keepingCurrentContext(kind.merge)
-			text, err = kind.mergeWithFile(file, text, known)
+			text, err := kind.issueAndMerge(ctx, c, cluster, request, file, known)
 			if fleet.KindOf(err) == fleet.Refused {
 				return fleet.Errorf(fleet.Refused, "%w", err).WithHint("if it is the same cluster, from before a CA rotation, add --force")
 			}

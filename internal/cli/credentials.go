@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
 // credentialKind describes a kind of cluster credentials: talosconfig or kubeconfig.
@@ -76,19 +79,20 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 		Example: fmt.Sprintf("  talos-manager cluster %s prod --merge\n  talos-manager cluster %s prod -f %s", kind.name, kind.name, kind.name), Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			switch {
-			case merge && file == "":
+			if merge && file == "" {
 				if file, err = prepareConfigPath(kind.envVar, kind.homePath...); err != nil {
 					return err
 				}
-			case file != "" && !force && !merge: // check before the manager records the credentials as issued
-				if err := checkNotExists(file); fleet.KindOf(err) == fleet.Refused {
-					return fleet.Errorf(fleet.Refused, "%w", err).WithHint("add the cluster to it with --merge, or replace the file with --force")
-				} else if err != nil {
-					return err
-				}
 			}
-			text, err := kind.issue(ctx, c, args[0], request)
+			if err := checkDestination(file, force || merge); err != nil {
+				return err
+			}
+			var text []byte
+			if merge && !isSpecialFile(file) {
+				text, err = kind.issueAndMerge(ctx, c, args[0], request, file, force)
+			} else {
+				text, err = kind.issue(ctx, c, args[0], request)
+			}
 			if err != nil {
 				return err
 			}
@@ -98,16 +102,6 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 			if file == "" {
 				_, err = p.out.Write(text)
 				return err
-			}
-			if merge && !isSpecialFile(file) {
-				v, err := c.Cluster(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				kind.merge = allowingRotatedCAs(kind.merge, v.FormerAuthorities)
-				if text, err = kind.mergeWithFile(file, text, force); err != nil {
-					return err
-				}
 			}
 			if err := savePrivateFile(file, text, force || merge); err != nil {
 				return err
@@ -155,19 +149,89 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 	return []byte(issued.Config), err
 }
 
+// issueAndMerge issues credentials, and returns the contents of file with them merged in. It writes nothing. Credentials cannot be
+// revoked and stay in the cluster's list, so it first checks that the file can take them.
+func (k credentialKind) issueAndMerge(ctx context.Context, c *client.Client, ref string, request client.NewAccess, file string, force bool) ([]byte, error) {
+	cluster, err := c.Cluster(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	existing, err := readMergeTarget(file)
+	if err == nil && existing != nil {
+		err = k.checkMergeable(existing, cluster, force)
+	}
+	if err != nil {
+		return nil, wrapMergeError(file, err)
+	}
+
+	text, err := k.issue(ctx, c, ref, request)
+	if err != nil {
+		return nil, err
+	}
+	k.merge = allowingRotatedCAs(k.merge, cluster.FormerAuthorities)
+	return k.mergeWithFile(file, text, force)
+}
+
 // mergeWithFile returns the contents of file with the credentials in text merged in. It writes nothing.
 func (k credentialKind) mergeWithFile(file string, text []byte, force bool) ([]byte, error) {
-	existing, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return text, nil
-	}
-	if err == nil {
+	existing, err := readMergeTarget(file)
+	if err == nil && existing != nil {
 		text, err = k.merge(existing, text, force)
 	}
+	return text, wrapMergeError(file, err)
+}
+
+// readMergeTarget returns nil for a file that is missing or empty.
+func readMergeTarget(file string) ([]byte, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(text)) == 0 {
+		return nil, nil
+	}
+	return incoming.Normalize(text), err
+}
+
+// checkMergeable returns the error that merging the credentials of a cluster into existing would end with.
+func (k credentialKind) checkMergeable(existing []byte, cluster client.Cluster, force bool) error {
+	if _, err := k.merge(existing, []byte("{}"), force); err != nil {
+		return fleet.Errorf(fleet.Invalid, "it is no %s: %w", k.name, cmp.Or(incoming.CheckSyntax(existing), err)).WithHint("name another file with -f, or correct this one")
+	}
+	if force || len(cluster.Authorities) == 0 { // an older manager does not name them
+		return nil
+	}
+	own := slices.Concat(cluster.Authorities, cluster.FormerAuthorities)
+	if cas, found := caFingerprints(existing)[cluster.Name]; found && !slices.ContainsFunc(cas, func(ca string) bool { return slices.Contains(own, ca) }) {
+		return nameConflictError(cluster.Name)
+	}
+	return nil
+}
+
+func wrapMergeError(file string, err error) error {
 	if err != nil && fleet.KindOf(err) == fleet.Internal {
 		err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name another file with -f")
 	}
-	return text, withFileName(file, err)
+	return withFileName(file, err)
+}
+
+// checkDestination returns an error if savePrivateFile would fail. It runs before the manager records credentials as issued.
+func checkDestination(file string, replace bool) error {
+	if file == "" || isSpecialFile(file) {
+		return nil
+	}
+	switch err := checkNotExists(file); {
+	case fleet.KindOf(err) == fleet.Refused && !replace:
+		return fleet.Errorf(fleet.Refused, "%w", err).WithHint("add the cluster to it with --merge, or replace the file with --force")
+	case fleet.KindOf(err) != fleet.Refused && err != nil:
+		return err
+	}
+
+	if real, err := filepath.EvalSymlinks(file); err == nil {
+		file = real
+	}
+	probe, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*")
+	if err != nil {
+		return wrapWriteError(fmt.Errorf("write %s: %w", file, cmp.Or(errors.Unwrap(err), err)))
+	}
+	return wrapWriteError(errors.Join(probe.Close(), os.Remove(probe.Name())))
 }
 
 // checkNotExists returns an error if writing file would overwrite something. Special files are allowed.

@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
 // DefaultCredentialTTL is the default lifetime of a talosconfig or kubeconfig, as in talosctl.
@@ -134,6 +135,9 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 	}
 	c, err := clientcmd.Load(text)
 	if err != nil || len(c.Contexts) == 0 {
+		if err := incoming.CheckSyntax(text); err != nil {
+			return nil, err
+		}
 		return nil, fleet.Errorf(fleet.Invalid, "it is neither a talosconfig nor a kubeconfig").WithHint("name the file that talosctl or kubectl uses")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {

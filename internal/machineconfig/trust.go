@@ -43,6 +43,16 @@ func loadTrustedCAs(cluster *fleet.Cluster) (t trustedCAs, err error) {
 	return t, nil
 }
 
+// CAFingerprints returns the fingerprints of the CAs in the talosconfigs and kubeconfigs of a cluster, or nil if its secrets
+// cannot be read.
+func CAFingerprints(cluster *fleet.Cluster) []string {
+	t, err := loadTrustedCAs(cluster)
+	if err != nil {
+		return nil
+	}
+	return append(fleet.CertificateFingerprints(caBundle(t.talos, t.talosExtra)), fleet.CertificateFingerprints(caBundle(t.kubernetes, t.kubernetesExtra))...)
+}
+
 func (t trustedCAs) isFormerCA(crt []byte) bool {
 	return slices.ContainsFunc(t.former, func(f []byte) bool { return bytes.Equal(normalizePEM(f), normalizePEM(crt)) })
 }

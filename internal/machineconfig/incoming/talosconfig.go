@@ -103,5 +103,8 @@ func NotTalosconfigError(raw []byte) error {
 			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", ft.description).WithHint(instead)
 		}
 	}
+	if err := CheckSyntax([]byte(text)); err != nil {
+		return err
+	}
 	return fleet.Errorf(fleet.Invalid, "it is no talosconfig, or holds no cluster").WithHint(instead)
 }

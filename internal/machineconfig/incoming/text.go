@@ -16,6 +16,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Normalize converts raw to UTF-8 with LF line endings and plain spaces, and blanks the prompts and fences that a terminal or
@@ -192,6 +194,18 @@ func parseDocuments(text string) (docs []*yaml.Node, err error) {
 			}
 		}
 	}
+}
+
+// CheckSyntax returns an error with the line at which text stops being YAML, or nil if it finds none.
+func CheckSyntax(text []byte) error {
+	_, err := parseDocuments(string(text))
+	e, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || e.Mark.Line == 0 {
+		return nil
+	}
+	reason, _, _ := strings.Cut(e.Message, " '") // the name of an anchor may be a part of a secret
+	return fleet.Errorf(fleet.Invalid, "line %d is no YAML: %s", e.Mark.Line, reason).
+		WithHint("look there and at the line before for a tab, a missing quote or text that was copied along")
 }
 
 // parseJSONStream returns nil if text is not JSON.
