@@ -83,7 +83,10 @@ func (p *program) reportError(ctx context.Context, err error) int {
 		return int(status)
 	}
 	all := unjoin(err)
-	for _, e := range all {
+	for i, e := range all {
+		if slices.ContainsFunc(all[:i], func(earlier error) bool { return earlier.Error() == e.Error() && hintOf(earlier) == hintOf(e) }) {
+			continue // a wrong flag fails for each of several servers
+		}
 		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(stripControlChars(e.Error())))
 		if hint := strings.TrimPrefix(hintOf(e)+p.suggestCommand(e), ": "); hint != "" {
 			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(hint))

@@ -43,6 +43,9 @@ Exit codes:
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		p.cmd = cmd
+		if err := translateUsualValues(cmd); err != nil {
+			return err
+		}
 		return p.parseOutputFormat()
 	}
 	flags := root.PersistentFlags()

@@ -4,6 +4,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // usualWordAnnotation is the key of a command's annotation that holds its usual word.
@@ -56,4 +59,16 @@ func completeUsualWords(parent *cobra.Command, args []string, prefix string) (al
 		}
 	}
 	return all, cobra.ShellCompDirectiveNoFileComp
+}
+
+// translateUsualValues handles flag values that people know from other tools. It replaces them with ours, or names what to use.
+func translateUsualValues(cmd *cobra.Command) error {
+	if role, err := cmd.Flags().GetString("role"); err == nil && cmd.Flags().Changed("role") {
+		must(cmd.Flags().Set("role", client.NormalizeRole(role)))
+	}
+	if mode, err := cmd.Flags().GetString("mode"); err == nil && mode == "interactive" {
+		return fleet.Errorf(fleet.Invalid, "there is no --mode interactive").
+			WithHint("change a node's machine config in your editor with %s; for a new cluster, talos-manager up asks for what it needs", fleet.Command("server edit", "SERVER"))
+	}
+	return nil
 }
