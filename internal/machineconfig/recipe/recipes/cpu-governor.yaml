@@ -6,7 +6,7 @@ description: |
   dedicated servers a good part of their performance.
 traps:
   - A kernel argument applies from the next install or upgrade on, not when the config is applied. An upgrade to the
-    same version is enough. See what is in force with talosctl read /proc/cmdline.
+    same version is enough. See what is in force with talos-manager node system NODE.
   - machine.install.extraKernelArgs, as older guides have it, is refused since Talos 1.12; there the argument belongs
     into the schematic, which works on every version.
   - With the drivers intel_pstate and amd_pstate in active mode only performance and powersave exist.
@@ -82,4 +82,4 @@ notes:
       Upgrade nodes that run already, to the version they have: kernel arguments change only then.
       {{- end }}
   - text: |
-      See what is in force: talosctl read /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor
+      See what is in force: talos-manager node read NODE /sys/devices/system/cpu/cpu0/cpufreq/scaling_governor

@@ -16,7 +16,7 @@ traps:
 parameters:
   - name: wwid
     type: string
-    help: WWID of the disk, as talosctl get disks shows it.
+    help: WWID of the disk, as talos-manager server show prints it.
     pattern: '[A-Za-z0-9._:-]+'
     write: write a WWID like eui.002538b321c5527c or naa.5002538f31234567
   - name: md_uuid

@@ -6,7 +6,7 @@ description: |
   Gives an extension service (Tailscale, cloudflared, nut-client and others) its environment and a config file. Use it once
   for each file.
 traps:
-  - The name is that of the service without ext-, as talosctl services shows it.
+  - The name is that of the service without ext-, as talos-manager node services shows it.
   - A service with depends configuration waits until this is there; without it, it does not start.
   - Nodes without the extension ignore it.
   - Everybody who can read the machine config can read the values.
@@ -58,4 +58,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See the service: talosctl service ext-{{ .service }}; talosctl logs ext-{{ .service }}
+      See the service: talos-manager node services NODE; talos-manager node logs NODE ext-{{ .service }}

@@ -65,4 +65,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See whether every peer is up: talosctl get kubespanpeerstatuses
+      See whether every peer is up: talos-manager node network NODE

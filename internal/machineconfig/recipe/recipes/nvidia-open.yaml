@@ -70,7 +70,7 @@ extensions:
 notes:
   - text: |
       Put the extensions into the schematic first and install or upgrade the servers with it; apply the patch then.
-      See both: talosctl get extensions; talosctl read /proc/driver/nvidia/version
+      See both: talos-manager node system NODE; talos-manager node read NODE /proc/driver/nvidia/version
   - text: |
       Make the runtime class, with kubectl apply -f:
       apiVersion: node.k8s.io/v1

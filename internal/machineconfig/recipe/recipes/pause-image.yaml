@@ -55,4 +55,4 @@ notes:
   - text: |
       {{ if since "1.14" }}containerd is restarted when the config is applied; pods keep their old image until they are made anew.
       {{- else }}Reboot the node to apply it.{{ end }}
-      See it: talosctl containers --kubernetes
+      See it: talos-manager node containers NODE

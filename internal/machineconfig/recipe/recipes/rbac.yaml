@@ -18,7 +18,7 @@ patches:
           rbac: true
 notes:
   - text: |
-      Make a talosconfig with fewer rights: talosctl config new --roles=os:reader reader
+      Make a talosconfig with fewer rights: talos-manager cluster talosconfig CLUSTER --role os:reader -f reader
   - since: "1.12"
     text: |
       Nothing to do on this Talos version: roles are always looked at.

@@ -7,7 +7,7 @@ description: |
 traps:
   - DHCP at Hetzner gives the address with its subnet (/25 to /27), whose other servers are then taken to be neighbours
     and cannot be reached. With /32 all goes through the gateway.
-  - A wrong address or gateway leaves the node without network. Try it with talosctl apply-config --mode=try on one node.
+  - A wrong address or gateway leaves the node without network. Try it with talos-manager server apply NODE --mode try.
   - Cloud servers get their addresses another way; limit the patch to dedicated servers (provider hetzner_robot).
   - It does not help a node that has no network before it has its config. For that put the network into META.
   - Interface names can change with the kernel. mac chooses the network card by what does not change.
@@ -114,4 +114,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See what is in force: talosctl get addresses; talosctl get routes
+      See what is in force: talos-manager node network NODE; for the routes, talosctl get routes

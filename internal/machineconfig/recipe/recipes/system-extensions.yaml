@@ -22,4 +22,4 @@ extensions:
       {{ end }}
 notes:
   - text: |
-      Put the extensions into the schematic, then install or upgrade the servers with it. See them: talosctl get extensions
+      Put the extensions into the schematic, then install or upgrade the servers with it. See them: talos-manager node system NODE

@@ -108,4 +108,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      Add the servers to the vSwitch before they boot with this. See the link: talosctl get links; talosctl get addresses
+      Add the servers to the vSwitch before they boot with this. See the link: talos-manager node network NODE
