@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
 const layersHelp = `Patches are kept in layers, and apply in this order: cluster, role, config, server; within a layer, from top to bottom.
@@ -82,17 +81,6 @@ func addNextInstallFlag(cmd *cobra.Command, on *bool) {
 
 func addModerniseFlag(cmd *cobra.Command, on *bool) {
 	cmd.Flags().BoolVar(on, "modernise", false, "rewrite patches of older guides for the Talos version that they are used with")
-}
-
-// printSchematicParts reports the settings that modernise removed from patches because they belong in the schematic.
-func (p *program) printSchematicParts(contents client.ConfigContents) {
-	for _, patch := range contents.Patches {
-		for line := range strings.Lines(patch.Text) {
-			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.SchematicCommentPrefix); ok {
-				p.notef("patch %s: %s belongs in the schematic: talos-manager schematic create --help", patch.Name, stripControlChars(part))
-			}
-		}
-	}
 }
 
 // showLayer prints a layer, or its draft if it has one. If err is not nil, it returns err instead.

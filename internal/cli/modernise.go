@@ -149,13 +149,8 @@ func (p *program) printModerniseReport(file, version string, result *modernise.R
 	for _, n := range result.Notes {
 		p.notef("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
 	}
-	for _, e := range result.Schematic.Extensions {
-		p.notef("into the schematic: extension %s", e)
-	}
+	p.printSchematicNeeds(schematicNeeds{result.Schematic.Extensions, result.Schematic.KernelArguments, version})
 
-	for _, a := range result.Schematic.KernelArguments {
-		p.notef("into the schematic: kernel argument %s", a)
-	}
 	switch result.Proof.Verdict {
 	case modernise.Equal:
 		p.notef("proven: nodes do the same with it")

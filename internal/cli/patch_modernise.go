@@ -30,7 +30,7 @@ draft, and publish it after the upgrade.`
 	f := cmd.Flags()
 	f.StringVar(&request.TalosVersion, "talos-version", "", "Talos version to update the patch for; the default is the version of the clusters that use the layer")
 	f.BoolVar(&request.All, "all", false, "also update deprecated fields that the version still accepts")
-	f.StringVar(&request.Schematic, "schematic", "", "schematic that gets the parts that now belong in a schematic")
+	f.StringVar(&request.Schematic, "schematic", "", "schematic that gets the parts that now belong in a schematic; a new name creates it")
 	save, dryRun = addDraftFlags(cmd)
 	p.completeFlag(cmd, "schematic", schematicNames)
 
@@ -59,7 +59,7 @@ func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRe
 	if err := p.showPlan(result.Plan, result.Saved); err != nil {
 		return err
 	}
-	p.printSchematicAdditions(result.Extensions, result.KernelArgs, result.Schematics, result.Schematic)
+	p.printSchematicAdditions(schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}, l, result.Schematics, result.Schematic)
 
 	if result.Saved && len(result.Patches) == 0 {
 		p.notef("nothing is left of the patch: it is removed")

@@ -138,6 +138,11 @@ func formatRecipeExample(r recipe.Recipe) string {
 	for _, name := range slices.Sorted(maps.Keys(r.Example)) {
 		out += fmt.Sprintf(" --set '%s=%s'", name, formatSetValue(r.Example[name]))
 	}
+	for _, x := range r.Parameters {
+		if x.Type == recipe.TypeCertificates && r.Example[x.Name] == nil { // too long for an example
+			out += " --set " + x.Name + "=@ca.pem"
+		}
+	}
 	return out
 }
 
@@ -171,7 +176,8 @@ func (p *program) recipeApply() *cobra.Command {
 to the schematic and what else to do. --layer saves the patches in a layer of the manager and replaces those of an earlier
 use. The Talos version then comes from the clusters that use the layer.`,
 		Example: "  talos-manager recipe apply kubespan --talos-version v1.13.9 --set mtu=1320\n" +
-			"  talos-manager recipe apply registry-auth --layer cluster/prod --set registry=registry.example.com --set username=ci --set password=@password",
+			"  talos-manager recipe apply registry-auth --layer cluster/prod --set registry=registry.example.com --set username=ci --set password=@password\n" +
+			"  talos-manager recipe apply nvidia-open --layer server/gpu-1 --schematic gpu",
 		Args: expectArgs("RECIPE"), ValidArgsFunction: completeRecipes,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			params, err := p.parseSetFlags(set)
@@ -189,7 +195,7 @@ use. The Talos version then comes from the clusters that use the layer.`,
 			if err != nil {
 				return err
 			}
-			return p.showRecipe(result, directory, force)
+			return p.showRecipe(result, version, directory, force)
 		},
 	}
 	f := cmd.Flags()
@@ -223,7 +229,7 @@ func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 	return params, nil
 }
 
-func (p *program) showRecipe(result recipe.Result, directory string, force bool) error {
+func (p *program) showRecipe(result recipe.Result, version, directory string, force bool) error {
 	switch {
 	case directory != "":
 		for _, patch := range result.Patches {
@@ -246,13 +252,7 @@ func (p *program) showRecipe(result recipe.Result, directory string, force bool)
 	if len(result.Patches) == 0 {
 		p.notef("no patch is needed")
 	}
-	for _, e := range result.Schematic.Extensions {
-		p.notef("into the schematic: extension %s", e)
-	}
-
-	for _, a := range result.Schematic.KernelArgs {
-		p.notef("into the schematic: kernel argument %s", a)
-	}
+	p.printSchematicNeeds(schematicNeeds{result.Schematic.Extensions, result.Schematic.KernelArgs, version})
 	for _, note := range result.Notes {
 		p.notef("\n%s", strings.TrimSpace(note))
 	}

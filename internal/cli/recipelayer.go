@@ -25,7 +25,7 @@ func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
 	f := cmd.Flags()
 	f.StringVar(&o.layer, "layer", "", "put the patches into this layer: config/NAME, cluster/NAME, role/CLUSTER/worker, server/NAME")
 	f.StringVar(&o.patchName, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
-	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments")
+	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments; a new name creates it")
 	o.saveOpts, o.dryRun = addDraftFlags(cmd)
 	p.markServerFlag(cmd, "layer", layerOwner)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -85,34 +85,12 @@ func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef
 		}
 	}
 
-	p.printSchematicAdditions(result.Extensions, result.KernelArgs, result.Schematics, result.Schematic)
+	p.printSchematicAdditions(schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}, l, result.Schematics, result.Schematic)
 	for _, note := range result.Notes {
 		p.notef("\n%s", strings.TrimSpace(note))
 	}
 	p.printSaveResult(result.Layer, l, draft)
 	return nil
-}
-
-// printSchematicAdditions lists the extensions and kernel arguments that belong in a schematic, and names that schematic.
-func (p *program) printSchematicAdditions(extensions, arguments, schematics []string, added *client.Ref) {
-	if len(extensions)+len(arguments) == 0 {
-		return
-	}
-	where := "the schematic"
-	switch {
-	case added != nil:
-		where = "schematic " + added.Name + ", added now"
-	case slices.Equal(schematics, []string{""}):
-		where = "a schematic (these servers have none)"
-	case len(schematics) > 0:
-		where = "schematic " + strings.Join(schematics, " and ")
-	}
-	for _, e := range extensions {
-		p.notef("into %s: extension %s", where, e)
-	}
-	for _, a := range arguments {
-		p.notef("into %s: kernel argument %s", where, a)
-	}
 }
 
 func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, draft bool) {

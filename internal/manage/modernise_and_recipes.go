@@ -38,7 +38,7 @@ func (m *Manager) Modernise(ctx context.Context, actor string, ref patches.Layer
 	if err != nil || opts.DryRun || out.Prepared == nil {
 		return out, err
 	}
-	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, opts.Schematic)
+	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, opts.Schematic, out.TalosVersion)
 	return out, err
 }
 
@@ -66,21 +66,17 @@ func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.Lay
 	if err != nil || use.DryRun {
 		return out, err
 	}
-	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, use.Schematic)
+	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, use.Schematic, out.TalosVersion)
 	return out, err
 }
 
 // saveLayerAndSchematic adds the edit's extensions and kernel arguments to the schematic, then saves the layer.
-func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *patches.PreparedEdit, save patches.SaveOptions, schematic string) (out SaveResult, err error) {
+func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *patches.PreparedEdit, save patches.SaveOptions, schematic, talosVersion string) (out SaveResult, err error) {
 	if schematic != "" && (len(p.SchematicParts.Extensions) > 0 || len(p.SchematicParts.KernelArgs) > 0) {
 		if err := m.CheckPrepared(ctx, p, save); err != nil {
 			return out, err
 		}
-		old, err := m.Store.Schematic(ctx, schematic)
-		if err != nil {
-			return out, err
-		}
-		s, err := m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &p.SchematicParts, BaseID: m.factoryID(old.YAML)})
+		s, err := m.addToSchematic(ctx, actor, schematic, talosVersion, p.SchematicParts)
 		if err != nil {
 			return out, err
 		}
@@ -93,4 +89,16 @@ func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *pa
 	}
 	out.Saved = err == nil
 	return out, err
+}
+
+// addToSchematic adds parts to a schematic. If there is none of that name, it creates one for the Talos version.
+func (m *Manager) addToSchematic(ctx context.Context, actor, ref, talosVersion string, parts fleet.Customization) (fleet.Schematic, error) {
+	old, err := m.Store.Schematic(ctx, ref)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return m.CreateSchematic(ctx, actor, SchematicEdit{Name: ref, Parts: &parts, TalosVersion: talosVersion})
+	}
+	if err != nil {
+		return old, err
+	}
+	return m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &parts, BaseID: m.factoryID(old.YAML)})
 }
