@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 func (p *program) extensionCommand() *cobra.Command {
@@ -83,6 +84,7 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 		Example: "  talos-manager extension lint hello-world --talos-version v1.13.9", Args: expectArgs("DIR"),
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		o.Talos = machineconfig.TalosRelease(o.Talos)
 		e, problems, err := extension.Lint(args[0], o)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				return err
 			}
 			if kubernetes != "" {
-				kubernetes = machineconfig.ReleaseTag(kubernetes)
+				kubernetes = machineconfig.KubernetesRelease(kubernetes)
 				if err := machineconfig.CheckVersions(version, kubernetes); err != nil {
 					return err
 				}

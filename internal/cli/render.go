@@ -45,8 +45,8 @@ line.`,
 			if kind, id, _ := strings.Cut(in.EphemeralDisk, ":"); in.EphemeralDisk != "" && (kind != "wwid" && kind != "uuid" || id == "") {
 				return &usageError{text: fmt.Sprintf("--ephemeral-disk: %q names no disk", in.EphemeralDisk), hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
 			}
-			in.TalosVersion = machineconfig.NormalizeVersion(in.TalosVersion)
-			in.KubernetesVersion = cmp.Or(machineconfig.NormalizeVersion(in.KubernetesVersion), machineconfig.DefaultKubernetesFor(in.TalosVersion))
+			in.TalosVersion = machineconfig.TalosRelease(in.TalosVersion)
+			in.KubernetesVersion = cmp.Or(machineconfig.KubernetesRelease(in.KubernetesVersion), machineconfig.DefaultKubernetesFor(in.TalosVersion))
 			if in.InstallImage == "" {
 				in.InstallImage = machineconfig.InstallImage(in.TalosVersion)
 			}
@@ -65,7 +65,7 @@ line.`,
 				}
 			}
 			if modern {
-				in.Patches = modernisePatches(in, func(patch, part string) { p.notef("%s: %s belongs in the schematic", patch, part) })
+				in.Patches = p.moderniseAndReport(in)
 			}
 			return suggestModernise(in, p.writeRenderedConfig(in, output, explain, redact))
 		},
@@ -93,6 +93,17 @@ line.`,
 	completeFlagValues(cmd, "role", "controlplane", "worker")
 
 	return cmd
+}
+
+// moderniseAndReport is like modernisePatches, and prints what belongs in the schematic.
+func (p *program) moderniseAndReport(in machineconfig.Input) []machineconfig.Patch {
+	var needs schematicNeeds
+	patches := modernisePatches(in, func(patch, part string) {
+		p.notef("%s: %s belongs in the schematic", patch, part)
+		needs.add(part)
+	})
+	p.suggestNewSchematic(needs)
+	return patches
 }
 
 // modernisePatches rewrites each patch for the Talos version if an equivalent form exists. It calls onSchematicPart for each

@@ -53,7 +53,7 @@ func Generate(o GenerateOptions) (Files, error) {
 		return Files{}, err
 	}
 
-	o.KubernetesVersion = cmp.Or(o.KubernetesVersion, DefaultKubernetesFor(version))
+	o.KubernetesVersion = cmp.Or(KubernetesRelease(o.KubernetesVersion), DefaultKubernetesFor(version))
 	if err := checkVersionFormats(version, o.KubernetesVersion); err != nil {
 		return Files{}, err
 	}
@@ -279,10 +279,7 @@ func DefaultKubernetesVersions() []string {
 // because ghcr.io/siderolabs/installer is no longer published.
 func InstallImage(talosVersion string) string {
 	c, err := parseContract(talosVersion)
-	tag := "v" + strings.TrimPrefix(talosVersion, "v")
-	if strings.Count(tag, ".") < 2 {
-		tag += ".0"
-	}
+	tag := TalosRelease(talosVersion)
 	if err == nil && !c.UnattendedInstallConfig() {
 		return "ghcr.io/siderolabs/installer:" + tag
 	}

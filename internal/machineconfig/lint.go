@@ -39,7 +39,7 @@ func LintWithKubernetes(text []byte, talosVersion, kubernetesVersion string, all
 		return mergeFindings(found, lintCompleteConfig(text, talosVersion))
 	}
 
-	kubernetesVersion = cmp.Or(kubernetesVersion, DefaultKubernetesFor(talosVersion))
+	kubernetesVersion = cmp.Or(KubernetesRelease(kubernetesVersion), DefaultKubernetesFor(talosVersion))
 	alone := lintPatches(talosVersion, kubernetesVersion, Patch{Text: string(text)})
 	if len(alone) == 0 || len(allPatches) == 0 {
 		return mergeFindings(found, alone)

@@ -85,16 +85,10 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 // talosVersion returns current if it meets the wanted version, which may be a minor version or empty. Otherwise it returns the
 // newest release that does. If least is set, later versions meet it, too.
 func (a *applier) talosVersion(ctx context.Context, wanted, current string, least bool) string {
-	tag := machineconfig.ReleaseTag(wanted)
-	if meetsVersion(current, wanted) || least && machineconfig.IsOlder(tag, current) {
+	if meetsVersion(current, wanted) || least && machineconfig.IsOlder(wanted, current) {
 		return current
 	}
-	if isMinorVersion(wanted) {
-		if newest, err := a.m.Factory.LatestRelease(ctx, strings.TrimSuffix(tag, "0")+"999"); err == nil && sameMinor(newest, tag) {
-			return newest
-		}
-	}
-	return tag
+	return a.m.Renderer.TalosRelease(ctx, wanted)
 }
 
 // kubernetesVersion is like talosVersion. For a minor version, it takes the release that Talos ships.
@@ -102,19 +96,12 @@ func kubernetesVersion(wanted, current string) string {
 	if meetsVersion(current, wanted) {
 		return current
 	}
-	for _, v := range machineconfig.DefaultKubernetesVersions() {
-		if meetsVersion(v, wanted) {
-			return v
-		}
-	}
-	return machineconfig.ReleaseTag(wanted)
+	return machineconfig.KubernetesRelease(wanted)
 }
-
-func isMinorVersion(v string) bool { return strings.Count(v, ".") == 1 }
 
 func meetsVersion(version, wanted string) bool {
 	tag := machineconfig.ReleaseTag(wanted)
-	return wanted == "" || version == tag || isMinorVersion(wanted) && sameMinor(version, tag)
+	return wanted == "" || version == tag || machineconfig.IsMinor(wanted) && sameMinor(version, tag)
 }
 
 // sameMinor reports whether two full versions differ only after their second dot.

@@ -18,6 +18,9 @@ import (
 // For a running cluster, new versions become the wanted versions: an upgrade applies them, and later installs use the wanted
 // Talos.
 func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
+	if change, err = m.resolveVersions(ctx, ref, change); err != nil {
+		return c, err
+	}
 	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
@@ -54,6 +57,9 @@ func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change c
 	}
 	c, err := records.FindCluster(ref)
 	if err != nil {
+		return nil, err
+	}
+	if change, err = m.resolveVersions(ctx, c.ID, change); err != nil {
 		return nil, err
 	}
 	c, err = applyClusterChange(records, c, change)

@@ -35,8 +35,8 @@ func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrap
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)
 	}
-	c.TalosVersion = machineconfig.ReleaseTag(n.TalosVersion)
-	c.KubernetesVersion = machineconfig.ReleaseTag(cmp.Or(n.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion)))
+	c.TalosVersion = m.talosRelease(ctx, n.TalosVersion)
+	c.KubernetesVersion = machineconfig.KubernetesRelease(cmp.Or(n.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion)))
 	if err := checkCluster(c); err != nil {
 		return c, err
 	}
@@ -69,6 +69,11 @@ func (m *Manager) generateSecrets(talosVersion string) ([]byte, error) {
 // DefaultTalos returns the Talos version for a new cluster. If the settings name a disk image, that is the image's version,
 // since it can install no other. Otherwise it is the newest known version.
 func (m *Manager) DefaultTalos(ctx context.Context) string {
+	return cmp.Or(m.imageTalos(ctx), machineconfig.NewestTalos())
+}
+
+// imageTalos returns the Talos version of the disk image that the settings name, or "".
+func (m *Manager) imageTalos(ctx context.Context) string {
 	for _, arch := range []fleet.Architecture{fleet.AMD64, fleet.ARM64} {
 		if m.Images[arch] == "" {
 			continue
@@ -77,7 +82,7 @@ func (m *Manager) DefaultTalos(ctx context.Context) string {
 			return version
 		}
 	}
-	return machineconfig.NewestTalos()
+	return ""
 }
 
 func checkCluster(c fleet.Cluster) error {

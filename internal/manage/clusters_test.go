@@ -28,12 +28,12 @@ func TestVersionsAreStoredWithALeadingV(t *testing.T) {
 	}
 	base.KubernetesVersion = "1.35"
 	ok(l.SaveConfig(ctx, "test", base))(t)
-	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.35.0") {
-		t.Error("a minor is not the first release of that name")
+	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.35.4") {
+		t.Error("a minor is not its newest release")
 	}
 
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
-	for typed, want := range map[string]string{"1.14.1": "v1.14.1", "v1.14": "v1.14.0", "1.13.9": ""} {
+	for typed, want := range map[string]string{"1.14.1": "v1.14.1", "v1.14": "v1.14.1", "1.13.9": ""} {
 		if c = ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{TalosVersion: &typed}))(t); c.WantedTalos != want {
 			t.Errorf("%s is wanted as %q", typed, c.WantedTalos)
 		}

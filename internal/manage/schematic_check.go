@@ -26,7 +26,7 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 		return nil, err
 	}
 
-	versions := []string{version}
+	versions := []string{m.Renderer.TalosRelease(ctx, version)}
 	if version == "" {
 		if versions, err = m.talosVersionsUsing(ctx, s.ID); err != nil {
 			return nil, err

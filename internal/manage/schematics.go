@@ -142,7 +142,7 @@ func (m *Manager) buildSchematicYAML(ctx context.Context, s fleet.Schematic, edi
 		return "", err
 	}
 
-	versions := []string{edit.TalosVersion}
+	versions := []string{m.Renderer.TalosRelease(ctx, edit.TalosVersion)}
 	if edit.TalosVersion == "" {
 		var err error
 		if versions, err = m.talosVersionsUsing(ctx, s.ID); err != nil {
@@ -269,10 +269,7 @@ func (m *Manager) versionOrNewest(ctx context.Context, version string) string {
 	if version == "" {
 		return m.Renderer.NewestTalos(ctx)
 	}
-	if version[0] >= '0' && version[0] <= '9' {
-		return "v" + version
-	}
-	return version
+	return m.Renderer.TalosRelease(ctx, version)
 }
 
 func anyContainsFold(search string, texts ...string) bool {

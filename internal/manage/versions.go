@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
@@ -54,6 +55,40 @@ func (m *Manager) ListVersions(ctx context.Context) VersionChoices {
 		}
 	}
 	return choices
+}
+
+// talosRelease returns the release that a version means for a new cluster. For a minor version that is its newest, unless the
+// settings name a disk image of this minor: they can install no other.
+func (m *Manager) talosRelease(ctx context.Context, version string) string {
+	if machineconfig.IsMinor(version) {
+		if image := m.imageTalos(ctx); meetsVersion(image, version) {
+			return image
+		}
+	}
+	return m.Renderer.TalosRelease(ctx, version)
+}
+
+// resolveVersions replaces the minor versions in a change of a cluster by their newest releases. It may call the image factory.
+func (m *Manager) resolveVersions(ctx context.Context, ref string, change client.ClusterChange) (client.ClusterChange, error) {
+	if change.TalosVersion == nil && change.KubernetesVersion == nil {
+		return change, nil
+	}
+	c, err := m.Store.Cluster(ctx, ref)
+	if err != nil {
+		return change, err
+	}
+
+	switch v := change.TalosVersion; {
+	case v == nil:
+	case c.BootstrappedAt.IsZero():
+		change.TalosVersion = new(m.talosRelease(ctx, *v))
+	default:
+		change.TalosVersion = new(m.Renderer.TalosRelease(ctx, *v, c.TalosVersion, c.WantedTalos))
+	}
+	if v := change.KubernetesVersion; v != nil {
+		change.KubernetesVersion = new(machineconfig.KubernetesRelease(*v, c.KubernetesVersion, c.NextKubernetes()))
+	}
+	return change, nil
 }
 
 func (c *failureCache) recent(now time.Time) string {

@@ -34,6 +34,9 @@ func (r *Runner) loadNewRequest(ctx context.Context, kind, ref string, options [
 			return def, req, err
 		}
 	}
+	if req.Options, err = r.resolveVersions(ctx, req); err != nil {
+		return def, req, err
+	}
 	req.Options, err = r.resolveControlPlanes(ctx, req)
 	return def, req, err
 }

@@ -61,6 +61,7 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 	if l.Cluster, err = snap.FindCluster(cluster); err != nil {
 		return l, err
 	}
+	talosVersion = ls.Renderer.TalosRelease(ctx, talosVersion, l.Cluster.TalosVersion, l.Cluster.WantedTalos)
 	l.From, l.To = l.Cluster.TalosVersion, talosVersion
 	t := ls.newTrial(snap, "Talos "+talosVersion)
 	upgraded := l.Cluster

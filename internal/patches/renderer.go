@@ -107,6 +107,17 @@ func (r *Renderer) NewestTalos(ctx context.Context) string {
 	return version
 }
 
+// TalosRelease returns the newest release of a minor version such as v1.12, among those that the image factory builds and those
+// that are in use. If the factory lists none, it goes by what this program knows. Any other version is only normalized.
+func (r *Renderer) TalosRelease(ctx context.Context, version string, inUse ...string) string {
+	if machineconfig.IsMinor(version) {
+		if releases, err := r.Factory.Releases(ctx, version, version); err == nil && len(releases) > 0 {
+			return machineconfig.NewestRelease(version, append(releases, inUse...)...)
+		}
+	}
+	return machineconfig.TalosRelease(version, inUse...)
+}
+
 func (r *Renderer) render(ctx context.Context, in machineconfig.Input) ([]byte, error) {
 	return r.Cache.RenderContext(ctx, in)
 }
@@ -284,7 +295,7 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 
 	// A running cluster's version wins. A node with another version could not join it, or would break it.
 	if v := cfg.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
-		in.KubernetesVersion = machineconfig.ReleaseTag(v)
+		in.KubernetesVersion = machineconfig.KubernetesRelease(v)
 	}
 	custom := []map[string]string{snap.defaultVariables}
 	for _, l := range snap.layersOf(cfg, s) {

@@ -1,6 +1,9 @@
 package schema
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // V1Alpha1 is the pseudo-kind of the document with machine: and cluster:.
 const V1Alpha1 = "v1alpha1"
@@ -31,6 +34,9 @@ func Versions() []string {
 	}
 	return out
 }
+
+// Releases returns the Talos releases that the table knows, oldest first.
+func Releases() []string { return slices.Clone(loadTable().releases) }
 
 // Kinds returns the document kinds of a Talos version: V1Alpha1 first, then by name.
 func Kinds(version string) []Info {

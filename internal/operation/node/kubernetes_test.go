@@ -288,7 +288,7 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 		}
 		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
 		operationtest.WantError(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
-		operationtest.WantError(t, "no release", start(`{"to": "1.37"}`), "is not a Kubernetes release", "--to v1.")
+		operationtest.WantError(t, "no release", start(`{"to": "1"}`), "is not a Kubernetes release", "--to v1.")
 
 		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
 		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")

@@ -190,7 +190,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 func normalizeRelease(version, flag string) (string, error) {
 	version = "v" + strings.TrimPrefix(version, "v")
 	if strings.Count(version, ".") < 2 {
-		return "", fleet.Errorf(fleet.Invalid, "%s is not a Talos release", version).WithHint("write the full version: %s %s", flag, machineconfig.NewestTalos())
+		return "", fleet.Errorf(fleet.Invalid, "%s is not a Talos release", version).WithHint("write the full version, which an image of your own must contain: %s %s, for example", flag, machineconfig.TalosRelease(version))
 	}
 	return version, nil
 }
