@@ -19,7 +19,7 @@ import (
 // These scripts change machines and images without the manager's knowledge.
 func TestScriptsWithMachines(t *testing.T) {
 	all := commands()
-	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": cmdSwapAddresses, "image": cmdSetImage, "left": cmdAddUnconfiguredMachine})
+	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": cmdSwapAddresses, "image": cmdSetImage, "left": cmdAddUnconfiguredMachine, "board": cmdSwapBoard})
 	testscript.Run(t, testscript.Params{Dir: "testdata/machines", RequireExplicitExec: true, Setup: setup, Cmds: all})
 }
 
@@ -30,6 +30,14 @@ func cmdSwapAddresses(ts *testscript.TestScript, _ bool, args []string) {
 	sim.Cloud.SwapAddresses(both[0], both[1])
 	both[0].PowerOn()
 	both[1].PowerOn()
+}
+
+// cmdSwapBoard implements "board MACHINE UUID", which gives a machine another mainboard.
+func cmdSwapBoard(ts *testscript.TestScript, _ bool, args []string) {
+	machines := ts.Value("sim").(*simulator.Simulator).World.Machines()
+	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
+	m.SwapBoard(args[1])
+	m.PowerOn()
 }
 
 // cmdSetImage implements "image VERSION", which sets the manager's TALOS_AMD64_IMAGE_URL.
