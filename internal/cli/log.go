@@ -69,7 +69,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&f.Nodes, "node", "n", nil, "only lines of these servers, separated by commas")
+	fs.StringSliceVar(&f.Nodes, "node", nil, "only lines of these servers, separated by commas")
 	fs.StringSliceVar(&f.Services, "service", nil, "only lines of these services: kubelet, etcd, kernel, …")
 	fs.StringVar(&since, "since", "", "only after this: 10m, 1h, 2d ago, or a time like '2027-01-31 13:00:00'")
 	fs.StringVar(&until, "until", "", "only before this, written the same way")

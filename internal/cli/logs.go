@@ -22,13 +22,21 @@ needs the store. As in talosctl, -n may name the nodes instead.`
   talos-manager logs worker-1 --since 1h
   talos-manager logs worker-1 kubelet --tail 20
   talos-manager logs etcd -n control-plane-1,control-plane-2`
-	cmd.Args, cmd.ValidArgsFunction = expectArgs("[NODE]", "[SERVICE]"), p.completeAfter(serverNames, serviceNames(""))
+	cmd.Args = expectArgs("[NODE]", "[SERVICE]")
 	flags := cmd.Flags()
 	addFlagAlias(flags, "tail", "limit")
+	flags.VarP(&flagAlias{flags.Lookup("node").Value, flags, "node"}, "nodes", "n", "the same as --node")
+	p.completeFlag(cmd, "nodes", serverNames)
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if nodes, _ := flags.GetStringSlice("node"); len(nodes) > 0 && len(args) == 0 {
+			args = nodes[:1]
+		}
+		return p.completeAfter(serverNames, serviceNames(""))(cmd, args, word)
+	}
 
 	search := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		isFiltered := slices.ContainsFunc(p.givenFilters(), func(flag string) bool { return flag != "--node" && flag != "--follow" })
+		isFiltered := slices.ContainsFunc(p.givenFilters(), func(flag string) bool { return !slices.Contains([]string{"--node", "--nodes", "--follow"}, flag) })
 		meanings := []string{"node", "service"}
 		if len(args) == 1 && flags.Changed("node") {
 			meanings = meanings[1:]

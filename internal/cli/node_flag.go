@@ -11,7 +11,10 @@ func (p *program) addNodesFlag(cmd *cobra.Command) {
 	nodes := cmd.Flags().StringSliceP("nodes", "n", nil, "names or addresses of nodes, with commas between, in place of the argument NODE")
 	p.completeFlag(cmd, "nodes", serverNames)
 
-	checkArgs, run := cmd.Args, cmd.RunE
+	checkArgs, run, complete := cmd.Args, cmd.RunE, cmd.ValidArgsFunction
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return complete(cmd, slices.Concat(slices.Compact(*nodes), args), word) // cobra parses flags twice for a completion
+	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error { return checkArgs(cmd, slices.Concat(*nodes, args)) }
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return run(cmd, slices.Concat(*nodes, args)) }
 }
