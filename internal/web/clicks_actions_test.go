@@ -24,16 +24,17 @@ func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
 	b.WaitForText("Left out: it is not ticked", "Upgrade 3 nodes")
 
 	for _, job := range []struct {
-		verb         verb.Verb
-		link, button string
+		verb               verb.Verb
+		link, read, button string
 	}{
-		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Upgrade Kubernetes of prod"},
-		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Upgrade 4 nodes"},
-		{verb.Reboot, `a.square[title^="worker-1"]`, "Reboot worker-1"},
+		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Checked just now", "Upgrade Kubernetes of prod"},
+		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Checked just now", "Upgrade 4 nodes"},
+		{verb.Reboot, `a.square[title^="worker-1"]`, "Reboot worker-1", "Reboot worker-1"},
 	} {
 		b.Navigate("/")
 		before := b.Clicks()
 		b.Click(job.link)
+		b.WaitForText(job.read) // the dry run moves the button, and a click on its old place would untick a node
 		b.ClickText(job.button)
 		b.WaitUntil("it lands on the run", `location.pathname.startsWith("/operations/")`)
 		if clicks := b.Clicks() - before; clicks != 2 || l.startedOptions(t, job.verb)["yes"] != true {
