@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the chart renderer for tests to bin/helm of the repository. Takes some 100 seconds of a processor the first time.
+# Builds the chart renderer for tests to bin/helm of the repository. Takes some 10 seconds once the program is compiled.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=scripts/parts.sh
@@ -7,5 +7,5 @@ here=$(cd "$(dirname "$0")" && pwd)
 
 cd "$here"
 use_cached "$here/../../bin/helm" build.sh main.go go.mod go.sum && exit 0
-CGO_ENABLED=0 go build -trimpath -o "$out/helm" .
+CGO_ENABLED=0 go build -trimpath -o "$out/helm" -ldflags '-s -w' .
 cache_output
