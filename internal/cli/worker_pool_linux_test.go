@@ -45,8 +45,8 @@ var startWorkerPool = sync.OnceValues(func() (*workerPool, error) {
 		return nil, err
 	}
 	k := &workerPool{dir: dir}
-	build := exec.Command("go", "build", "-o", filepath.Join(dir, "talos-manager"), "testdata/kept/main.go")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(dir, "talos-manager"), "testdata/kept/main.go")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
 	}
