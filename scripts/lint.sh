@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 packages=("${@:-./...}")
 bin=$PWD/bin
 mkdir -p "$bin"
-(cd tools/lint && go build -o "$bin/staticcheck" honnef.co/go/tools/cmd/staticcheck && go build -o "$bin/gofumpt" mvdan.cc/gofumpt)
+(cd tools/lint && go build -ldflags '-s -w' -o "$bin/" tool)
 
 # shellcheck source=scripts/quick.sh
 . scripts/quick.sh

@@ -13,7 +13,7 @@ rm -rf "$dist"
 mkdir -p "$dist"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-(cd tools/release && GOOS='' GOARCH='' go build -o "$work/sbom" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod)
+(cd tools/release && GOOS='' GOARCH='' go build -ldflags '-s -w' -o "$work/sbom" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod)
 
 number=$(bash scripts/debian-version.sh "$version")
 

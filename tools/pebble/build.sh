@@ -7,5 +7,5 @@ here=$(cd "$(dirname "$0")" && pwd)
 
 cd "$here"
 use_cached "$here/../../bin/pebble" build.sh go.mod go.sum && exit 0
-CGO_ENABLED=0 go build -trimpath -o "$out/" github.com/letsencrypt/pebble/v2/cmd/pebble github.com/letsencrypt/pebble/v2/cmd/pebble-challtestsrv
+CGO_ENABLED=0 go build -trimpath -o "$out/" -ldflags '-s -w' github.com/letsencrypt/pebble/v2/cmd/pebble github.com/letsencrypt/pebble/v2/cmd/pebble-challtestsrv
 cache_output
