@@ -5,8 +5,10 @@ cd "$(dirname "$0")/.."
 
 # shellcheck source=scripts/quick.sh
 . scripts/quick.sh
-# The compiler, the linters and the tests need a seventh less processor time if they collect garbage less often.
+# The linters and the tests need a seventh less processor time if they collect garbage less often.
 export GOGC=400 GOMEMLIMIT=3GiB
+# Most runs of the compiler, the linker and vet end before they need to collect any.
+export GOFLAGS="$GOFLAGS '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'"
 
 # Databases and disks of tests are in memory if there is room.
 if [ -w /dev/shm ] && ! grep -q " /dev/shm .*noexec" /proc/mounts && [ "$(df --output=avail -BG /dev/shm | tail -n 1 | tr -dc 0-9)" -ge 8 ]; then
