@@ -128,7 +128,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expectReadyNodes("cp-1", "worker-1")
 	u.expect("talos-manager server rescue worker-1 --wait --yes", 0)
 	u.reply("Install Talos on 1 server?", "y", "Serial number", "y", "Serial number", "")
-	u.expect("talos-manager up --servers worker-1", 6, "Talos of node worker-1 in cluster first", "has deleted nothing")
+	u.expect("talos-manager up --servers worker-1", 11, "Talos of node worker-1 in cluster first", "has deleted nothing")
 }
 
 func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
@@ -231,10 +231,10 @@ func TestUpAsksForDisksAndNeverWipesOnYes(t *testing.T) {
 		t.Fatal("a server restarted after the answer no")
 	}
 
-	u.expect("talos-manager up --servers all --yes --answer smallest </dev/null", 6, "--answer db.hel.example.com="+serial)
+	u.expect("talos-manager up --servers all --yes --answer smallest </dev/null", 11, "--answer db.hel.example.com="+serial)
 	u.reply("Disk of db.hel", "2", "Disk of db.hel", "y", "Disk of db.hel", "smallest", "Disk of db.hel", "")
-	u.expect("talos-manager up --yes --answer smallest", 6, "ALL OF THIS IS LOST", "has deleted nothing")
-	u.expect("talos-manager up --yes --answer smallest --answer hide --answer db.fsn.example.com="+blank.Disks[0].Serial+" </dev/null", 6, "has a question")
+	u.expect("talos-manager up --yes --answer smallest", 11, "ALL OF THIS IS LOST", "has deleted nothing")
+	u.expect("talos-manager up --yes --answer smallest --answer hide --answer db.fsn.example.com="+blank.Disks[0].Serial+" </dev/null", 11, "has a question")
 	if used.Disks[0].BytesWritten()+used.Disks[1].BytesWritten() != before {
 		t.Fatal("a disk with data was written without its serial number")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -63,7 +62,7 @@ func (p *program) accessInfo() *cobra.Command {
 		Use: "info FILE", Short: "Show the users, roles and expiry in a talosconfig or kubeconfig", Example: "  talos-manager cluster access info ~/.talos/config",
 		Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := p.readCredentialContexts(args[0])
+			all, err := p.readCredentialContexts(inputPath(args[0]))
 			if err != nil {
 				return err
 			}
@@ -85,7 +84,7 @@ func (p *program) accessInfo() *cobra.Command {
 }
 
 func (p *program) readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
-	text, err := os.ReadFile(file)
+	text, err := p.readInput(file)
 	if err != nil {
 		return nil, withFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
 	}
@@ -104,7 +103,10 @@ func (p *program) accessRenew() *cobra.Command {
 renewed; the others in the file stay as they are. This also works after a CA rotation.`,
 		Example: "  talos-manager cluster access renew prod ~/.talos/config", Args: expectArgs("CLUSTER", "FILE"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			cluster, file := args[0], args[1]
+			cluster, file := args[0], inputPath(args[1])
+			if file == stdinName {
+				return &usageError{text: "cluster access renew: it changes the file in place, so it cannot read stdin", hint: "name the file"}
+			}
 			all, err := p.readCredentialContexts(file)
 			if err != nil {
 				return err

@@ -65,6 +65,7 @@ func (in *credentialsInput) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&in.token, "token-stdin", false, "read the token of a Cloud project from stdin")
 	f.String("password", "", "password of the webservice user; other users of this computer can see it")
 	f.BoolVar(&in.password, "password-stdin", false, "read the password of the webservice user from stdin")
+	markInputFlags(f, "token", "password")
 }
 
 // read fills in credentials from stdin and the environment, and prompts for the rest at a terminal. It prompts for the Robot

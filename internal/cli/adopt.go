@@ -19,7 +19,7 @@ func (p *program) clusterAdopt() *cobra.Command {
 With --talosconfig, the manager gets the list of nodes from the cluster and reads their configs. It finds their servers
 in your accounts, and adds the others. Custom settings in the machine configs become patches. Before anything is written, the
 manager checks that it would give each node exactly what the node runs. If differences would remain, it lists them and stops:
-review them, then add --yes.
+review them, then confirm at the terminal, or add --yes.
 
 Without --talosconfig, the cluster must exist in the manager. It probes all servers that are not installed. Servers that answer with the
 certificates of the cluster become its nodes.`,
@@ -30,14 +30,14 @@ certificates of the cluster become its nodes.`,
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			if a.Talosconfig != "" {
-				if a.Talosconfig, err = p.readFlagText("talosconfig", "@"+strings.TrimPrefix(a.Talosconfig, "@")); err != nil {
+				if a.Talosconfig, err = p.readFlagFile("talosconfig", a.Talosconfig); err != nil {
 					return err
 				}
 			}
 			if a.Secrets, err = p.readFlagText("secrets", a.Secrets); err != nil {
 				return err
 			}
-			adoption, err := c.AdoptNodes(ctx, args[0], a)
+			adoption, err := p.adoptAndAsk(ctx, c, args[0], a)
 			if err != nil {
 				return err
 			}
@@ -61,6 +61,20 @@ certificates of the cluster become its nodes.`,
 	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over even if differences remain")
 	addFlagAlias(f, "plan", "dry-run")
 	return cmd
+}
+
+// adoptAndAsk takes a cluster over. At a terminal, the user may accept the differences that otherwise need --yes.
+func (p *program) adoptAndAsk(ctx context.Context, c *client.Client, cluster string, a client.Adopt) (client.Adoption, error) {
+	adoption, err := c.AdoptNodes(ctx, cluster, a)
+	if !hasKind(err, client.Refused) || !strings.HasSuffix(hintOf(err), " --yes") || !p.isInteractive() {
+		return adoption, err
+	}
+	p.notef("%s", stripControlChars(err.Error()))
+	if err := p.confirmYes(ctx, "No node changes by itself. Take it over?"); err != nil {
+		return adoption, err
+	}
+	a.Yes = true
+	return c.AdoptNodes(ctx, cluster, a)
 }
 
 func addLeaveSettingsFlag(cmd *cobra.Command, a *client.Adopt) {

@@ -60,15 +60,16 @@ control-plane, master or cp are control planes, all others workers.`,
 		if servers, err = pinServers(ctx, c, servers); err != nil { // the first one's node may get the name of the second
 			return err
 		}
+		if change.Cluster != nil && *change.Cluster == "" && !confirmed {
+			for _, ref := range servers { // all questions first, so that one no leaves all servers as they are
+				if err := p.confirmUnassign(ctx, c, ref); err != nil {
+					return err
+				}
+			}
+		}
 		var assigned client.List[client.Server]
 		var problems []error
 		for _, ref := range servers {
-			if change.Cluster != nil && *change.Cluster == "" && !confirmed {
-				if err := p.confirmUnassign(ctx, c, ref); err != nil {
-					problems = append(problems, addCLIHint(err))
-					continue
-				}
-			}
 			s, err := c.AssignServer(ctx, ref, change)
 			if err != nil {
 				problems = append(problems, addCLIHint(err))
@@ -87,7 +88,7 @@ control-plane, master or cp are control planes, all others workers.`,
 		return errors.Join(problems...)
 	})
 	f := cmd.Flags()
-	f.String("patch", "", "patch for this server, YAML or @FILE")
+	f.String("patch", "", "patch for this server, YAML, @FILE or - for stdin")
 	addStructFlags(cmd, client.AssignmentChange{})
 	f.Bool("dry-run", false, "only show what would change in the machine configs")
 	f.BoolVarP(&confirmed, "yes", "y", false, "do not ask before a running node is taken out of its cluster")

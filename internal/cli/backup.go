@@ -55,9 +55,8 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			if settings.DatabaseURL == "" && cmd != restore {
 				settings.DataDir = p.existingDataDir(settings)
 			}
-			settings.Stdin = p.in
 			if identity != "" {
-				if settings.BackupIdentity, err = readIdentityFile(identity); err != nil {
+				if settings.BackupIdentity, err = p.readIdentityFile(identity); err != nil {
 					return err
 				}
 			}
@@ -67,6 +66,14 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			}
 			if cmd == create && file == "-" {
 				return p.streamBackup(cmd.Context(), settings)
+			}
+			if cmd != create {
+				file = inputPath(file)
+			}
+			if file == stdinName {
+				if settings.Stdin, err = p.openInput(file); err != nil {
+					return err
+				}
 			}
 			b, err := do(cmd.Context(), settings, file)
 			if err != nil {

@@ -7,7 +7,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
 // Run runs one command and returns its exit code. If version is empty, the version from the build info is used.
@@ -59,8 +57,11 @@ type program struct {
 	args          []string        // the command line as given
 	interrupted   <-chan struct{} // closed by Ctrl-C
 	cmd           *cobra.Command
-	sensitiveArgs []string          // inline texts, which may be secret
-	chosenServers map[string]string // IDs that the user chose for ambiguous names
+	sensitiveArgs []string                  // inline texts, which may be secret
+	chosenServers map[string]string         // IDs that the user chose for ambiguous names
+	sharedAnswers []string                  // answers that the user gave for all servers, such as "smallest"
+	stdinTaken    bool                      // by a text
+	abandonedLine <-chan readResult[string] // the read of a prompt that was withdrawn
 
 	// Global flags.
 	url, token, context string
@@ -180,7 +181,10 @@ func hintOf(err error) string {
 		return e.Hint
 	}
 	if o, ok := errors.AsType[*waitTimeoutError](err); ok {
-		return "follow it: " + followCommand(o.ops)
+		return "follow it: " + followCommand(operationIDsOf(o.ops))
+	}
+	if e, ok := errors.AsType[*needsPersonError](err); ok {
+		return e.hint
 	}
 	return fleet.HintOf(err)
 }
@@ -192,6 +196,9 @@ func exitCode(err error) int {
 	}
 	if _, ok := errors.AsType[*waitTimeoutError](err); ok {
 		return 8
+	}
+	if _, ok := errors.AsType[*needsPersonError](err); ok {
+		return 11
 	}
 
 	kind := client.Kind(fleet.KindOf(err))
@@ -244,38 +251,4 @@ func expectArgs(names ...string) cobra.PositionalArgs {
 		}
 		return u
 	}
-}
-
-// readFlagText returns a flag's value, or the contents of a file if the value is @FILE. "@-" is stdin, as in talosctl and curl.
-func (p *program) readFlagText(flag, value string) (string, error) {
-	name, isFile := strings.CutPrefix(value, "@")
-	if value == redactedText {
-		return "", &usageError{text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, redactedText), hint: "write the text itself"}
-	}
-	if !isFile {
-		p.sensitiveArgs = append(p.sensitiveArgs, value)
-		return value, checkMissingAtSign(flag, value)
-	}
-	text, err := p.readFileOrStdin(name)
-	if errors.Is(err, context.Canceled) {
-		return "", err
-	}
-	if err != nil {
-		return "", &usageError{text: fmt.Sprintf("--%s: %v", flag, err), hint: cmp.Or(directoryHint(name), "write @FILE for a file, @- for stdin, or the text itself")}
-	}
-	if !slices.Contains(freeTextFlags, flag) {
-		text = incoming.Normalize(text)
-	}
-	return string(text), nil
-}
-
-// freeTextFlags are the flags whose values may be arbitrary text.
-var freeTextFlags = []string{"value", "set", "meta", "overlay-option"}
-
-// checkMissingAtSign returns an error if value looks like a file name without its @. Free-text flags are exempt.
-func checkMissingAtSign(flag, value string) error {
-	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
-		return nil
-	}
-	return &usageError{text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), hint: "did you mean @" + value + "?"}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -141,6 +142,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 		{"budget used up", &client.Error{Kind: client.Exhausted}, 9},
 		{"it continues after --timeout", &waitTimeoutError{}, 8},
 		{"an operation failed", &client.Error{Kind: client.OperationFailed}, 10},
+		{"an operation waits for a person", &needsPersonError{}, 11},
 		{"a bug", os.ErrInvalid, 1},
 	} {
 		if got := exitCode(c.err); got != c.want {
@@ -215,20 +217,22 @@ func TestTheStatusLineLeavesOtherLinesAlone(t *testing.T) {
 	}
 }
 
-// The log is read after the state, so a question's line can arrive before a state that does not include it.
-func TestAQuestionIsShownOnceHoweverLateItsStateComes(t *testing.T) {
+// The manager reads the log after the state, so a state may be from an earlier step than the last line.
+func TestOnlyStepsThatDoSomethingAreListed(t *testing.T) {
 	var out bytes.Buffer
 	s := newProgressView(&out)
-	at := time.Date(2026, 11, 20, 12, 0, 0, 0, time.Local)
-	op := client.Operation{ID: "1", Server: &client.Ref{Name: "db-1"}, State: client.Running, Step: "drain", UpdatedAt: at}
-	asks := op
-	asks.State, asks.Question, asks.UpdatedAt = client.Asking, "go on?", at.Add(time.Second)
-	s.handleEvent("1", "db-1", client.Event{Line: &client.LogLine{At: asks.UpdatedAt, Text: questionPrefix + "go on?"}})
-	s.handleEvent("1", "db-1", client.Event{Operation: &op})
-	s.handleEvent("1", "db-1", client.Event{Operation: &asks})
-	s.close()
-	if text := out.String(); strings.Count(text, "go on?") != 1 || !strings.Contains(text, "asks: go on?") {
-		t.Errorf("it says\n%s", text)
+	state := func(step string, progress *client.Progress) {
+		steps := []client.Step{{Name: "cordon"}, {Name: "write"}, {Name: "reboot"}, {Name: "boot"}}
+		s.handleEvent("1", "", client.Event{Operation: &client.Operation{State: client.Running, Step: step, Steps: steps, Progress: progress}})
+	}
+	state("cordon", nil)
+	state("write", &client.Progress{Done: 1})
+	s.handleEvent("1", "", client.Event{Line: &client.LogLine{Step: "boot", Text: "it answers"}})
+	state("write", &client.Progress{Done: 2})
+	state("reboot", nil)
+	got := regexp.MustCompile(`(?m)^\S+ +`).ReplaceAllString(out.String(), "")
+	if want := "— write\n— boot\nit answers\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

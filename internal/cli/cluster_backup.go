@@ -79,6 +79,7 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 	f.StringVar(&given.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
 	f.IntVar(&given.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
 	f.StringVar(&given.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for no limit. The newest is always kept")
+	markInputFlags(f, "recipient")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
 		if err != nil {
@@ -96,11 +97,9 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 			}
 		}
 		if secret {
-			text, err := io.ReadAll(io.LimitReader(p.in, 4096))
-			if err != nil {
+			if plan.Secret, err = p.readSecret(ctx, "secret-stdin", "secret of the access key"); err != nil {
 				return err
 			}
-			plan.Secret = strings.TrimSpace(string(text))
 		}
 		if changed {
 			if plan.To == "" {
@@ -161,7 +160,7 @@ Nothing stays on this computer.`,
 			var identity []byte
 			if key != "" {
 				var err error
-				if identity, err = readIdentityFile(key); err != nil {
+				if identity, err = p.readIdentityFile(key); err != nil {
 					return err
 				}
 			}
@@ -202,7 +201,7 @@ func (p *program) backupGet() *cobra.Command {
 the control planes. To recover a cluster that has lost its etcd: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
 		Example: "  talos-manager cluster backup get prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			identity, err := readIdentityFile(key)
+			identity, err := p.readIdentityFile(key)
 			if err != nil {
 				return err
 			}
@@ -270,8 +269,12 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 }
 
 // readIdentityFile reads the secret key that decrypts backups.
-func readIdentityFile(name string) ([]byte, error) {
-	key, err := os.ReadFile(name)
+func (p *program) readIdentityFile(name string) ([]byte, error) {
+	name = inputPath(name)
+	key, err := p.readInput(name)
+	if errors.Is(err, errStdinTaken) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the key file from age-keygen with --identity")
 	}

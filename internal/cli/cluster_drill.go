@@ -28,7 +28,7 @@ This needs Linux, 1 GB of memory, and on the first run access to the image regis
 command reports "not started". It then exits with an error, as it does if the test fails.`,
 		Example: "  talos-manager cluster backup drill prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			identity, err := readIdentityFile(key)
+			identity, err := p.readIdentityFile(key)
 			if err != nil {
 				return err
 			}

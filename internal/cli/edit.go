@@ -23,7 +23,7 @@ func (p *program) serverEdit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "edit SERVER...", Short: "Change the machine configs of servers in your editor",
 		Long: `Open the machine config of each server in your editor: $TALOS_EDITOR, else $EDITOR, else vi. What you change is kept as the patch
-"edited" of this server. Then its node gets the new config, as with server apply.
+"edited" of this server. Then its node gets the new config, as with server apply. Nothing is saved before you confirm that.
 
 [secret] hides a secret: leave it as it is. If your text is wrong, the editor opens again and says why. If you change nothing, or empty
 the file, nothing happens.`,
@@ -42,24 +42,20 @@ the file, nothing happens.`,
 			return err
 		}
 
-		nodes := []string{}
+		var edits []pendingEdit
 		for _, ref := range refs {
-			node, err := p.editMachineConfig(ctx, c, ref, e)
+			edit, err := p.editMachineConfig(ctx, c, ref, e)
 			if err != nil {
-				return errors.Join(err, unappliedEditsError(nodes))
+				return errors.Join(err, p.keepUnsavedEdits(edits...))
 			}
-			if node != "" {
-				nodes = append(nodes, node)
+			if edit != nil {
+				edits = append(edits, *edit)
 			}
 		}
-		if len(nodes) == 0 {
-			return nil
+		if e.DryRun {
+			return p.showEdits(ctx, c, edits, options)
 		}
-		if err := p.confirmAndStart(ctx, c, verb.ConfigApplyVerb(), nodes, options, w); err != nil {
-			p.notef("your changes are saved")
-			return err
-		}
-		return nil
+		return p.saveAndApplyEdits(ctx, c, edits, options, w)
 	})
 
 	p.addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
@@ -70,94 +66,59 @@ the file, nothing happens.`,
 	return cmd
 }
 
-// unappliedEditsError explains how to apply edits that were saved for nodes. It returns nil if there are none.
-func unappliedEditsError(nodes []string) error {
-	if len(nodes) == 0 {
-		return nil
-	}
-	return fleet.Errorf(fleet.Refused, "what you changed for %s is saved, but not applied", strings.Join(nodes, ", ")).
-		WithHint("%s", fleet.Command("server apply", strings.Join(nodes, " ")))
-}
-
-// editMachineConfig opens a server's machine config in the editor until it is valid or the user gives up. It returns the name of
-// the node to apply it to, or "" if there is no node or no change.
-func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref string, e client.ConfigEdit) (node string, err error) {
+// editMachineConfig opens a server's machine config in the editor until it is valid or the user gives up. It saves nothing, and
+// returns nil if there is no change.
+func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref string, base client.ConfigEdit) (*pendingEdit, error) {
 	s, err := c.Server(ctx, ref)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	m, err := c.MachineConfig(ctx, ref, false)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	f, err := os.CreateTemp("", s.Name+"-*.yaml")
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	file := f.Name()
+	defer os.Remove(f.Name())
 	if err := f.Close(); err != nil {
-		return "", err
+		return nil, err
 	}
 
-	e.From, e.To = m.YAML, m.YAML
+	e := pendingEdit{ConfigEdit: base, server: s}
+	e.From, e.To, e.DryRun = m.YAML, m.YAML, true
 	rejection := error(nil)
 	for range maxEditAttempts {
-		text, err := p.runEditor(file, editHeader(s.Name, rejection)+e.To)
-		if err != nil {
-			return "", errors.Join(err, os.Remove(file))
-		}
+		text, err := p.runEditor(f.Name(), editHeader(s.Name, rejection)+e.To)
 		switch {
+		case err != nil:
+			return nil, err
 		case strings.TrimSpace(text) == "" || strings.TrimSpace(text) == strings.TrimSpace(e.From):
 			p.notef("%s: you changed nothing", s.Name)
-			return "", os.Remove(file)
+			return nil, nil
 		case rejection != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
-			return "", errors.Join(rejection, p.saveRejectedEdit(s.Name, file, text))
+			return nil, errors.Join(rejection, p.keepUnsavedEdits(e))
 		}
 
 		e.To = text
 		if rejection = machineconfig.CheckConfigOrPatch([]byte(text)); rejection != nil {
 			continue
 		}
-		result, err := c.EditMachineConfig(ctx, ref, e)
+		result, err := c.EditMachineConfig(ctx, ref, e.ConfigEdit)
 		if err == nil {
-			return p.reportEdit(s, result.Items, e), os.Remove(file)
+			e.patches = result.Items
+			return &e, nil
 		}
-		if apiErr, ok := errors.AsType[*client.Error](err); !ok || apiErr.Kind != client.Invalid {
-			return "", errors.Join(err, p.saveRejectedEdit(s.Name, file, text))
+		if rejection = err; !hasKind(err, client.Invalid) {
+			break
 		}
-		rejection = err
 	}
-	return "", errors.Join(rejection, p.saveRejectedEdit(s.Name, file, e.To))
-}
-
-// saveRejectedEdit leaves the rejected text in file, without our header, so that the error's line numbers match.
-func (p *program) saveRejectedEdit(server, file, text string) error {
-	p.notef("%s: nothing was saved. Your text is in %s", server, file)
-	return os.WriteFile(file, []byte(text), 0o600)
+	return nil, errors.Join(rejection, p.keepUnsavedEdits(e))
 }
 
 // maxEditAttempts limits the attempts per server, because the editor may be a script that never succeeds.
 const maxEditAttempts = 50
-
-// reportEdit prints the result of an edit. It returns the node to apply it to, or "".
-func (p *program) reportEdit(s client.Server, patches []client.Patch, e client.ConfigEdit) (node string) {
-	if e.DryRun {
-		for _, patch := range patches {
-			fmt.Fprintf(p.out, "# patch %s of server/%s\n%s", patch.Name, s.Name, stripControlChars(patch.Text))
-		}
-		return ""
-	}
-	p.notef("%s: saved as patch edited of server/%s", s.Name, s.Name)
-	if s.State == "known" || s.State == "installing" {
-		p.notef("%s runs no Talos yet: it gets this config with its install", s.Name)
-		return ""
-	}
-	if e.NextInstall {
-		p.notef("%s keeps the config that it has until its next install", s.Name)
-		return ""
-	}
-	return s.Arg()
-}
 
 // describeTrial describes the config that a node is trying, its deadline, and how to keep or revert it.
 func describeTrial(s client.Server) string {

@@ -128,12 +128,14 @@ func (p *program) runExtensionOperation(ctx context.Context, c *client.Client, c
 // uploadOrFindExtension uploads the folder or archive at ref. Any other ref names an earlier upload.
 func (p *program) uploadOrFindExtension(ctx context.Context, c *client.Client, ref string) (e client.OwnExtension, err error) {
 	var added client.AddedExtension
+	isFile := namesInput(ref)
+	ref = inputPath(ref)
 	switch info, statErr := os.Stat(ref); {
 	case statErr == nil && info.IsDir():
 		added, err = p.uploadExtensionFolder(ctx, c, ref)
-	case statErr == nil && strings.ContainsAny(ref, `./\`): // a file with a plain name is more likely the extension's program
+	case ref == stdinName, statErr == nil && (isFile || strings.ContainsAny(ref, `./\`)): // a file with a plain name is more likely the extension's program
 		added, err = p.uploadExtensionArchive(ctx, c, ref)
-	case strings.ContainsAny(ref, `/\`):
+	case isFile, strings.ContainsAny(ref, `/\`):
 		return e, fleet.Errorf(fleet.NotFound, "%w", statErr).WithHint("name the extension's folder, or an archive of it")
 	default:
 		e, err = c.OwnExtension(ctx, ref)
@@ -175,7 +177,7 @@ func (p *program) uploadExtensionFolder(ctx context.Context, c *client.Client, d
 }
 
 func (p *program) uploadExtensionArchive(ctx context.Context, c *client.Client, file string) (added client.AddedExtension, err error) {
-	archive, err := os.Open(file)
+	archive, err := p.openInput(file)
 	if err != nil {
 		return added, err
 	}

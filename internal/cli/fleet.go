@@ -137,7 +137,7 @@ func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput
 
 	switch {
 	case len(plan.Refusals) > 0:
-		return fleet.Errorf(fleet.Invalid, "it would be refused: %s", formatCount(len(plan.Refusals), "problem"))
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", formatCount(len(plan.Refusals), "problem"))
 	case exitCode && len(plan.Changes) > 0:
 		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", formatCount(len(plan.Changes), "record"))
 	}
@@ -154,7 +154,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		return first, err
 	}
 	for plan, attempt := first, 1; ; attempt++ {
-		if err := p.approveFleetPlan(ctx, plan, confirmed, slices.Contains(in.paths, "-")); err != nil {
+		if err := p.approveFleetPlan(ctx, plan, confirmed); err != nil {
 			return plan, err
 		}
 		approved := in.request
@@ -183,7 +183,7 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 
 // approveFleetPlan shows a plan and returns nil if it may be saved. An empty plan is saved without a question, so that the manager
 // records which parts the files define.
-func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed, stdinUsed bool) error {
+func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, confirmed bool) error {
 	if len(plan.Refusals) > 0 {
 		if err := p.showFleetPlan(plan); err != nil {
 			return err
@@ -200,7 +200,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 		return nil
 	}
 
-	if stdinUsed {
+	if p.stdinTaken {
 		if tty, err := os.Open("/dev/tty"); err == nil {
 			defer tty.Close()
 			dialog.in = tty

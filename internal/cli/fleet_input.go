@@ -25,10 +25,19 @@ const maxFleetFiles = 20_000
 
 // readFleetFiles returns the decoded and decrypted text of files, folders and stdin ("-").
 func (p *program) readFleetFiles(paths []string) ([]client.File, error) {
-	if slices.Contains(paths, "-") && p.isInteractive() {
-		p.notef("type the documents, then Ctrl-D in a line of its own")
+	paths = mapSlice(paths, inputPath)
+	var stdin io.Reader
+	for _, path := range paths {
+		if path != stdinName {
+			continue
+		}
+		in, err := p.openInput(path)
+		if err != nil {
+			return nil, err
+		}
+		stdin = in
 	}
-	files, err := readInterruptibly(p.interrupted, func() ([]client.File, error) { return collectFiles(p.in, paths...) })
+	files, err := readInterruptibly(p.interrupted, func() ([]client.File, error) { return collectFiles(stdin, paths...) })
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +74,6 @@ type fileCollector struct {
 
 func (c *fileCollector) addArgument(stdin io.Reader, path string) error {
 	if path == "-" {
-		if c.seen[path] {
-			return nil
-		}
-		c.seen[path] = true
 		return c.add("stdin", stdin, true)
 	}
 

@@ -30,7 +30,7 @@ func TestWhichFilesAreRead(t *testing.T) {
 
 	for _, c := range []struct{ why, paths, want string }{
 		{"a folder, with a loop, a second name and a schema", "f", "f/a.yaml f/c.json f/sub/b.yml"},
-		{"given twice", "./f/a.yaml f/ link f/sub - -", "./f/a.yaml f/c.json f/sub/b.yml stdin"},
+		{"given twice", "./f/a.yaml f/ link f/sub -", "./f/a.yaml f/c.json f/sub/b.yml stdin"},
 		{"a link as the folder", "link", "link/a.yaml link/c.json link/sub/b.yml"},
 		{"a named file may have any name", "f/.sops.yaml f/README.md", "f/.sops.yaml f/README.md"},
 		{"a mounted ConfigMap", "mount", "mount/e.yaml"},

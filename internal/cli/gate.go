@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -73,6 +75,7 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
 	f.IntVar(&g.Status, "status", 0, "HTTP status that it has to answer with (default 200)")
 	f.StringVar(&g.For, "for", "", "how long it must pass without a break (default 30s)")
 	f.StringVar(&g.Within, "within", "", "how long a roll-out waits for it before it asks you (default 15m)")
+	markInputFlags(f, "expression")
 	completeFlagValues(cmd, "kind", "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/StatefulSet", "v1/Pod")
 	completeFlagValues(cmd, "check", "nodes", "pods", "etcd", "object", "http")
 	return cmd
@@ -94,7 +97,8 @@ func (p *program) gateRemove() *cobra.Command {
 
 func (p *program) gateTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test CLUSTER", Short: "Evaluate the gates of a cluster now", Example: "  talos-manager gate test prod", Args: expectArgs("CLUSTER"),
+		Use: "test CLUSTER", Short: "Evaluate the gates of a cluster now", Long: "Evaluate the gates of a cluster now. The exit code is 6 if one does not pass.",
+		Example: "  talos-manager gate test prod", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := c.TestGates(ctx, args[0])
@@ -102,14 +106,24 @@ func (p *program) gateTest() *cobra.Command {
 				return err
 			}
 			p.noteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
-			return p.show(l, func(t *table) {
+			var closed []string
+			for _, g := range l.Items {
+				if !g.Yes {
+					closed = append(closed, g.Name)
+				}
+			}
+			err = p.show(l, func(t *table) {
 				for i, g := range l.Items {
 					if i == 0 {
 						t.row("GATE", "SAYS", "SAW")
 					}
-					t.row(g.Name, yesOrEmpty(g.Yes), g.Saw)
+					t.row(g.Name, cmp.Or(yesOrEmpty(g.Yes), "no"), g.Saw)
 				}
 			})
+			if err != nil || len(closed) == 0 {
+				return err
+			}
+			return &client.Error{Kind: client.Refused, Message: "a roll-out would wait for these gates: " + strings.Join(closed, ", ")}
 		}),
 	}
 }

@@ -54,7 +54,7 @@ func (p *program) readPatches(flag string, values []string) ([]machineconfig.Pat
 	for i, v := range values {
 		name := v
 		switch {
-		case v == "@-":
+		case v == "@-", v == stdinName:
 			name = "stdin"
 		case strings.HasPrefix(v, "@"):
 			name = v[1:]
@@ -134,7 +134,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f.StringVar(&o.DNSDomain, "dns-domain", "cluster.local", "DNS domain of the cluster")
 	f.StringSliceVar(&o.SANs, "additional-sans", nil, "further names in the API server's certificate")
 	f.StringSliceVar(&o.RegistryMirrors, "registry-mirror", nil, "registry mirror, HOST=URL")
-	f.StringArrayVar(&commonPatches, "config-patch", nil, "patch for every node: the text, or @FILE")
+	f.StringArrayVar(&commonPatches, "config-patch", nil, "patch for every node: the text, @FILE, or - for stdin")
 	f.StringArrayVar(&controlPlanePatches, "config-patch-control-plane", nil, "patch for control planes")
 	f.StringArrayVar(&workerPatches, "config-patch-worker", nil, "patch for workers")
 	f.BoolVar(&discovery, "with-cluster-discovery", true, "let nodes find each other by the discovery service")
@@ -215,6 +215,7 @@ cluster, so only you can read the file.`,
 	f.StringVarP(&fromPKI, "from-kubernetes-pki", "p", "", "build them from this PKI directory (/etc/kubernetes/pki)")
 	f.StringVarP(&token, "kubernetes-bootstrap-token", "t", "", "bootstrap token to use with --from-kubernetes-pki")
 	f.BoolVarP(&force, "force", "f", false, "overwrite the file")
+	markInputFlags(f, "kubernetes-bootstrap-token")
 	cmd.MarkFlagsMutuallyExclusive("from-controlplane-config", "from-kubernetes-pki")
 	must(cmd.MarkFlagFilename("output"))
 

@@ -40,8 +40,14 @@ and line. SOPS files are opened with your age key. Known secrets are left out: -
 			if err != nil {
 				return err
 			}
+			path, options := inputPath(args[0]), foreign.Options{Getenv: os.Getenv, Decrypt: decryptForImport}
+			if path == stdinName {
+				if options.Stdin, err = p.openInput(path); err != nil {
+					return err
+				}
+			}
 			result, err := readInterruptibly(p.interrupted, func() (foreign.Result, error) { // stdin or a template may never end
-				return convert(args[0], foreign.Options{Getenv: os.Getenv, Stdin: p.in, Decrypt: decryptForImport})
+				return convert(path, options)
 			})
 			if err != nil {
 				return err

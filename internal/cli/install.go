@@ -22,7 +22,7 @@ type waitFlags struct {
 }
 
 func (w *waitFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&w.wait, "wait", false, "show the progress until the operation ends")
+	cmd.Flags().BoolVar(&w.wait, "wait", false, "show the progress until the operation ends. If it needs a person, ask; without a terminal, exit with 11")
 	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "with --wait: stop waiting after this time, with exit code 8; the operation continues. The default is no limit")
 }
 
@@ -81,7 +81,7 @@ func (p *program) serverInstall() *cobra.Command {
 		Use: "install SERVER...", Short: "Install Talos on servers, as nodes of their clusters",
 		Long: `Install Talos on servers, so that they become nodes of their clusters. This deletes everything on the install disk. By
 default it overwrites only blank disks and the unused system of a new Cloud server; --disk-policy changes that. For any
-other disk it asks first: answer with the disk's serial number, by "operation approve".
+other disk it asks first: answer with the disk's serial number, right there with --wait, or by "operation approve".
 
 The manager needs no public address. If servers cannot reach it, it sends them their machine configs.
 
@@ -211,7 +211,7 @@ func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watc
 	for i := range ops {
 		problems = append(problems, ops[i].Err())
 		if p.output == "table" {
-			ops[i].Error = "" // it is printed once, at the end
+			ops[i].Error, ops[i].Question = "", "" // they are printed once, at the end
 		}
 	}
 	return errors.Join(append(problems, p.showWatched(ops, w.single))...)
@@ -231,9 +231,9 @@ func (e *waitTimeoutError) Error() string {
 }
 
 // followCommand returns the command line that follows the operations again.
-func followCommand(ops []watchedOperation) string {
-	if len(ops) == 1 {
-		return "talos-manager operation logs " + ops[0].ID + " --follow"
+func followCommand(ids []string) string {
+	if len(ids) == 1 {
+		return "talos-manager operation logs " + ids[0] + " --follow"
 	}
 	return "talos-manager operation list --state active"
 }

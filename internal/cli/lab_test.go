@@ -349,8 +349,8 @@ func cmdCheckMode(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// cmdUntil implements "until SERVER active|differs|asks". It waits until the server has an active operation, its node is known
-// to run another config than the settings produce, or its operation has a question.
+// cmdUntil implements "until SERVER active|differs". It waits until the server has an active operation, or its node is known
+// to run another config than the settings produce.
 func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -363,7 +363,7 @@ func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 			return s.DriftedFields > 0, cmp.Or(err, a.Reconciler.CompareConfigs(ctx))
 		}
 		all, err := a.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true})
-		return len(all) > 0 && (args[1] != "asks" || all[0].State == fleet.Asking), err
+		return len(all) > 0, err
 	}))
 }
 

@@ -47,6 +47,7 @@ func (p *program) notifierAdd() *cobra.Command {
 	f.StringSliceVar(&n.Quiet, "quiet", nil, "quiet hours, in which only urgent messages are sent, like 'daily 22:00-07:00'")
 	f.StringVar(&n.TimeZone, "time-zone", "", "time zone of --quiet, like Europe/Berlin; empty: UTC")
 	f.BoolVar(&n.UrgentOnly, "urgent-only", false, "only send urgent messages")
+	markInputFlags(f, "address")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
 	completeFlagValues(cmd, "kind", "slack", "email", "ntfy", "webhook")
 	return cmd
@@ -123,6 +124,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 	f.StringSliceVar(&quiet, "quiet", nil, "new quiet hours, in which only urgent messages are sent; '' for none")
 	f.String("time-zone", "", "time zone of the quiet hours, like Europe/Berlin; '' for UTC")
 	f.BoolVar(&urgent, "urgent-only", false, "only send urgent messages")
+	markInputFlags(f, "address")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
 	return cmd
 }

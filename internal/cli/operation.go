@@ -245,7 +245,7 @@ func (p *program) operationLogs() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use: "logs OPERATION", Aliases: []string{"log"}, Short: "Print the log of an operation",
-		Long:    "Print the log of an operation. --follow continues until the operation is over, even if the manager restarts. With -o json it\nprints one line of JSON for each line of the log.",
+		Long:    "Print the log of an operation. --follow continues until the operation is over, even if the manager restarts. If it needs a\nperson, the command asks; without a terminal, it exits with 11. With -o json it prints one line of JSON for each line of the log.",
 		Example: "  talos-manager operation logs ID --follow", Args: expectArgs("OPERATION"),
 		ValidArgsFunction: p.completeArgs(operationIDs(), false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -277,24 +277,30 @@ func formatLogLine(l client.LogLine, now time.Time) string {
 func (p *program) followOperationLog(ctx context.Context, c *client.Client, id string) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	lastQuestion, outages := "", outageTracker{}
-	p.noteTimeZone(1)
-	last, err := c.WaitOperation(ctx, id, func(e client.Event) {
+	var last client.Operation
+	seq, outages := int64(0), outageTracker{}
+	show := func(e client.Event) {
 		if message := outages.observe(id, e); message != "" {
 			p.notef("%s", message)
 		}
-		switch {
-		case e.Lost != nil:
-		case e.Line != nil && p.output != "table":
+		if e.Operation != nil {
+			last = *e.Operation
+		}
+		if e.Line == nil {
+			return
+		}
+		if seq = e.Line.Seq; p.output != "table" {
 			if err := p.printStreamed(e.Line); err != nil {
 				stop(err)
 			}
-		case e.Line != nil:
+		} else {
 			fmt.Fprintln(p.out, formatLogLine(*e.Line, p.now()))
-		case e.Operation.State == client.Asking && e.Operation.Question != lastQuestion:
-			lastQuestion = e.Operation.Question
-			p.notef("it asks: %s\nanswer with: talos-manager operation approve %s --answer …", stripControlChars(lastQuestion), id)
 		}
+	}
+
+	p.noteTimeZone(1)
+	err := p.followAndAsk(ctx, c, []string{id}, func(ctx context.Context, onEvent func(client.Event)) error {
+		return c.Follow(ctx, id, seq, func(e client.Event) { show(e); onEvent(e) })
 	})
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

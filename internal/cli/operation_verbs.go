@@ -214,20 +214,36 @@ func (p *program) confirmOperations(ctx context.Context, c *client.Client, v ver
 
 // confirmPreviews previews the operations and has the user confirm each question. It asks nothing if any operation would be rejected.
 func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
-	previews := make([]client.OperationPreview, len(refs))
+	previews := make([]targetPreview, len(refs))
 	var problems []error
 	for i, ref := range refs {
 		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
-		for _, q := range preview.Problems {
-			err = fleet.Errorf(fleet.Refused, "%s", q.Text).WithHint("%s", q.Hint)
-		}
-		previews[i], problems = preview, append(problems, addCLIHint(err))
+		previews[i], problems = targetPreview{ref, preview}, append(problems, previewError(preview, err))
 	}
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
+	return p.confirmEach(ctx, c, v.Target(), previews)
+}
 
-	for i, preview := range previews {
+// targetPreview is the preview of an operation on the server or cluster ref.
+type targetPreview struct {
+	ref string
+	client.OperationPreview
+}
+
+// previewError returns err, or else the error with which the previewed operation would be rejected.
+func previewError(preview client.OperationPreview, err error) error {
+	if err != nil || len(preview.Problems) == 0 {
+		return addCLIHint(err)
+	}
+	q := preview.Problems[0]
+	return fleet.Errorf(fleet.Kind(cmp.Or(q.Kind, client.Refused)), "%s", q.Text).WithHint("%s", q.Hint) // earlier releases name no kind
+}
+
+// confirmEach has the user confirm the question of each preview by the name of its target.
+func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb.Target, previews []targetPreview) error {
+	for _, preview := range previews {
 		if preview.Question == "" {
 			continue
 		}
@@ -238,8 +254,8 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 		if err != nil {
 			return err
 		}
-		if v.Target() == verb.Server {
-			err = checkTypedServer(ctx, c, typed, preview.Answer, refs[i])
+		if target == verb.Server {
+			err = checkTypedServer(ctx, c, typed, preview.Answer, preview.ref)
 		} else {
 			err = checkTypedName(typed, preview.Answer)
 		}
@@ -250,16 +266,21 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 	return nil
 }
 
+// showOperationPreviews prints what the operations would do, and fails as their order would.
 func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	l := client.List[client.OperationPreview]{Items: []client.OperationPreview{}}
+	var refusals []error
 	for _, ref := range refs {
 		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
 		if err != nil {
 			return err
 		}
 		l.Items = append(l.Items, preview)
+		if err := previewError(preview, nil); err != nil {
+			refusals = append(refusals, fleet.Errorf(fleet.KindOf(err), "%s %s would be refused", v.Kind, preview.Name))
+		}
 	}
-	return p.show(l, func(t *table) {
+	err := p.show(l, func(t *table) {
 		for _, preview := range l.Items {
 			t.field(string(v.Target()), preview.Name)
 			t.block("what it does", wrapText(strings.Join(preview.Does, "\n"), maxTextWidth-2))
@@ -275,4 +296,5 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 			}
 		}
 	})
+	return cmp.Or(err, errors.Join(refusals...))
 }

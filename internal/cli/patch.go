@@ -1,11 +1,6 @@
 package cli
 
 import (
-	"cmp"
-	"context"
-	"errors"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -19,42 +14,23 @@ import (
 // readConfigText reads a machine config or patch from a file, or from stdin for "-". It strips what editors and other tools wrap
 // around it.
 func (p *program) readConfigText(name string) ([]byte, error) {
-	text, err := p.readFileOrStdin(name)
-	if errors.Is(err, context.Canceled) {
-		return nil, err
-	}
+	path := inputPath(name)
+	text, err := p.readInput(path)
 	if err != nil {
-		return nil, &usageError{text: err.Error(), hint: cmp.Or(directoryHint(name), `name a file, or "-" for stdin`)}
+		return nil, inputError(err, "", path, `name a file, or "-" for stdin`)
 	}
 	return incoming.ExtractConfig(text), nil
 }
 
 // readSecretsBundle reads a cluster's secrets in any supported format and returns them as a bundle.
 func (p *program) readSecretsBundle(flag, name, hint string) ([]byte, error) {
-	text, err := p.readFileOrStdin(name)
-	if errors.Is(err, context.Canceled) {
-		return nil, err
-	}
+	path := inputPath(name)
+	text, err := p.readInput(path)
 	if err != nil {
-		return nil, &usageError{text: "--" + flag + ": " + err.Error(), hint: cmp.Or(directoryHint(name), hint)}
+		return nil, inputError(err, flag, path, hint)
 	}
 	bundle, err := machineconfig.ExtractSecrets(text, p.now())
-	return bundle, withFileName(name, err)
-}
-
-func (p *program) readFileOrStdin(name string) ([]byte, error) {
-	if name == "-" {
-		return p.readAllStdin()
-	}
-	return os.ReadFile(name)
-}
-
-// directoryHint suggests a YAML file inside name, for a user who gave a directory. Otherwise it returns "".
-func directoryHint(name string) string {
-	if all, err := filepath.Glob(filepath.Join(name, "*.yaml")); err == nil && len(all) > 0 {
-		return "name a file in it, such as " + all[0]
-	}
-	return ""
+	return bundle, withFileName(path, err)
 }
 
 // readCheckedConfig reads a machine config or patch. For another kind of file, the error says what it is.
@@ -120,7 +96,7 @@ JSON patches, in YAML or JSON. To check the result, use config validate.`,
 			return output.write(p, output.path, out)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, or @FILE; can be given several times")
+	cmd.Flags().StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, @FILE, or - for stdin; can be given several times")
 	cmd.Flags().StringVarP(&output.path, "output", "o", "-", `file to write to, "-" for stdout`)
 	must(cmd.MarkFlagFilename("output"))
 

@@ -21,7 +21,10 @@ func (p *program) patchModernise() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.showModernised(result, l, args[0], request.Draft)
+			if err := p.showModernised(result, l, args[0], request.Draft); err != nil || !request.DryRun || !result.Changed {
+				return err
+			}
+			return planRefusalError(&result.Plan)
 		})
 	cmd.Aliases = []string{"modernize"}
 	cmd.Long = `Update an old patch of a layer for a newer Talos version, in its place. A part that only control planes accept becomes a patch of

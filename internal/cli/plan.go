@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,7 +19,7 @@ func (p *program) planCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan [SERVER...]", Short: "Show what would change in machine configs, or what files would change",
 		Long: `Show what would change in the machine config of each server, and whether a node must reboot for it. Nothing changes. If a
-save would be refused, the exit code is 3.
+save would be refused, the exit code is that of the save.
 
 --running compares the settings with what the nodes run, also their schematics and extensions. --publish shows what the draft of a layer would change. The
 commands that change layers and assignments do the same with --dry-run.
@@ -114,10 +115,16 @@ func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r clie
 	} else {
 		err = p.showPlan(plan, false)
 	}
-	if err != nil || plan.Refusal == nil {
-		return plan, err
+	return plan, cmp.Or(err, planRefusalError(&plan))
+}
+
+// planRefusalError returns the error that saving the planned change would return, or nil. plan may be nil.
+func planRefusalError(plan *client.Plan) error {
+	if plan == nil || plan.Refusal == nil {
+		return nil
 	}
-	return plan, &client.Error{Kind: client.Invalid, Message: "it would be refused: " + plan.Refusal.Message, Hint: plan.Refusal.Hint, Way: plan.Refusal.Way}
+	r := plan.Refusal
+	return &client.Error{Kind: cmp.Or(r.Kind, client.Invalid), Message: "it would be refused: " + r.Message, Hint: r.Hint, Way: r.Way}
 }
 
 // showPlan prints a plan as text. saved means that the change has already been saved, perhaps as a draft.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +22,7 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 			problems = append(problems, addCLIHint(err))
 			continue
 		}
-		l.Items = append(l.Items, v)
+		l.Items, problems = append(l.Items, v), append(problems, installProblemError(v.Server, v.Problems))
 	}
 	if len(l.Items) > 0 {
 		problems = append(problems, p.show(l, func(t *table) {
@@ -34,7 +35,7 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 			writeScripts(t, l.Items)
 		}))
 	}
-	return errors.Join(problems...)
+	return joinRefusalsFirst(problems)
 }
 
 func writeInstallPreview(t *table, v client.InstallPreview) {
@@ -102,7 +103,33 @@ func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.I
 	if err != nil {
 		return err
 	}
-	return p.show(plan, func(t *table) { writeInstallPlan(t, plan) })
+	err = p.show(plan, func(t *table) { writeInstallPlan(t, plan) })
+	problems := mapSlice(plan.Servers, func(s client.PlannedInstall) error { return installProblemError(s.Server.Name, s.Problems) })
+	return cmp.Or(err, joinRefusalsFirst(problems))
+}
+
+// installProblemError returns an error of the kind that an install with these problems ends with under --wait, or nil.
+func installProblemError(server string, problems []client.Problem) error {
+	if i := slices.IndexFunc(problems, func(q client.Problem) bool { return q.Kind != "" }); i >= 0 {
+		return &client.Error{Kind: problems[i].Kind, Message: "the install of " + server + " would be refused"}
+	}
+	if len(problems) > 0 {
+		return &client.Error{Kind: client.OperationFailed, Message: "the install of " + server + " would not succeed"}
+	}
+	return nil
+}
+
+// joinRefusalsFirst joins errors in the order in which the installs would meet them. The first one decides the exit code.
+func joinRefusalsFirst(all []error) error {
+	var refusals, failures []error
+	for _, err := range all {
+		if hasKind(err, client.OperationFailed) {
+			failures = append(failures, err)
+		} else {
+			refusals = append(refusals, err)
+		}
+	}
+	return errors.Join(append(refusals, failures...)...)
 }
 
 func writeInstallPlan(t *table, plan client.InstallPlan) {

@@ -28,21 +28,50 @@ func (p *program) prompt(ctx context.Context, question string) (string, error) {
 // promptOptional is like prompt, but returns "" for Enter. Ctrl-D is still an error, so that it never accepts a default.
 func (p *program) promptOptional(ctx context.Context, question string) (string, error) {
 	fmt.Fprint(p.err, stripControlChars(question))
-	return p.awaitAnswer(ctx, func() (string, error) {
-		line, err := bufio.NewReader(p.in).ReadString('\n') // a terminal passes one line at a time, so no input is lost
-		switch {
-		case line != "": // text typed before Ctrl-D counts as an answer
-			return line, nil
-		case errors.Is(err, io.EOF):
-			return requireAnswer("", nil)
-		}
-		return "", err
-	})
+	line := p.abandonedLine // a second read would compete with it for the answer
+	if p.abandonedLine = nil; line == nil {
+		line = startRead(p.readLine)
+	}
+	select {
+	case <-ctx.Done():
+		p.abandonedLine = line
+		fmt.Fprintln(p.err)
+		return "", context.Canceled
+	case r := <-line:
+		return strings.TrimSpace(r.value), r.err
+	}
 }
+
+func (p *program) readLine() (string, error) {
+	line, err := bufio.NewReader(p.in).ReadString('\n') // a terminal passes one line at a time, so no input is lost
+	switch {
+	case line != "": // text typed before Ctrl-D counts as an answer
+		return line, nil
+	case errors.Is(err, io.EOF):
+		return "", errNoAnswer
+	}
+	return "", err
+}
+
+// discardTypeAhead drops the lines that were typed at a terminal before a question that nobody could expect.
+func (p *program) discardTypeAhead() {
+	select {
+	case <-p.abandonedLine:
+		p.abandonedLine = nil
+	default:
+	}
+	for p.abandonedLine == nil && hasInput(int(p.in.(*os.File).Fd())) {
+		if n, _ := p.in.Read(make([]byte, 4096)); n == 0 {
+			return
+		}
+	}
+}
+
+var errNoAnswer = &usageError{text: "no answer, nothing was done"}
 
 func requireAnswer(text string, err error) (string, error) {
 	if text == "" && err == nil {
-		err = &usageError{text: "no answer, nothing was done"}
+		return "", errNoAnswer
 	}
 	return text, err
 }
@@ -83,44 +112,45 @@ func (p *program) awaitAnswer(ctx context.Context, read func() (string, error)) 
 	return strings.TrimSpace(text), err
 }
 
-func (p *program) readAllStdin() ([]byte, error) {
-	if p.isInteractive() {
-		p.notef("type the text, then Ctrl-D in a line of its own")
-	}
-	text, err := readInterruptibly(p.interrupted, func() ([]byte, error) { return io.ReadAll(p.in) })
-	if errors.Is(err, context.Canceled) {
-		fmt.Fprintln(p.err)
-	}
-	return text, err
+type readResult[T any] struct {
+	value T
+	err   error
 }
 
-// readInterruptibly calls read and gives up when stopped is closed. The abandoned goroutine ends with the program.
-func readInterruptibly[T any](stopped <-chan struct{}, read func() (T, error)) (T, error) {
-	type result struct {
-		read T
-		err  error
-	}
-	done := make(chan result, 1)
+// startRead calls read in a goroutine. If nobody takes the result, the goroutine ends with the program.
+func startRead[T any](read func() (T, error)) <-chan readResult[T] {
+	done := make(chan readResult[T], 1)
 	go func() {
 		v, err := read()
-		done <- result{v, err}
+		done <- readResult[T]{v, err}
 	}()
+	return done
+}
+
+// readInterruptibly calls read and gives up when stopped is closed.
+func readInterruptibly[T any](stopped <-chan struct{}, read func() (T, error)) (T, error) {
 	select {
 	case <-stopped:
 		var none T
 		return none, context.Canceled
-	case r := <-done:
-		return r.read, r.err
+	case r := <-startRead(read):
+		return r.value, r.err
 	}
 }
 
 // confirmYes asks a yes-or-no question at a terminal. Any answer but yes is an error.
 func (p *program) confirmYes(ctx context.Context, question string) error {
 	answer, err := p.prompt(ctx, question+" [y/N] ")
-	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
+	if err != nil {
+		return err
+	}
+	switch strings.ToLower(answer) {
+	case "y", "yes":
+		return nil
+	case "n", "no":
 		return &usageError{text: "nothing was done"}
 	}
-	return err
+	return &usageError{text: fmt.Sprintf("%q is not y or yes: nothing was done", answer)}
 }
 
 // confirmLoss states what will be lost and has the user type its name, which check judges. Without a terminal it requires --yes.
@@ -152,16 +182,13 @@ func (p *program) readSecret(ctx context.Context, flag, what string) (string, er
 	if p.isInteractive() {
 		return p.promptSecret(ctx, what+": ")
 	}
-	text, err := p.readAllStdin()
+	text, err := p.readInput(stdinName)
 	secret := strings.TrimSpace(string(text))
 	if err == nil && secret == "" {
 		err = errors.New("stdin is empty")
 	}
-	if errors.Is(err, context.Canceled) {
-		return "", err
-	}
 	if err != nil {
-		return "", &usageError{text: fmt.Sprintf("--%s: %v", flag, err), hint: "as in: pass show hetzner | talos-manager …"}
+		return "", inputError(err, flag, stdinName, "as in: pass show hetzner | talos-manager …")
 	}
 	return secret, nil
 }

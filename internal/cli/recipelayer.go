@@ -60,7 +60,10 @@ func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *r
 		if err != nil {
 			return err
 		}
-		return p.showRecipeResult(result, l, flags.saveOpts.Draft)
+		if err := p.showRecipeResult(result, l, flags.saveOpts.Draft); err != nil || !use.DryRun {
+			return err
+		}
+		return planRefusalError(result.Plan)
 	})(cmd, args)
 }
 

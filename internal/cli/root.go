@@ -17,6 +17,7 @@ func (p *program) root() *cobra.Command {
 TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN, or by the context that "up" or "context add" saved.
 
 Tables leave out columns that do not fit the terminal. A pipe and -o wide get all columns; -o json and -o yaml print every field.
+Where a text is read, @FILE names a file and - is stdin.
 
 Exit codes:
    0  success                  6  refused, because it would do harm
@@ -24,7 +25,7 @@ Exit codes:
    2  wrong usage              8  no answer, or --timeout expired
    3  invalid                  9  the provider's rate limit is used up
    4  not found               10  an operation failed
-   5  conflict`)
+   5  conflict                11  an operation waits for a person`)
 	root.Version = p.build.Version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.Example = `  # the first cluster: it asks for what it needs
@@ -46,13 +47,17 @@ Exit codes:
 		if err := translateUsualValues(cmd); err != nil {
 			return err
 		}
-		return p.parseOutputFormat()
+		if err := p.parseOutputFormat(); err != nil {
+			return err
+		}
+		return p.readInputFlags(cmd)
 	}
 	flags := root.PersistentFlags()
 	flags.StringVar(&p.url, "url", "", "address of the manager (TALOS_MANAGER_URL)")
 	flags.StringVar(&p.token, "token", "", "API token (TALOS_MANAGER_TOKEN)")
 	flags.StringVar(&p.context, "context", "", "context to use instead of the current one")
 	p.addOutputFlag(root)
+	markInputFlags(flags, "token")
 	completeFlagValues(root, "context", p.contextNames()...)
 	for _, g := range []struct {
 		id, title string

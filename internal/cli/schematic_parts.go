@@ -33,6 +33,7 @@ func (p *program) addSchematicFlags(cmd *cobra.Command) *schematicFlags {
 	f := cmd.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "file with the customization, - for stdin")
 	f.StringVar(&o.yaml, "yaml", "", "the customization itself")
+	markInputFlags(f, "yaml")
 	f.StringArrayVar(&o.extensions, "extension", nil, "official extension, gvisor or siderolabs/gvisor; may be given several times")
 	f.StringArrayVar(&o.kernelArgs, "kernel-arg", nil, "kernel argument to add, NAME=VALUE; may be given several times")
 	f.StringArrayVar(&o.withoutKernelArgs, "without-kernel-arg", nil, "name of a kernel argument of Talos to leave out; may be given several times")
@@ -78,7 +79,7 @@ func (f *schematicFlags) read(p *program, cmd *cobra.Command) (text string, part
 	}
 	text = f.yaml
 	if f.file != "" {
-		if text, err = p.readFlagText("file", "@"+strings.TrimPrefix(f.file, "@")); err != nil {
+		if text, err = p.readFlagFile("file", f.file); err != nil {
 			return "", nil, err
 		}
 	}

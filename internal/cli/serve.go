@@ -59,6 +59,9 @@ func addSettingFlags(cmd *cobra.Command, file *string, only ...string) {
 	for _, s := range app.List {
 		if len(only) == 0 || slices.Contains(only, s.Name) {
 			f.String(s.Name, s.Default, s.Help+" ("+s.Env+")")
+			if s.Secret || s.Name == "backup-recipient" {
+				markInputFlags(f, s.Name)
+			}
 		}
 	}
 }

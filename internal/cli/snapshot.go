@@ -73,7 +73,8 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		if !o.Upload || !given {
 			continue
 		}
-		file, err := os.Open(name)
+		name = inputPath(name)
+		file, err := p.openInput(name)
 		if errors.Is(err, fs.ErrNotExist) && len(name) == idLength && !strings.ContainsAny(name, `./\`) {
 			continue // already the ID of an uploaded file
 		}
@@ -83,6 +84,9 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		defer file.Close()
 		if len(refs) != 1 {
 			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.Target()) + " at a time"}
+		}
+		if name == stdinName {
+			name = "stdin"
 		}
 		uploaded, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
 		if err != nil {

@@ -15,17 +15,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cmdTypeAtTerminal implements "types WANT KEYS COMMAND…". It runs a command on a pseudo-terminal, types the keys once WANT
-// appears, and prints the terminal's output and "exit CODE". In KEYS, \r is Enter, \x03 Ctrl-C and \x04 Ctrl-D.
+// cmdTypeAtTerminal implements "types WANT KEYS [then WANT KEYS]… COMMAND…". It runs a command on a pseudo-terminal, types the keys
+// once their WANT appears, and prints the terminal's output and "exit CODE". In KEYS, \r is Enter, \x03 Ctrl-C and \x04 Ctrl-D.
 func cmdTypeAtTerminal(ts *testscript.TestScript, _ bool, args []string) {
 	person, tty := openPTY(ts)
 	defer person.Close()
-	keys, err := strconv.Unquote(`"` + args[1] + `"`)
-	ts.Check(err)
-	cmd := exec.Command(lookPathInScript(ts, args[2]), args[3:]...)
+	dialog, command := [][]string{args[:2]}, args[2:]
+	for ; command[0] == "then"; command = command[3:] {
+		dialog = append(dialog, command[1:3])
+	}
+	cmd := exec.Command(lookPathInScript(ts, command[0]), command[1:]...)
 	cmd.Dir = ts.MkAbs(".")
 
-	for _, name := range []string{"PATH", "HOME", "TZ", "GORACE", "TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOS_MANAGER_CONFIG", "HCLOUD_TOKEN"} {
+	for _, name := range []string{"PATH", "HOME", "TZ", "GORACE", "TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOS_MANAGER_CONFIG", "HCLOUD_TOKEN", "EDITOR", "TMPDIR"} {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
@@ -35,14 +37,17 @@ func cmdTypeAtTerminal(ts *testscript.TestScript, _ bool, args []string) {
 	late := time.AfterFunc(30*time.Second, func() { cmd.Process.Kill() })
 	defer late.Stop()
 	var screen bytes.Buffer
-	typed, part := false, make([]byte, 4096)
+	answered, part := 0, make([]byte, 4096)
 	for {
 		n, err := person.Read(part)
 		screen.Write(part[:n])
-		if !typed && strings.Contains(screen.String(), args[0]) {
-			typed = true
-			_, err := person.WriteString(keys)
+		for len(dialog) > 0 && strings.Contains(screen.String()[answered:], dialog[0][0]) {
+			keys, err := strconv.Unquote(`"` + dialog[0][1] + `"`)
 			ts.Check(err)
+			_, err = person.WriteString(keys)
+			ts.Check(err)
+			answered += strings.Index(screen.String()[answered:], dialog[0][0]) + len(dialog[0][0])
+			dialog = dialog[1:]
 		}
 		if err != nil { // the terminal's other end is closed
 			break
@@ -57,7 +62,7 @@ func cmdTypeAtTerminal(ts *testscript.TestScript, _ bool, args []string) {
 		}
 		code = e.ExitCode()
 	}
-	_, err = ts.Stdout().Write([]byte(strings.ReplaceAll(screen.String(), "\r\n", "\n") + "exit " + strconv.Itoa(code) + "\n"))
+	_, err := ts.Stdout().Write([]byte(strings.ReplaceAll(screen.String(), "\r\n", "\n") + "exit " + strconv.Itoa(code) + "\n"))
 	ts.Check(err)
 }
 

@@ -61,7 +61,8 @@ Run it again at any time: it starts that manager if it has stopped, continues
 unfinished installs, and shows the health of the cluster.
 
 Without a terminal, flags give the answers. --yes never deletes data: that needs
---answer with the disk's serial number, or --disk-policy.`,
+--answer with the disk's serial number, or --disk-policy. If an install's question
+stays open, the exit code is 11.`,
 		Example: `  talos-manager up
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,

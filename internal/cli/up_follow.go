@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -91,27 +92,32 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 	u.notef("The full logs are at %s/operations", u.client.URL())
 	defer u.notef("")
 
+	ids := operationIDsOf(installs)
 	for {
-		if err := u.followUntil(ctx, view, installs, func(o client.Operation) bool { return o.State == client.Asking || blocksOthers(o) }); err != nil {
-			return err
+		blockers, err := followUntilBlocked(ctx, u.client, ids, func(ctx context.Context, onEvent func(client.Event)) error {
+			return u.followUntil(ctx, view, installs, blocksOthers, onEvent)
+		})
+		if len(blockers) == 0 {
+			return cmp.Or(err, u.joinFailures(installs))
 		}
-		if slices.ContainsFunc(installs, func(o watchedOperation) bool { return blocksOthers(o.Operation) }) ||
-			!slices.ContainsFunc(installs, func(o watchedOperation) bool { return !o.Final() }) {
-			return u.joinFailures(installs)
+		others := slices.DeleteFunc(blockers, func(o client.Operation) bool { return slices.Contains(ids, o.ID) })
+		if err = u.answerQuestions(ctx, installs); err == nil {
+			err = u.askAboutBlockers(ctx, u.client, others, ids)
 		}
-		if err := u.answerQuestions(ctx, installs); err != nil {
+		if err != nil {
 			return errors.Join(err, u.joinFailures(installs))
 		}
 	}
 }
 
 // followUntil shows the installs until all have ended, or stop accepts one of them.
-func (u *upRun) followUntil(ctx context.Context, view *progressView, installs []watchedOperation, stop func(client.Operation) bool) error {
+func (u *upRun) followUntil(ctx context.Context, view *progressView, installs []watchedOperation, stop func(client.Operation) bool, onEvent func(client.Event)) error {
 	errStopped := errors.New("stopped")
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
 	err := view.follow(ctx, u.client, installs, func(e client.Event) {
+		onEvent(e)
 		if e.Operation != nil && stop(*e.Operation) {
 			cancel(errStopped)
 		}

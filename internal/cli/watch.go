@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,6 +20,10 @@ type watchedOperation struct {
 	afterSeq int64
 }
 
+func operationIDsOf(ops []watchedOperation) []string {
+	return mapSlice(ops, func(o watchedOperation) string { return o.ID })
+}
+
 // lastLogSeq returns the number of an operation's last log line, or 0.
 func lastLogSeq(ctx context.Context, c *client.Client, id string) (int64, error) {
 	log, err := c.OperationLog(ctx, id, 0)
@@ -30,10 +35,11 @@ func lastLogSeq(ctx context.Context, c *client.Client, id string) (int64, error)
 
 // watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
 func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []watchedOperation) error {
-	err := newProgressView(p.err).follow(ctx, c, ops, func(client.Event) {})
+	view, ids := newProgressView(p.err), operationIDsOf(ops)
+	err := p.followAndAsk(ctx, c, ids, func(ctx context.Context, onEvent func(client.Event)) error { return view.follow(ctx, c, ops, onEvent) })
 	if ctx.Err() != nil {
 		if _, timedOut := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !timedOut {
-			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ops))
+			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ids))
 		}
 		return context.Cause(ctx)
 	}
@@ -50,7 +56,8 @@ type progressView struct {
 
 	mu        sync.Mutex
 	lastState map[string]client.Operation
-	heldLines map[string]client.LogLine // an operation's last line, held back in case its state repeats it
+	heldLines map[string]client.LogLine // an operation's last error, held back in case its state repeats it
+	shownStep map[string]string         // an operation's last step that has a line
 	order     []string
 	status    string // current text of the status line
 	outages   outageTracker
@@ -58,7 +65,10 @@ type progressView struct {
 }
 
 func newProgressView(w io.Writer) *progressView {
-	v := &progressView{w: w, lastState: map[string]client.Operation{}, heldLines: map[string]client.LogLine{}, columns: func() int { return 80 }}
+	v := &progressView{
+		w: w, lastState: map[string]client.Operation{}, heldLines: map[string]client.LogLine{}, shownStep: map[string]string{},
+		columns: func() int { return 80 },
+	}
 	if terminalWidth(w) > 0 && os.Getenv("TERM") != "dumb" {
 		v.isTerminal, v.columns = true, func() int { return terminalWidth(w) }
 	}
@@ -102,16 +112,18 @@ func (v *progressView) handleEvent(id, subject string, e client.Event) {
 	}
 	switch {
 	case e.Line != nil && v.summarize != nil:
-	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, questionPrefix)):
-		v.flushHeldLine(id, subject)
-		v.heldLines[id] = *e.Line
 	case e.Line != nil:
 		v.flushHeldLine(id, subject)
-		v.printLine(e.Line.At, subject, levelPrefix(e.Line.Level)+e.Line.Text)
+		v.printStep(e.Line.At, id, subject, e.Line.Step)
+		if e.Line.Level == "error" {
+			v.heldLines[id] = *e.Line
+		} else if !strings.HasPrefix(e.Line.Text, questionPrefix) {
+			v.printLine(e.Line.At, subject, levelPrefix(e.Line.Level)+e.Line.Text)
+		}
 	case e.Operation != nil:
 		held := v.heldLines[id]
-		if held.Text == e.Operation.Error || held.Text == questionPrefix+e.Operation.Question {
-			delete(v.heldLines, id) // the question is printed now, the error at the end
+		if held.Text == e.Operation.Error {
+			delete(v.heldLines, id) // it is printed at the end
 		}
 		if !e.Operation.UpdatedAt.Before(held.At) { // a state older than the line may still arrive
 			v.flushHeldLine(id, subject)
@@ -121,8 +133,17 @@ func (v *progressView) handleEvent(id, subject string, e client.Event) {
 	v.redrawStatus()
 }
 
-// questionPrefix starts the log line of a question.
+// questionPrefix starts the log line of a question. The view leaves it to followAndAsk.
 const questionPrefix = "asking: "
+
+// printStep prints the name of a step once. It is called when the step logs, waits or makes progress, so that a step with nothing
+// to do is not listed.
+func (v *progressView) printStep(at time.Time, id, subject, step string) {
+	if step != "" && step != v.shownStep[id] {
+		v.shownStep[id] = step
+		v.printLine(at, subject, "— "+step)
+	}
+}
 
 func (v *progressView) flushHeldLine(id, subject string) {
 	if l, ok := v.heldLines[id]; ok {
@@ -177,20 +198,24 @@ func (v *progressView) printStateChange(id, subject string, o client.Operation) 
 		return
 	}
 
-	if o.Step != "" && o.Step != previous.Step && !o.Final() {
-		v.printLine(at, subject, "— "+o.Step)
+	if o.Progress != nil && !o.Final() && !isBehind(o, v.shownStep[id]) {
+		v.printStep(at, id, subject, o.Step)
 	}
-	switch {
-	case o.State == client.Asking && (previous.State != o.State || previous.Question != o.Question):
-		v.printLine(at, subject, "asks: "+o.Question)
-		v.printLine(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
-	case o.Final() && previous.State != o.State:
+	if o.Final() && previous.State != o.State {
 		text := o.State + " after " + formatDuration(o.FinishedAt.Sub(o.CreatedAt))
 		if o.Outcome != "" {
 			text += ": " + o.Outcome
 		}
 		v.printLine(at, subject, text)
 	}
+}
+
+// isBehind reports whether a state is from before a step. The manager reads the state first, so the log may be ahead of it.
+func isBehind(o client.Operation, step string) bool {
+	index := func(name string) int {
+		return slices.IndexFunc(o.Steps, func(s client.Step) bool { return s.Name == name })
+	}
+	return index(o.Step) < index(step)
 }
 
 func (v *progressView) printLine(at time.Time, subject, text string) {
@@ -213,6 +238,9 @@ func (v *progressView) redrawStatus() {
 	var parts []string
 	for _, id := range v.order {
 		if o := v.lastState[id]; !o.Final() {
+			if o.Step != v.shownStep[id] {
+				o.Step = "" // it may have nothing to do
+			}
 			parts = append(parts, strings.TrimSpace(o.Subject()+" "+describeActivity(o)))
 		}
 	}

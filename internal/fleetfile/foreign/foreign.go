@@ -79,6 +79,9 @@ func errorAt(at fleetfile.Position, format string, args ...any) error {
 
 // findMain sets the main file: path if it is a file, or else the first of names that the folder has.
 func (im *importer) findMain(path string, names ...string) error {
+	if path == "-" {
+		return fleet.Errorf(fleet.Invalid, "this import also reads the files beside %s, so it cannot read stdin", names[0]).WithHint("name the file or its folder")
+	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "%w", err)
