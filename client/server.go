@@ -67,6 +67,13 @@ type Server struct {
 	CreatedAt          time.Time       `json:"createdAt,omitzero" doc:"when it was created at the provider"`
 	SeenAt             time.Time       `json:"seenAt,omitzero" doc:"last listing that contained it"`
 	MissingSince       time.Time       `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
+	ConfigRequest      *ConfigRequest  `json:"configRequest,omitempty" doc:"it asks for a machine config, and no install waits for it; absent in lists"`
+}
+
+// ConfigRequest records that a server asks for a machine config and gets none.
+type ConfigRequest struct {
+	At   time.Time `json:"at" doc:"of the newest event about it; there is one an hour"`
+	Hint string    `json:"hint" doc:"how to install it"`
 }
 
 // Address returns the server's IPv4 address, or its IPv6 address if it has none.

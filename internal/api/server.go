@@ -131,6 +131,12 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		}
 	}
 
+	if at, err := a.store.UnansweredConfigRequest(ctx, s, a.Manager.Now()); err != nil {
+		return out, err
+	} else if !at.IsZero() && out.Operation == nil {
+		out.ConfigRequest = &client.ConfigRequest{At: at, Hint: s.ConfigRequestAdvice().Text}
+	}
+
 	if trial, active, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {
 		return out, err
 	} else if active {

@@ -1,7 +1,7 @@
 // Package bootconfig serves a booting server its machine config, and serves it to no other. A request must carry the one-time
 // code that the install wrote into the META partition and the UUID that was read in the rescue system. It must arrive within the
 // window that the install opened. The source address alone proves nothing. Every rejection is recorded with its reason; the
-// server only gets a status that Talos retries.
+// server only gets a status that Talos retries. The address serves to name a server that asks without an install; see unexpected.go.
 //
 // A response may be lost. Until Talos responds with the config's certificates, the server may fetch the config a few more times
 // from the same address. If it keeps asking, it cannot use the config.
@@ -41,6 +41,7 @@ type Handler struct {
 
 	cache    configCache
 	throttle reportThrottle
+	askers   askers
 }
 
 // request holds the identity that a server presents.

@@ -20,11 +20,15 @@ func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request
 	if configCode.ID != "" {
 		recordErr = h.Store.RecordRefusedFetch(ctx, configCode.ID, rej.reason)
 	}
-	if configCode.ID == "" || configCode.Refusal != rej.reason {
+	reported := expected && configCode.ID == "" && h.reportUnexpectedRequest(ctx, req.source)
+	if !reported && (configCode.ID == "" || configCode.Refusal != rej.reason) {
 		h.reportRejection(ctx, req, configCode, rej, recordErr)
 	}
-	http.Error(w, "not now", rej.status)
+	http.Error(w, rejectionText, rej.status)
 }
+
+// rejectionText is the same for everybody, so it reveals nothing. Talos prints its first 32 bytes on the server's console.
+const rejectionText = "not now: see Talos Manager"
 
 // reportRejection logs a rejection, and records an event if it concerns an install or a code. It is throttled to a few a minute,
 // because anyone can send requests. A server that retries for hours is reported once per reason.

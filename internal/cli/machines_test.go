@@ -2,6 +2,9 @@ package cli
 
 import (
 	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"testing"
@@ -19,7 +22,7 @@ import (
 // These scripts change machines and images without the manager's knowledge.
 func TestScriptsWithMachines(t *testing.T) {
 	all := commands()
-	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": cmdSwapAddresses, "image": cmdSetImage, "left": cmdAddUnconfiguredMachine, "board": cmdSwapBoard})
+	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": cmdSwapAddresses, "image": cmdSetImage, "left": cmdAddUnconfiguredMachine, "board": cmdSwapBoard, "asks": cmdAskForConfig})
 	testscript.Run(t, testscript.Params{Dir: "testdata/machines", RequireExplicitExec: true, Setup: setup, Cmds: all})
 }
 
@@ -56,4 +59,11 @@ func cmdAddUnconfiguredMachine(ts *testscript.TestScript, _ bool, args []string)
 	ts.Check(err)
 	ts.Check(world.InstallImage(disk, image))
 	m.PowerOn()
+}
+
+// cmdAskForConfig implements "asks ADDRESS". It sends the request of a wiped node that the Rails application installed.
+func cmdAskForConfig(ts *testscript.TestScript, _ bool, args []string) {
+	r := httptest.NewRequest(http.MethodGet, "/config", nil)
+	r.RemoteAddr = net.JoinHostPort(args[0], "40000")
+	ts.Value("app").(*app.App).Handler.ServeHTTP(httptest.NewRecorder(), r)
 }

@@ -138,6 +138,9 @@ func writeServerDetails(t *table, s client.Server) {
 	t.field("account", fmt.Sprintf("%s (%s %s)", s.Account.Name, s.Provider, s.ProviderID))
 	t.field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
 	t.field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
+	if r := s.ConfigRequest; r != nil {
+		t.field("asks for a config", t.ago(r.At)+", and got none. "+r.Hint)
+	}
 	if s.Differs > 0 {
 		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Arg()))
 	}

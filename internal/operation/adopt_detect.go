@@ -18,7 +18,7 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 		return true, nil
 	}
 	probe := r.ProbeTalos(ctx, s)
-	if probe.Err != nil {
+	if probe.Err != nil && !r.WaitsForConfig(ctx, s, probe) {
 		return errors.Is(probe.Err, syscall.ECONNREFUSED), nil // another OS runs, or Talos is restarting its API
 	}
 	why := ""
@@ -51,6 +51,16 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 		return true, err
 	}
 	return true, r.Audit(ctx, "talos-manager", "server.runs-already", "server", s.ID, s.Name+": "+why)
+}
+
+// WaitsForConfig reports whether a server is up without Talos' API, and has asked the manager for a machine config. A wiped node
+// with talos.config=URL behaves so. Either fact alone proves nothing: a pod can send the request, and a booting node opens its API late.
+func (r *Runner) WaitsForConfig(ctx context.Context, s fleet.Server, probe TalosProbe) bool {
+	if !errors.Is(probe.Err, syscall.ECONNREFUSED) {
+		return false
+	}
+	at, err := r.Store.UnansweredConfigRequest(ctx, s, r.Now())
+	return err == nil && !at.IsZero()
 }
 
 // RunsAsNode reports whether the server runs Talos with its cluster's certificates, regardless of the records.

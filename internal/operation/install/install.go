@@ -58,7 +58,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	if err := options.Check(); err != nil {
 		return fleet.Operation{}, err
 	}
-	s, err := o.Store.Server(ctx, ref)
+	s, err := o.serverToInstall(ctx, ref)
 	if err != nil {
 		return fleet.Operation{}, err
 	}

@@ -30,6 +30,19 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 	return o.checkInstallable(s)
 }
 
+// serverToInstall reads a server. If it is marked as a running node that is not taken over, it is probed again, because it may have
+// been wiped since.
+func (o *Operations) serverToInstall(ctx context.Context, ref string) (fleet.Server, error) {
+	s, err := o.Store.Server(ctx, ref)
+	if err != nil || !s.IsUnadopted() {
+		return s, err
+	}
+	if _, err := o.DetectUnadoptedNode(ctx, s); err != nil {
+		return s, err
+	}
+	return o.Store.Server(ctx, s.ID)
+}
+
 // checkNotAwaitingRetry refuses a new install of a manually added server whose last one left it standalone. The new one could only
 // wait for a rescue system, and the last one could no longer be retried.
 func (o *Operations) checkNotAwaitingRetry(ctx context.Context, s fleet.Server) error {

@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -37,8 +38,15 @@ func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.Known)
+	if err != nil {
+		return err
+	}
+
 	what := "a control plane of " + cluster.Name + " to be installed: its bootstrap was not started"
 	switch {
+	case slices.ContainsFunc(planes, func(p fleet.Server) bool { return p.IsUnadopted() }):
+		what = fmt.Sprintf("the running control planes of %s to be taken over: %s", cluster.Name, fleet.Command("cluster adopt", cluster.Name))
 	case len(all) > 0 && all[0].State.IsFinal():
 		what = "the bootstrap of " + cluster.Name + ", which has " + string(all[0].State) + ": talos-manager operation retry " + all[0].ID
 	case len(all) > 0:

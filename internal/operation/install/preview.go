@@ -74,7 +74,7 @@ func (s PreviewScript) CommandLine() string {
 // image factory. It only probes a manually added server for maintenance mode, and reads the start of an image that the settings
 // name.
 func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Options) (Preview, error) {
-	s, err := o.Store.Server(ctx, ref)
+	s, err := o.serverToInstall(ctx, ref)
 	if err != nil {
 		return Preview{}, err
 	}

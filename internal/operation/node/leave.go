@@ -172,7 +172,7 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 	if slices.Contains(p.DeletedVolumes(p.volumes), ephemeralVolume) {
 		text = append(text, "What pods keep on its disk is lost.")
 	}
-	if source := o.externalConfigHost(ctx, req.Server, p); source != "" {
+	if source := o.externalConfigHost(ctx, req.Server, p); source != "" && source != urlHost(o.URL) {
 		text = append(text, fmt.Sprintf("Once wiped, its Talos asks %s for a machine config: make sure that it gets none there, or it joins the cluster again.", source))
 	}
 	return strings.Join(text, " "), nil

@@ -59,7 +59,7 @@ func (o *Operations) checkReset(ctx context.Context, req operation.Request) erro
 }
 
 // checkWipe refuses a wipe that the node cannot do as requested. unreachableErr is nil if the node answers. Otherwise it is
-// returned, unless a Talos in maintenance mode answers at the server's address.
+// returned, unless the Talos at the server's address has no machine config.
 func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unreachableErr error) error {
 	if unreachableErr == nil {
 		_, err := o.planWipe(ctx, req)
@@ -68,6 +68,8 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 
 	s := req.Server
 	switch machine := o.identifyInMaintenance(ctx, s, o.ProbeTalos(ctx, s), preResetState{}); {
+	case machine == matchNone && o.isAlreadyWiped(ctx, req):
+		return nil
 	case machine == matchNone:
 		return unreachableErr
 	case machine != matchSameServer:

@@ -31,8 +31,8 @@ const (
 	minRefusedProbes = 18
 )
 
-// externalConfigHost returns the host from which the node will request a machine config after its reset, or "" if that is the
-// manager or there is none. The rest of the URL is omitted because it may contain secrets.
+// externalConfigHost returns the host from which the node will request a machine config after its reset, or "" if there is none
+// or the manager recognizes the request. The rest of the URL is omitted because it may contain secrets.
 func (o *Operations) externalConfigHost(ctx context.Context, s fleet.Server, p wipePlan) string {
 	if !slices.Contains(p.Volumes, stateVolume) {
 		return ""
@@ -52,6 +52,10 @@ func (o *Operations) externalConfigHost(ctx context.Context, s fleet.Server, p w
 	if o.isOwnConfigURL(source) {
 		return ""
 	}
+	return urlHost(source)
+}
+
+func urlHost(source string) string {
 	_, rest, _ := strings.Cut(source, "://")
 	if u, err := url.Parse("//" + rest); err == nil {
 		return u.Host
@@ -78,7 +82,9 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 		doubt := o.wipeUnconfirmedReason(ctx, req)
 		if doubt == "" {
 			run.Log(ctx, "%s is wiped: it is up and opens no API, as a Talos that waits for its machine config", s.Name)
-			run.Warn(ctx, "%s keeps asking %s for a machine config until it is installed again: with one from there, it would join the cluster again", s.Name, before.ConfigHost)
+			if before.ConfigHost != urlHost(o.URL) {
+				run.Warn(ctx, "%s keeps asking %s for a machine config until it is installed again: with one from there, it would join the cluster again", s.Name, before.ConfigHost)
+			}
 			return nil
 		}
 		what = "to show that it is wiped (" + doubt + ")"

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node that was wiped with talosctl is in maintenance mode. It can still leave its cluster: it has no pods to move and nothing
-// to delete, but must be removed from etcd, Kubernetes and our records.
+// A node that was wiped with talosctl is in maintenance mode, or keeps asking the manager for a machine config. It can still leave
+// its cluster: it has no pods to move and nothing to delete, but must be removed from etcd, Kubernetes and our records.
 
 // maintenanceMatch identifies the machine that answers in maintenance mode at a server's address.
 type maintenanceMatch int
@@ -74,9 +74,13 @@ func hasKnownIdentity(s fleet.Server, before preResetState) bool {
 	return uuid != "" || len(macs) > 0
 }
 
-// isAlreadyWiped reports whether the request's server is in maintenance mode and the request wipes only the default volumes.
+// isAlreadyWiped reports whether the request's server has no machine config and the request wipes only the default volumes.
 func (o *Operations) isAlreadyWiped(ctx context.Context, req operation.Request) bool {
-	return !hasCustomWipe(req) && o.identifyInMaintenance(ctx, req.Server, o.ProbeTalos(ctx, req.Server), preResetState{}) == matchSameServer
+	if hasCustomWipe(req) {
+		return false
+	}
+	probe := o.ProbeTalos(ctx, req.Server)
+	return o.WaitsForConfig(ctx, req.Server, probe) || o.identifyInMaintenance(ctx, req.Server, probe, preResetState{}) == matchSameServer
 }
 
 // hasCustomWipe reports whether the request selects volumes or disks instead of the default system volumes.
@@ -119,8 +123,13 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) er
 
 	s := req.Server
 	run.Log(ctx, "Talos on %s has no machine config any more: it needs no reset", s.Name)
+	probe := o.ProbeTalos(ctx, s)
+	if probe.Err != nil { // it is not in maintenance mode, so the next step must see its port stay closed
+		return run.Set(ctx, preResetKey, preResetState{ConfigHost: urlHost(o.URL)})
+	}
+
 	var facts fleet.Facts
-	_ = o.withMaintenanceNode(ctx, s, o.ProbeTalos(ctx, s), func(ctx context.Context, node *talos.Node) (err error) { // Talos before 1.8 does not report its disks
+	_ = o.withMaintenanceNode(ctx, s, probe, func(ctx context.Context, node *talos.Node) (err error) { // Talos before 1.8 does not report its disks
 		facts, err = node.Facts(ctx)
 		return err
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/a-h/templ"
 
@@ -29,6 +30,7 @@ type overviewData struct {
 	HardwareChanges   []fleet.Event    // newest first
 	UUIDProblem       string           // why the UUID is unusable; "" if fine or unknown
 	ConfigTrial       *operation.Trial // a config that the node runs temporarily
+	AskedForConfig    time.Time        // zero unless it asks for a machine config, and no operation works on it
 }
 
 // LoadServerPage loads a server's overview tab.
@@ -38,7 +40,7 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := overviewData{serverHeaderData: header}
-	for _, load := range []func(context.Context, *overviewData) error{s.loadFacts, s.loadRecordNames, s.loadLatestOperation, s.loadRecentChanges} {
+	for _, load := range []func(context.Context, *overviewData) error{s.loadFacts, s.loadRecordNames, s.loadLatestOperation, s.loadRecentChanges, s.loadConfigRequest} {
 		if err := load(r.Context(), &d); err != nil {
 			return page.View{}, err
 		}
@@ -131,6 +133,18 @@ func (s *Site) loadRecentChanges(ctx context.Context, d *overviewData) (err erro
 	return err
 }
 
+func (s *Site) loadConfigRequest(ctx context.Context, d *overviewData) (err error) {
+	if d.Latest == nil || d.Latest.State.IsFinal() {
+		d.AskedForConfig, err = s.Store.UnansweredConfigRequest(ctx, d.Server, s.Manager.Now())
+	}
+	return err
+}
+
+func (d overviewData) configRequestNotice() page.Notice {
+	advice := d.Server.ConfigRequestAdvice()
+	return page.Notice{Tone: page.Attention, Text: d.Server.Name + " asks for a machine config, and gets none.", Hint: advice.Text, Remedies: advice.Remedies}
+}
+
 // showsOperationFirst reports whether the latest operation belongs at the top, because it is running or failed.
 func (d overviewData) showsOperationFirst() bool {
 	return d.Latest != nil && (!d.Latest.State.IsFinal() || d.Latest.State == fleet.Failed)
@@ -162,6 +176,7 @@ func (d overviewData) changesPart() page.Part {
 func (d overviewData) parts() []page.Part {
 	facts := []any{d.Server, d.Actions, d.Talos, d.Account, d.Config, d.Schematic, d.VSwitch, d.Row.Cluster, d.HardwareChanges}
 	return append(d.latestOperationParts(),
+		page.Part{ID: "server-asks", Key: page.HashKey([]any{d.AskedForConfig, d.configRequestNotice()}), Component: configRequestBox(d)},
 		page.Part{ID: "server-trial", Key: page.HashKey(d.ConfigTrial), Component: configTrialNotice(d)},
 		page.Part{ID: "server-facts", Key: page.HashKey(facts), Component: serverFacts(d)},
 		page.Part{ID: "server-reboot", Key: page.HashKey([]any{d.offersReboot(), d.Server.Name}), Component: rebootCard(d)},

@@ -1,0 +1,26 @@
+package web_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func TestAServerThatAsksForAConfigSaysSo(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "db-1", IPv4: "203.0.113.9"})
+	events := l.openStream(t, l.get(t, "/servers/db-1", http.StatusOK))
+
+	r := httptest.NewRequest(http.MethodGet, "/config", nil)
+	r.RemoteAddr = "203.0.113.9:40000"
+	l.app.Handler.ServeHTTP(httptest.NewRecorder(), r)
+
+	waitForEvent(t, events, "patch", "db-1 asks for a machine config")
+	for _, path := range []string{"/servers/db-1", "/events"} {
+		l.get(t, path, http.StatusOK).assertText(t, "asks for a machine config", "server install db-1")
+	}
+}
