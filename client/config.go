@@ -162,6 +162,32 @@ func (c *Client) UpdateRule(ctx context.Context, ref string, u RuleUpdate) (v Ru
 	return v, c.call(ctx, http.MethodPatch, apiPath("/rules/%s", ref), nil, u, &v)
 }
 
+// RulePreview is what saving a rule would do.
+type RulePreview struct {
+	Rule    Rule         `json:"rule" doc:"as it would be saved; a new one has no id"`
+	Effects []RuleEffect `json:"effects" nullable:"false" doc:"for the assigned servers that it matches, or that lose something"`
+	Warning string       `json:"warning,omitempty" doc:"the nodes whose pods a NoExecute taint evicts"`
+}
+
+// RuleEffect is what a rule does on some servers.
+type RuleEffect struct {
+	Servers []string `json:"servers" nullable:"false" doc:"their names"`
+	Outcome string   `json:"outcome" enum:"changes,unknown,unchanged,later" doc:"unknown: Kubernetes does not answer, or lacks the node; later: they are no nodes yet"`
+	Set     []string `json:"set,omitempty" doc:"what they lack now, like label tier=db or taint gpu:NoExecute"`
+	Removed []string `json:"removed,omitempty"`
+	Text    string   `json:"text" doc:"all of this in one line"`
+}
+
+// PreviewRule returns what CreateRule would do to nodes, and saves nothing.
+func (c *Client) PreviewRule(ctx context.Context, n NewRule) (v RulePreview, err error) {
+	return v, c.call(ctx, http.MethodPost, apiPath("/rules/preview"), nil, n, &v)
+}
+
+// PreviewRuleUpdate returns what UpdateRule would do to nodes, and saves nothing.
+func (c *Client) PreviewRuleUpdate(ctx context.Context, ref string, u RuleUpdate) (v RulePreview, err error) {
+	return v, c.call(ctx, http.MethodPost, apiPath("/rules/%s/preview", ref), nil, u, &v)
+}
+
 // DeleteRule deletes a rule, given by name or ID. Nodes lose the labels and taints that it set.
 func (c *Client) DeleteRule(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, apiPath("/rules/%s", ref), nil, nil, nil)

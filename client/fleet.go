@@ -31,6 +31,15 @@ type FleetPlan struct {
 	Warnings    []FileProblem  `json:"warnings,omitempty"`
 	Configs     Plan           `json:"configs" doc:"the effect on machine configs and running nodes"`
 	Fingerprint string         `json:"fingerprint" doc:"identifies this plan"`
+	Rules       []RuleMatch    `json:"rules,omitempty" doc:"the new and changed rules"`
+}
+
+// RuleMatch lists the servers that a rule matches after an apply.
+type RuleMatch struct {
+	Name    string   `json:"name"`
+	Off     bool     `json:"off,omitempty" doc:"it changes nothing until it is switched on"`
+	Servers []string `json:"servers" nullable:"false" doc:"names of the assigned servers, whether they run or not"`
+	ByLabel bool     `json:"byLabel,omitempty" doc:"it matches only those of them whose nodes have the right labels"`
 }
 
 // RecordChange is the difference between a document and its record.

@@ -76,10 +76,7 @@ func (a *api) routes(h huma.API) {
 	a.schematicRoutes(h)
 	a.extensionRoutes(h)
 
-	addRoute(a, h, "list-rules", "GET /rules", "List the label and taint rules", a.listRules)
-	addRoute(a, h, "create-rule", "POST /rules", "Create a label and taint rule", a.createRule, statusCreated)
-	addRoute(a, h, "update-rule", "PATCH /rules/{id}", "Change a label and taint rule; it keeps its position", a.updateRule)
-	addRoute(a, h, "delete-rule", "DELETE /rules/{id}", "Delete a label and taint rule", a.deleteRule)
+	a.ruleRoutes(h)
 
 	a.fleetRoutes(h)
 	a.operationRoutes(h)

@@ -35,6 +35,7 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 		writeFileProblems(p.out, "", plan.Refusals)
 		return
 	}
+	writeRuleMatches(p.out, plan.Rules)
 	writeKeptRecords(p.out, plan.NotInFiles)
 	p.printFileWarnings(plan.Warnings)
 	p.noteWrapped(formatFleetPlanSummary(plan))

@@ -16,27 +16,25 @@ import (
 func (p *program) ruleCommand() *cobra.Command {
 	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
 		"A rule puts labels and taints on nodes, and keeps them there. It matches part of a server's name,\nor a selector such as role=worker. If two\nrules set the same key, the newer one wins.",
-		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleDelete())
+		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("on", false), p.ruleOnOff("off", true), p.ruleDelete())
 }
 
 func (p *program) ruleCreate() *cobra.Command {
 	var n client.NewRule
 	var labels, taints []string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "create --match TEXT", Short: "Create a label and taint rule",
 		Example: `  talos-manager rule create --match worker --label node-role.kubernetes.io/worker=
-  talos-manager rule create --name databases --match db --cluster prod --taint dedicated=db:NoSchedule
+  talos-manager rule create --name databases --match db --cluster prod --taint dedicated=db:NoSchedule --dry-run
   talos-manager rule create --match role=worker,location=fsn1 --label zone=a`, Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
 		if n.Labels, n.Taints, err = parseLabelsAndTaints(labels, taints); err != nil {
 			return err
 		}
-		r, err := c.CreateRule(ctx, n)
-		if err != nil {
-			return err
-		}
-		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
+		preview, err := c.PreviewRule(ctx, n)
+		return p.saveRule(preview, err, dryRun, func() (client.Rule, error) { return c.CreateRule(ctx, n) })
 	})
 	f := cmd.Flags()
 	f.StringVar(&n.Name, "name", "", "its name; the default is derived from --match")
@@ -44,6 +42,8 @@ func (p *program) ruleCreate() *cobra.Command {
 	f.StringVar(&n.Cluster, "cluster", "", "only in this cluster; the default is every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT, may be given several times")
+	f.BoolVar(&n.Off, "off", false, "create it switched off")
+	f.BoolVar(&dryRun, "dry-run", false, ruleDryRunHelp)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
 	return cmd
@@ -61,6 +61,7 @@ func parseLabelsAndTaints(labels, taints []string) (map[string]string, []client.
 func (p *program) ruleUpdate() *cobra.Command {
 	var name, match, cluster string
 	var labels, taints, removeKeys []string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "update RULE", Short: "Change a rule; it keeps its place in the list",
 		Long: `Change a rule: add labels and taints, replace them by their key, or remove them. Running nodes get the new ones, and
@@ -92,11 +93,7 @@ lose labels and taints that no rule sets any more.`,
 		if u == (client.RuleUpdate{}) {
 			return &usageError{text: "rule update: no change is given", hint: cmd.UseLine()}
 		}
-		r, err := c.UpdateRule(ctx, args[0], u)
-		if err != nil {
-			return err
-		}
-		return p.showRules(client.List[client.Rule]{Items: []client.Rule{r}}, r)
+		return p.updateRule(ctx, c, args[0], u, dryRun)
 	})
 	f := cmd.Flags()
 	f.StringVar(&name, "name", "", "its new name")
@@ -105,6 +102,7 @@ lose labels and taints that no rule sets any more.`,
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace, may be given several times")
 	f.StringArrayVar(&removeKeys, "remove", nil, "KEY of a label or taint to remove, may be given several times")
+	f.BoolVar(&dryRun, "dry-run", false, ruleDryRunHelp)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
 	return cmd
@@ -153,12 +151,19 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 	return p.show(v, func(t *table) {
 		for i, r := range l.Items {
 			if i == 0 {
-				t.row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
+				t.row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
 			}
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(r.ID, r.Name, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
+			t.row(r.ID, r.Name, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.age(r.CreatedAt))
 		}
 	})
+}
+
+func ruleState(r client.Rule) string {
+	if r.Off {
+		return "off"
+	}
+	return "on"
 }
 
 // ruleRef returns the name of a rule, or its ID if the manager is too old to name rules.

@@ -45,6 +45,13 @@ func (sel NodeSelector) UsesLabels() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(sel.terms)), func(key string) bool { return !slices.Contains(serverKeys, key) })
 }
 
+// withoutLabels returns the selector without its terms about Kubernetes labels.
+func (sel NodeSelector) withoutLabels() NodeSelector {
+	sel.terms = maps.Clone(sel.terms)
+	maps.DeleteFunc(sel.terms, func(key string, _ []string) bool { return !slices.Contains(serverKeys, key) })
+	return sel
+}
+
 // Matches reports whether the selector selects s, whose node has the given labels. Names need Resolve first.
 func (sel NodeSelector) Matches(s *Server, labels map[string]string) bool {
 	if len(sel.names) > 0 {

@@ -147,6 +147,15 @@ func (r *Rule) AppliesTo(s *Server, labels map[string]string) bool {
 // Matches reports whether the rule is meant for s, whose node has the given labels. It compares the cluster, if the rule has one,
 // the server's name and its attributes.
 func (r *Rule) Matches(s *Server, labels map[string]string) bool {
+	return r.matches(s, func(sel NodeSelector) bool { return sel.Matches(s, labels) })
+}
+
+// MayMatch reports whether the rule matches s if its node has the right labels, which only Kubernetes knows.
+func (r *Rule) MayMatch(s *Server) bool {
+	return r.matches(s, func(sel NodeSelector) bool { return sel.withoutLabels().Matches(s, nil) })
+}
+
+func (r *Rule) matches(s *Server, selects func(NodeSelector) bool) bool {
 	if r.ClusterID != "" && r.ClusterID != s.Assignment.ClusterID {
 		return false
 	}
@@ -154,7 +163,7 @@ func (r *Rule) Matches(s *Server, labels map[string]string) bool {
 		return strings.Contains(s.Name, r.Match)
 	}
 	names, sel, err := r.parseMatch()
-	return err == nil && sel.Matches(s, labels) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
+	return err == nil && selects(sel) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
 }
 
 // parseMatch splits a Match such as "role=worker,location=fsn1,db" into name substrings and a selector, which must all match.

@@ -57,9 +57,42 @@ func (c *Cluster) ApplyRules(ctx context.Context, node string, labels map[string
 	})
 }
 
+// AfterRules returns all labels and taints that the node would have after ApplyRules.
+func (n Node) AfterRules(labels map[string]string, taints []fleet.Taint) (map[string]string, []fleet.Taint) {
+	record, all := ruleRecord{Labels: map[string]string{}}, map[string]string{}
+	maps.Copy(all, n.Labels)
+	for key, value := range n.labelChanges(labels, &record) {
+		if value == nil {
+			delete(all, key)
+		} else {
+			all[key] = labels[key]
+		}
+	}
+	return all, n.nextTaints(taints, &record)
+}
+
 // rulesPatch returns the patch for ApplyRules, or nil if there is nothing to do.
 func (n Node) rulesPatch(labels map[string]string, taints []fleet.Taint) map[string]any {
-	record, change := ruleRecord{Labels: map[string]string{}}, map[string]any{}
+	record := ruleRecord{Labels: map[string]string{}}
+	change := n.labelChanges(labels, &record)
+	next := n.nextTaints(taints, &record)
+	if len(change) == 0 && slices.Equal(next, n.Taints) && record.equal(n.fromRules) {
+		return nil
+	}
+	metadata := map[string]any{"annotations": map[string]any{rulesAnnotation: record.annotationValue()}}
+	if len(change) > 0 {
+		metadata["labels"] = change
+	}
+	patch := map[string]any{"metadata": metadata}
+	if !slices.Equal(next, n.Taints) {
+		patch["spec"] = map[string]any{"taints": next}
+	}
+	return patch
+}
+
+// labelChanges returns the new values of labels, with nil for those to remove, and adds the labels that belong to rules to record.
+func (n Node) labelChanges(labels map[string]string, record *ruleRecord) map[string]any {
+	change := map[string]any{}
 	for key, value := range labels {
 		current, exists := n.Labels[key]
 		if slices.Contains(n.talosLabels, key) {
@@ -77,20 +110,7 @@ func (n Node) rulesPatch(labels map[string]string, taints []fleet.Taint) map[str
 			change[key] = nil
 		}
 	}
-
-	next := n.nextTaints(taints, &record)
-	if len(change) == 0 && slices.Equal(next, n.Taints) && record.equal(n.fromRules) {
-		return nil
-	}
-	metadata := map[string]any{"annotations": map[string]any{rulesAnnotation: record.annotationValue()}}
-	if len(change) > 0 {
-		metadata["labels"] = change
-	}
-	patch := map[string]any{"metadata": metadata}
-	if !slices.Equal(next, n.Taints) {
-		patch["spec"] = map[string]any{"taints": next}
-	}
-	return patch
+	return change
 }
 
 // nextTaints returns the node's complete new taint list, and adds the taints that belong to rules to record.

@@ -157,6 +157,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	} else {
 		a.after.parts = a.before.parts // no file defines these records, so none may prune them
 	}
+	a.planRules()
 
 	if len(a.refusals) == 0 {
 		a.checkImages(ctx)

@@ -1,11 +1,13 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -21,10 +23,6 @@ func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
 	for _, r := range a.after.rules {
 		old, exists := stored[r.ID]
-		same := exists && r.Off == old.Off && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
-		if _, inFiles := a.sources[r.ID]; inFiles {
-			same = same && slices.Equal(overriddenRules(r, a.after.rules), overriddenRules(old, a.before.rules))
-		}
 		a.current = a.sources[r.ID]
 		switch {
 		case !exists:
@@ -33,16 +31,22 @@ func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 				return err
 			})
 			a.addEvent("rule.create", "rule", r.ID, ruleEventText(r, old))
-		case !same:
+		case a.ruleDiffers(r, old):
 			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
 			a.addEvent("rule.update", "rule", r.ID, ruleEventText(r, old))
 		case !r.CreatedAt.Equal(old.CreatedAt):
 			a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateRule(ctx, r) })
 		}
-		if !same {
-			a.warnAboutRule(r, old)
-		}
 	}
+}
+
+// ruleDiffers reports whether r is new, or has another effect than its stored version.
+func (a *applier) ruleDiffers(r, old fleet.Rule) bool {
+	same := r.ID == old.ID && r.Off == old.Off && r.ClusterID == old.ClusterID && r.Match == old.Match && maps.Equal(r.Labels, old.Labels) && slices.Equal(r.Taints, old.Taints)
+	if _, inFiles := a.sources[r.ID]; inFiles {
+		same = same && slices.Equal(overriddenRules(r, a.after.rules), overriddenRules(old, a.before.rules))
+	}
+	return !same
 }
 
 func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, err error) {
@@ -130,19 +134,57 @@ func rulesConflict(a, b fleet.Rule) bool {
 	})
 }
 
-// warnAboutRule names the nodes that a rule or its former version matches, because rules need no apply to reach them.
-func (a *applier) warnAboutRule(r, old fleet.Rule) {
-	var nodes []string
-	for _, s := range a.after.servers {
-		if s.IsNode() && (r.AppliesTo(&s, nil) || old.ID != "" && old.AppliesTo(&s, nil)) {
-			nodes = append(nodes, s.Hostname())
+// planRules lists the servers of each new or changed rule, and warns of the rules that change running nodes.
+func (a *applier) planRules() {
+	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
+	for _, r := range a.after.rules {
+		if a.ruleDiffers(r, stored[r.ID]) {
+			servers := a.serverNames(func(s *fleet.Server) bool { return s.Assignment.Assigned() && r.MayMatch(s) })
+			a.plan.Rules = append(a.plan.Rules, client.RuleMatch{Name: r.Name, Off: r.Off, Servers: servers, ByLabel: r.UsesLabels()})
+			a.warnAboutRule(r, stored[r.ID])
+		}
+		delete(stored, r.ID)
+	}
+	for _, old := range a.before.rules {
+		if _, pruned := stored[old.ID]; pruned {
+			a.warnAboutRule(fleet.Rule{Name: old.Name, Off: true}, old)
 		}
 	}
-	slices.SortFunc(nodes, fleet.CompareNames)
-	if !r.Off && r.UsesLabels() || !old.Off && old.UsesLabels() {
-		nodes = append(nodes, "the nodes with matching labels")
+}
+
+// warnAboutRule names the nodes that a rule or its former version applies to, because rules need no apply to reach them.
+func (a *applier) warnAboutRule(r, old fleet.Rule) {
+	appliesTo := func(r fleet.Rule, s *fleet.Server) bool { return r.ID != "" && !r.Off && s.IsNode() && r.MayMatch(s) }
+	nodes := a.serverNames(func(s *fleet.Server) bool { return appliesTo(r, s) || appliesTo(old, s) })
+	if len(nodes) == 0 {
+		return
 	}
-	if len(nodes) > 0 {
-		a.warn("", fleet.Errorf(fleet.Invalid, "rule %s changes labels and taints at once, on %s", r.Name, fleet.JoinTruncated(nodes, 5)))
+	text := "rule " + r.Name + " changes labels and taints at once, on " + fleet.JoinTruncated(nodes, 5)
+	if r.UsesLabels() || old.UsesLabels() {
+		text += ", where their labels match"
 	}
+
+	isNew := func(s *fleet.Server, t fleet.Taint) bool {
+		return !appliesTo(old, s) || !slices.Contains(old.Taints, t)
+	}
+	evicted := a.serverNames(func(s *fleet.Server) bool {
+		return appliesTo(r, s) && slices.ContainsFunc(r.Taints, func(t fleet.Taint) bool { return t.Evicts() && isNew(s, t) })
+	})
+	if len(evicted) > 0 {
+		text += "; " + r.EvictionWarning([]fleet.RuleEffect{{Servers: evicted, Evicts: true}})
+	}
+	a.current = a.sources[r.ID]
+	a.warn("", fleet.Errorf(fleet.Invalid, "%s", text))
+}
+
+// serverNames returns the sorted names of the servers that satisfy keep after the apply.
+func (a *applier) serverNames(keep func(*fleet.Server) bool) []string {
+	names := []string{}
+	for _, s := range a.after.servers {
+		if keep(&s) {
+			names = append(names, cmp.Or(s.Name, s.Hostname(), s.ID))
+		}
+	}
+	slices.SortFunc(names, fleet.CompareNames)
+	return names
 }

@@ -260,6 +260,36 @@ func TestLaterRulesWinWhateverTheOrderOfDocuments(t *testing.T) {
 	}
 }
 
+func TestAPlanNamesTheServersOfRules(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	const db = "--- {kind: Rule, name: db, match: db, taints: ['db:NoExecute'], off: true}\n"
+	const fast = "--- {kind: Rule, name: fast, match: 'role=controlplane,disk=nvme', labels: {fast: 'yes'}}\n"
+	want := func(r client.FleetFiles, rules, warnings string) {
+		t.Helper()
+		plan, got := l.plan(r), ""
+		for _, w := range plan.Warnings {
+			if strings.HasPrefix(w.Message, "rule ") {
+				got += w.Message
+			}
+		}
+		if fmt.Sprint(plan.Rules) != rules || got != warnings {
+			t.Errorf("got %v and %q, want %s and %q", plan.Rules, got, rules, warnings)
+		}
+	}
+
+	want(files(prodFile+db+fast), "[{db true [db-1] false} {fast false [cp-1] true}]", "") // the same files assign the servers
+	l.apply(prodFile + db + fast)
+	l.start()
+	want(files(prodFile+db+fast), "[]", "")
+	want(files(prodFile+strings.Replace(db, "match: db", "match: '1'", 1)), "[{db true [cp-1 db-1] false}]", "")
+	want(files(prodFile+strings.Replace(db, ", off: true", "", 1)), "[{db false [db-1] false}]",
+		"rule db changes labels and taints at once, on db-1; a NoExecute taint evicts the pods that do not tolerate it from db-1")
+	prune := files(prodFile)
+	prune.Prune = true
+	want(prune, "[]", "rule fast changes labels and taints at once, on cp-1, where their labels match")
+}
+
 func TestOnlyAnApplyThatCanSucceedReachesOut(t *testing.T) {
 	t.Parallel()
 	l := newFilesLab(t)

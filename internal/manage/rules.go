@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // AddRule validates and stores a label and taint rule. Without a name, it gets one from its match.
@@ -19,6 +20,19 @@ func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (flee
 	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, ruleEventText(r, fleet.Rule{}))
 }
 
+// PlanRule returns the rule that AddRule would store, without ID and time.
+func (m *Manager) PlanRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error) {
+	if err := m.normalizeRule(ctx, &r); err != nil {
+		return r, err
+	}
+	err := m.Store.TryEdit(ctx, "plan a rule", func(e *store.Edit) error {
+		created, err := e.CreateRule(ctx, r)
+		r.Name = created.Name
+		return err
+	})
+	return r, err
+}
+
 // RuleChange is a partial update of a rule. Nil fields stay unchanged.
 type RuleChange struct {
 	Name, Match, Cluster *string
@@ -29,11 +43,33 @@ type RuleChange struct {
 
 // ChangeRule updates a rule and keeps its position. Running nodes get the new labels and taints, and lose any that no rule sets any more.
 func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change RuleChange) (fleet.Rule, error) {
+	old, err := m.Store.Rule(ctx, ref)
+	if err != nil {
+		return old, err
+	}
+	r, err := m.changedRule(ctx, old, change)
+	if err != nil {
+		return r, err
+	}
+	if err := m.Store.UpdateRule(ctx, r); err != nil {
+		return r, err
+	}
+	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, ruleEventText(r, old))
+}
+
+// PlanRuleChange returns the rule that ChangeRule would store.
+func (m *Manager) PlanRuleChange(ctx context.Context, ref string, change RuleChange) (fleet.Rule, error) {
 	r, err := m.Store.Rule(ctx, ref)
 	if err != nil {
 		return r, err
 	}
-	old := r
+	if r, err = m.changedRule(ctx, r, change); err != nil {
+		return r, err
+	}
+	return r, m.Store.TryEdit(ctx, "plan a rule", func(e *store.Edit) error { return e.UpdateRule(ctx, r) })
+}
+
+func (m *Manager) changedRule(ctx context.Context, r fleet.Rule, change RuleChange) (fleet.Rule, error) {
 	if change.Name != nil && *change.Name != r.Name {
 		if err := fleet.CheckName("rule", *change.Name); err != nil {
 			return r, err
@@ -56,14 +92,8 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	if change.Off != nil {
 		r.Off = *change.Off
 	}
-	if err := m.normalizeRule(ctx, &r); err != nil {
-		return r, err
-	}
-
-	if err := m.Store.UpdateRule(ctx, r); err != nil {
-		return r, err
-	}
-	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, ruleEventText(r, old))
+	err := m.normalizeRule(ctx, &r)
+	return r, err
 }
 
 // ruleEventText describes how old became r. For a new rule, old is the zero value.

@@ -39,6 +39,7 @@ func (l *lab) seedGalleryPages(t testing.TB) []string {
 	for _, r := range []fleet.Rule{
 		{Match: "server", Labels: map[string]string{"node-role.kubernetes.io/worker": ""}},
 		{Match: "nobody", ClusterID: cluster.ID, Labels: map[string]string{"tier": "database"}, Taints: []fleet.Taint{{Key: "dedicated", Value: "database", Effect: fleet.NoSchedule}}},
+		{Name: "gpu", Match: "server", Taints: []fleet.Taint{{Key: "gpu", Effect: fleet.NoExecute}}, Off: true},
 	} {
 		_, err := l.app.Manager.AddRule(ctx, "admin", r)
 		must(t, err)
@@ -51,6 +52,6 @@ func (l *lab) seedGalleryPages(t testing.TB) []string {
 		"/recipes", "/recipes?search=nothing-is-like-this", "/recipes/kubespan?example", "/recipes/disk-encryption?layer=role/prod/worker", "/recipes/registry-auth",
 		"/modernise", "/modernise?layer=config/before-1-12&patch=network&version=v1.14.1",
 		"/schematics", "/schematics/new?search=nvidia", at, at + "/edit", at + "/edit?as=yaml", "/schematics/" + broken.ID,
-		"/rules", "/rules?match=server&labels=tier%3Dweb", "/rules?match=none&taints=bad",
+		"/rules", "/rules?match=server&labels=tier%3Dweb", "/rules?match=none&taints=bad", "/rules/gpu", "/rules/gpu/on",
 	}
 }

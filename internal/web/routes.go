@@ -137,6 +137,8 @@ func (s *site) pages() map[string]page.Loader {
 		"/schematics/{ref}/edit":  s.configs.LoadEditSchematicPage,
 		"/rules":                  s.configs.LoadRulesPage,
 		"/rules/{id}":             s.configs.LoadRulePage,
+		"/rules/{id}/on":          s.configs.RuleSwitchPage(false),
+		"/rules/{id}/off":         s.configs.RuleSwitchPage(true),
 	}
 	for path, load := range s.verbs.Pages() {
 		if all[path] == nil { // a page that an area writes by hand replaces the generated one
@@ -317,6 +319,8 @@ func (s *site) configActions() map[string]page.Handler {
 		"POST /rules":                   s.configs.CreateRule,
 		"POST /rules/{id}":              s.configs.UpdateRule,
 		"POST /rules/{id}/delete":       s.configs.DeleteRule,
+		"POST /rules/{id}/on":           s.configs.SwitchRule(false),
+		"POST /rules/{id}/off":          s.configs.SwitchRule(true),
 	}
 	for _, layer := range layerPathPrefixes() {
 		for suffix, h := range map[string]page.Handler{

@@ -88,3 +88,30 @@ func TestAnEditedRuleKeepsItsPosition(t *testing.T) {
 	l.get(t, "/rules/first", http.StatusOK).assertText(t, "Rule first", "rule delete first")
 	l.get(t, "/events", http.StatusOK).assertText(t, "Rule first", "renamed db to first")
 }
+
+func TestARuleIsSwitchedAfterALookAtItsServers(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.addProdWithServers(t, "db-1", "web-1")
+	r, err := l.app.Manager.AddRule(t.Context(), "admin", fleet.Rule{Match: "db", Labels: map[string]string{"tier": "db"}, Off: true})
+	must(t, err)
+	at := "/rules/" + r.ID
+	wantOff := func(want bool) {
+		t.Helper()
+		if r, err := l.store.Rule(t.Context(), r.ID); err != nil || r.Off != want {
+			t.Errorf("the rule is %+v, %v", r, err)
+		}
+	}
+
+	l.get(t, "/rules", http.StatusOK).assertText(t, "Switched off", "Switch on…", "db-1")
+	l.submit(t, l.get(t, at, http.StatusOK), at, oneValue("labels", "tier=sql"), http.StatusOK)
+	p := l.get(t, at+"/on", http.StatusOK)
+	p.assertText(t, "db-1: no change until installed or taken over", "rule on db --dry-run")
+	wantOff(true)
+
+	l.submit(t, p, at+"/on", nil, http.StatusOK).assertText(t, "Switched on the rule “db”")
+	wantOff(false)
+	l.get(t, at, http.StatusOK).assertText(t, "Switch off…")
+	l.submit(t, l.get(t, at+"/off", http.StatusOK), at+"/off", nil, http.StatusOK)
+	wantOff(true)
+}

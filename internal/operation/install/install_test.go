@@ -31,6 +31,9 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 		if _, err := l.Manager.AddRule(t.Context(), "test", fleet.Rule{Match: "worker", Labels: map[string]string{"node-role.kubernetes.io/worker": ""}, Taints: []fleet.Taint{{Key: "role", Value: "batch", Effect: "NoSchedule"}}}); err != nil {
 			t.Fatal(err)
 		}
+		if _, err := l.Manager.AddRule(t.Context(), "test", fleet.Rule{Match: "-", Labels: map[string]string{"off": ""}, Off: true}); err != nil {
+			t.Fatal(err)
+		}
 		l.StartEngine(t, workflow.Options{})
 		var ids []string
 		for _, name := range append(dedicated, cloud...) {
@@ -58,6 +61,9 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 		for _, n := range nodes {
 			if !n.Ready {
 				t.Errorf("node %s is not Ready", n.Name)
+			}
+			if _, labelled := n.Labels["off"]; labelled {
+				t.Errorf("node %s has the label of a rule that is off", n.Name)
 			}
 		}
 		if err := l.Reconciler.SyncAll(t.Context()); err != nil { // Robot's data must not override the machine's facts

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,6 +32,7 @@ type ruleRow struct {
 	Taints             []string
 	Servers            ruleServers
 	Created            time.Time
+	Off                bool
 }
 
 // ruleServers lists the servers that a rule matches.
@@ -154,7 +156,7 @@ func (s *Site) ruleRows(ctx context.Context, servers []fleet.Server) ([]ruleRow,
 	for _, v := range all {
 		rows = append(rows, ruleRow{
 			ID: v.ID, Name: v.Name, Match: v.Match, ClusterID: v.ClusterID, Cluster: clusters[v.ClusterID], Labels: labelLines(v.Labels), Taints: taintLines(v.Taints),
-			Servers: matchServers(v, servers), Created: v.CreatedAt,
+			Servers: matchServers(v, servers), Created: v.CreatedAt, Off: v.Off,
 		})
 	}
 	return rows, err
@@ -163,7 +165,7 @@ func (s *Site) ruleRows(ctx context.Context, servers []fleet.Server) ([]ruleRow,
 func matchServers(v fleet.Rule, servers []fleet.Server) (out ruleServers) {
 	out.ByLabel = v.UsesLabels()
 	for i := range servers {
-		if v.AppliesTo(&servers[i], nil) {
+		if v.Matches(&servers[i], nil) {
 			out.Names = append(out.Names, servers[i].Name)
 			if !servers[i].Assignment.Assigned() {
 				out.Unassigned++
@@ -189,9 +191,9 @@ func taintLines(taints []fleet.Taint) []string {
 }
 
 func rulesSheet(rows []ruleRow) page.Sheet {
-	out := page.Sheet{Name: "rules", Columns: []string{"id", "match", "cluster", "labels", "taints", "servers", "created", "name"}}
+	out := page.Sheet{Name: "rules", Columns: []string{"id", "match", "cluster", "labels", "taints", "servers", "created", "name", "off"}}
 	for _, v := range rows {
-		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.FormatTimestamp(v.Created), v.Name})
+		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.FormatTimestamp(v.Created), v.Name, strconv.FormatBool(v.Off)})
 	}
 	return out
 }
