@@ -38,11 +38,7 @@ func (p *program) completeTalosVersions(words ...string) cobra.CompletionFunc {
 		}, true)(cmd, args, word)
 
 		releases := mapSlice(machineconfig.FormsUpTo(machineconfig.NewestTalos()), func(version string) string {
-			minor := version[:strings.LastIndex(version, ".")+1]
-			if i := slices.IndexFunc(published, func(r string) bool { return strings.HasPrefix(r, minor) }); i >= 0 {
-				return published[i]
-			}
-			return version
+			return machineconfig.TalosRelease(version[:strings.LastIndex(version, ".")], published...)
 		})
 		return versionCompletions(releases, words, word)
 	}

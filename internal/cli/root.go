@@ -2,9 +2,12 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // root builds the tree of all commands.
@@ -104,6 +107,9 @@ func (p *program) newGroupCommand(name, short, long string, subcommands ...*cobr
 		}
 		u := &usageError{text: fmt.Sprintf("%s: there is no command %q", cmd.CommandPath(), args[0]), hint: cmd.CommandPath() + " --help lists them"}
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+			if closest := fleet.SimilarWords(args[0], near); len(closest) > 0 { // cobra's are in the order of the alphabet
+				near = slices.Concat(closest[:1], slices.DeleteFunc(near, func(name string) bool { return name == closest[0] }))
+			}
 			u.hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
 		return u
