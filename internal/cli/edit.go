@@ -20,20 +20,27 @@ import (
 func (p *program) serverEdit() *cobra.Command {
 	var w waitFlags
 	var e client.ConfigEdit
+	var file string
 	cmd := &cobra.Command{
 		Use: "edit SERVER...", Short: "Change the machine configs of servers in your editor",
 		Long: `Open the machine config of each server in your editor: $TALOS_EDITOR, else $EDITOR, else vi. What you change is kept as the patch
 "edited" of this server. Then its node gets the new config, as with server apply. Nothing is saved before you confirm that.
 
 [secret] hides a secret: leave it as it is. If your text is wrong, the editor opens again and says why. If you change nothing, or empty
-the file, nothing happens.`,
-		Example: "  talos-manager server edit worker-1 --wait\n  EDITOR='code --wait' talos-manager server edit worker-1 worker-2 --dry-run", Args: expectArgs("SERVER..."),
+the file, nothing happens.
+
+--file takes the whole machine config of one server in place of the editor, like talosctl apply-config. It may hold the cluster's own
+secrets, or [secret].`,
+		Example: "  talos-manager server edit worker-1 --wait\n  EDITOR='code --wait' talos-manager server edit worker-1 worker-2 --dry-run\n  talos-manager server edit worker-1 -f worker-1.yaml --dry-run", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
 		options, err := p.optionsFromFlags(cmd, verb.ConfigApplyVerb())
 		if err != nil {
 			return err
+		}
+		if file != "" && len(refs) > 1 {
+			return &usageError{text: "server edit: --file is for one server only", hint: "a machine config has the name and the disk of its server. For several, save a patch"}
 		}
 		if !e.DryRun && options["yes"] != true && !p.isInteractive() {
 			return &usageError{text: "server edit: there is no terminal to confirm the changes to the nodes", hint: "add --yes, or --dry-run"}
@@ -44,7 +51,12 @@ the file, nothing happens.`,
 
 		var edits []pendingEdit
 		for _, ref := range refs {
-			edit, err := p.editMachineConfig(ctx, c, ref, e)
+			var edit *pendingEdit
+			if file != "" {
+				edit, err = p.editFromFile(ctx, c, ref, file, e)
+			} else {
+				edit, err = p.editMachineConfig(ctx, c, ref, e)
+			}
 			if err != nil {
 				return errors.Join(err, p.keepUnsavedEdits(edits...))
 			}
@@ -60,6 +72,7 @@ the file, nothing happens.`,
 
 	p.addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
 	addDryRunFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
+	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the whole machine config, or - for stdin; no editor opens")
 	cmd.Flags().StringVar(&e.Why, "why", "", "reason, for the history")
 	addNextInstallFlag(cmd, &e.NextInstall)
 	w.addFlags(cmd)

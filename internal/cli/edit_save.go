@@ -17,10 +17,19 @@ type pendingEdit struct {
 	client.ConfigEdit
 	server  client.Server
 	patches []client.Patch // what it becomes
+	file    string         // its source; "" for the editor
 }
 
 func (e pendingEdit) reachesNode() bool {
 	return !e.NextInstall && e.server.State != "known" && e.server.State != "installing"
+}
+
+// command returns the words that make the edit again.
+func (e pendingEdit) command() string {
+	if e.file == "" {
+		return "server edit"
+	}
+	return "server edit --file " + quoteForShell(e.file)
 }
 
 // saveAndApplyEdits asks about all edits, and only then saves them and applies them to the nodes. options are those of the apply.
@@ -67,7 +76,7 @@ func previewEdits(ctx context.Context, c *client.Client, edits []pendingEdit, op
 			preview, err = client.OperationPreview{Question: "Save the change, and apply it to " + e.server.Name + "? It may reboot.", Answer: e.server.Name}, nil
 		}
 		for i, q := range preview.Problems { // an apply alone would lack the edit, which is not saved
-			preview.Problems[i].Hint = strings.ReplaceAll(q.Hint, " server apply ", " server edit ")
+			preview.Problems[i].Hint = strings.ReplaceAll(q.Hint, " server apply ", " "+e.command()+" ")
 		}
 		all, problems = append(all, targetPreview{e.server.ID, preview}), append(problems, previewError(preview, err))
 	}
@@ -87,7 +96,11 @@ func (p *program) showEdits(ctx context.Context, c *client.Client, edits []pendi
 
 func (p *program) reportSavedEdit(e pendingEdit) {
 	name := e.server.Name
-	p.notef("%s: saved as patch edited of server/%s", name, name)
+	if len(e.patches) == 0 {
+		p.notef("%s: the settings give this machine config without a patch edited", name)
+	} else {
+		p.notef("%s: saved as patch edited of server/%s", name, name)
+	}
 	switch {
 	case e.server.State == "known" || e.server.State == "installing":
 		p.notef("%s runs no Talos yet: it gets this config with its install", name)
@@ -99,6 +112,9 @@ func (p *program) reportSavedEdit(e pendingEdit) {
 // keepUnsavedEdits leaves each text in a file, so that the user's work is not lost.
 func (p *program) keepUnsavedEdits(edits ...pendingEdit) error {
 	for _, e := range edits {
+		if e.file != "" { // the user has it, and it may hold secrets
+			continue
+		}
 		f, err := os.CreateTemp("", e.server.Name+"-*.yaml")
 		if err != nil {
 			return err

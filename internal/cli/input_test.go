@@ -32,7 +32,7 @@ func TestEveryFlagForATextReadsFilesAndStdin(t *testing.T) {
 
 	isInput := regexp.MustCompile(`^\S*(token|password|secrets|patch|identity|recipient|talosconfig|expression|yaml|snapshot) |@FILE|stdin`)
 	others := map[string][]string{ // what a command needs before it reads its texts
-		"account add": {"--name=x"}, "config generate": {"x", "https://203.0.113.10:6443"}, "recipe apply": {"kubespan"},
+		"account add": {"--name=x"}, "config generate": {"x", "https://203.0.113.10:6443"}, "recipe apply": {"kubespan"}, "server edit": {"--yes"},
 		"config render": {"--cluster=x", "--endpoint=https://203.0.113.10:6443"}, "schematic create": {"--overlay=x"}, "schematic update": {"--overlay=x"},
 	}
 	count := 0
