@@ -61,9 +61,8 @@ func Decide(in Input) (v Verdict) {
 	}
 	disk, err := InstallDisk(in.Server)
 	if err != nil {
-		var ok bool
-		if v.Question, ok = diskChoiceQuestion(in.Server, err); ok {
-			v.Summary = "no disk is chosen: it asks"
+		if question, ok := diskChoiceQuestion(in.Server, err); ok {
+			v.Question, v.Summary = question, "no disk is chosen: it asks"
 			return v
 		}
 		v.Refusals = []error{explainNamelessDisks(in.Server, err)}
