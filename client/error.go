@@ -31,7 +31,7 @@ type Error struct {
 	Kind      Kind               `json:"kind" enum:"invalid,not-found,conflict,forbidden,unauthorized,exhausted,unavailable,refused,internal"`
 	Message   string             `json:"message" doc:"what went wrong, and with what"`
 	Hint      string             `json:"hint,omitempty" doc:"what to do next"`
-	Way       string             `json:"way,omitempty" doc:"a request field that would make the request succeed if set to true: modernise, nextInstall"`
+	Way       string             `json:"way,omitempty" doc:"a request field that would make the request succeed if set to true: modernise, nextInstall, yes"`
 	Places    []Place            `json:"places,omitempty" doc:"locations in patches that the message mentions, in order"`
 	Ambiguous *ResolvedName      `json:"ambiguous,omitempty" doc:"a name in the request that means several servers, with these servers"`
 	Problems  []ExtensionProblem `json:"problems,omitempty" doc:"all errors and warnings of an uploaded extension"`

@@ -39,3 +39,15 @@ type LeftOut struct {
 func (c *Client) LeaveOut(ctx context.Context, id string, node LeftOut) (o Operation, err error) {
 	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/leave-out", id), nil, node, &o)
 }
+
+// Blocker is an operation that cannot go on without a person: it asks a question, or is a paused roll-out with no node in progress.
+type Blocker struct {
+	Operation Operation `json:"operation" doc:"without its steps"`
+	PausedBy  string    `json:"pausedBy,omitempty" doc:"absent if it asks"`
+	Blocks    []string  `json:"blocks" nullable:"false" doc:"its own id, and the ids of the operations that cannot end before it goes on"`
+}
+
+// Blockers lists the operations that need a person.
+func (c *Client) Blockers(ctx context.Context) (l List[Blocker], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/operations/blockers"), nil, nil, &l)
+}

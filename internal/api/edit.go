@@ -29,6 +29,6 @@ func (a *api) previewEdit(ctx context.Context, in *struct {
 		return nil, err
 	}
 	options := verbInput{Body: &in.Body.Options}
-	result, err := a.Operations.Preview(ctx, verb.Apply.Kind, in.Ref, options.optionsJSON(), change)
+	result, err := a.Operations.Preview(ctx, verb.ConfigApplyVerb().Kind, in.Ref, options.optionsJSON(), change)
 	return respond(toOperationPreview(result), err)
 }

@@ -97,6 +97,7 @@ func (a *api) operationRoutes(h huma.API) {
 	addRoute(a, h, "retry-operation", "POST /operations/{id}/retry", "Continue an operation where it stopped", a.retryOperation)
 	a.rolloutRoutes(h)
 	addRoute(a, h, "skip-step", "POST /operations/{id}/skip", "Skip the step where an operation waits or failed", a.skipStep)
+	addRoute(a, h, "list-blockers", "GET /operations/blockers", "List the operations that need a person, and what waits for them", a.listBlockers)
 	addRoute(a, h, "list-operations-alike", "GET /operations/{id}/alike", "List the operations that stopped for the same reason or ask the same question", a.listSimilarOperations)
 	addRoute(a, h, "retry-operations", "POST /operations/retry", "Continue several operations where they stopped", a.retryOperations)
 	addRoute(a, h, "approve-operations", "POST /operations/approve", "Answer the same question of several operations", a.approveOperations)

@@ -66,7 +66,7 @@ certificates of the cluster become its nodes.`,
 // adoptAndAsk takes a cluster over. At a terminal, the user may accept the differences that otherwise need --yes.
 func (p *program) adoptAndAsk(ctx context.Context, c *client.Client, cluster string, a client.Adopt) (client.Adoption, error) {
 	adoption, err := c.AdoptNodes(ctx, cluster, a)
-	if !hasKind(err, client.Refused) || !strings.HasSuffix(hintOf(err), " --yes") || !p.isInteractive() {
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Way != "yes" || !p.isInteractive() {
 		return adoption, err
 	}
 	p.notef("%s", stripControlChars(err.Error()))

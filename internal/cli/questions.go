@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -19,14 +17,6 @@ import (
 
 // personPollInterval is how often a waiting command looks for operations that need a person and that it does not follow itself.
 const personPollInterval = 2 * time.Second
-
-// pausedPrefix starts the WaitingFor of a paused roll-out.
-const pausedPrefix = "somebody to resume it: "
-
-func needsPerson(o client.Operation) bool {
-	woken := !o.WaitUntil.After(o.UpdatedAt) // a resumed roll-out keeps its text until it has run
-	return o.State == client.Asking || o.State == client.Waiting && strings.HasPrefix(o.WaitingFor, pausedPrefix) && !woken
-}
 
 // needsPersonError means that an operation has begun, and waits for a person.
 type needsPersonError struct{ text, hint string }
@@ -90,8 +80,8 @@ func followUntilBlocked(ctx context.Context, c *client.Client, ids []string, fol
 			case <-check:
 			case <-tick:
 			}
-			active, _ := listActiveOperations(ctx, c) // follow reports an outage
-			blockers, tick = findBlockers(active, ids), time.After(personPollInterval)
+			blockers, _ = listBlockers(ctx, c, ids) // follow reports an outage
+			tick = time.After(personPollInterval)
 		}
 		cancel()
 	})
@@ -107,7 +97,7 @@ func followUntilBlocked(ctx context.Context, c *client.Client, ids []string, fol
 		if e.Operation == nil || e.Operation.Final() {
 			return
 		}
-		if started.Do(requestCheck); needsPerson(*e.Operation) {
+		if started.Do(requestCheck); e.Operation.State == client.Asking {
 			requestCheck()
 		}
 	})
@@ -119,50 +109,20 @@ func followUntilBlocked(ctx context.Context, c *client.Client, ids []string, fol
 	return blockers, err
 }
 
-func listActiveOperations(ctx context.Context, c *client.Client) (all []client.Operation, err error) {
-	f := client.OperationFilter{States: []string{"active"}, Limit: 1000}
-	for {
-		l, err := c.Operations(ctx, f)
-		if all = append(all, l.Items...); err != nil || len(l.Items) < f.Limit {
-			return all, err
-		}
-		f.Before = all[len(all)-1].ID
+// listBlockers returns the operations that need a person before those with these IDs can end.
+func listBlockers(ctx context.Context, c *client.Client, ids []string) (blockers []client.Operation, err error) {
+	l, err := c.Blockers(ctx)
+	if isMissingRoute(err) { // an earlier release shows only which of them ask themselves
+		var asking client.List[client.Operation]
+		asking, err = c.Operations(ctx, client.OperationFilter{States: []string{client.Asking}, Limit: searchedOperations})
+		l.Items = mapSlice(asking.Items, func(o client.Operation) client.Blocker { return client.Blocker{Operation: o, Blocks: []string{o.ID}} })
 	}
-}
-
-// findBlockers returns the active operations that need a person, among those with these IDs and all that they depend on.
-func findBlockers(active []client.Operation, ids []string) (blockers []client.Operation) {
-	var reached, rest []client.Operation
-	for _, o := range active {
-		if slices.Contains(ids, o.ID) {
-			reached = append(reached, o)
-		} else {
-			rest = append(rest, o)
+	for _, b := range l.Items {
+		if slices.ContainsFunc(b.Blocks, func(id string) bool { return slices.Contains(ids, id) }) {
+			blockers = append(blockers, b.Operation)
 		}
 	}
-	for i := 0; i < len(reached); i++ {
-		o := reached[i]
-		if needsPerson(o) {
-			blockers = append(blockers, o)
-		}
-		rest = slices.DeleteFunc(rest, func(other client.Operation) bool {
-			if !dependsOn(o, other) {
-				return false
-			}
-			reached = append(reached, other)
-			return true
-		})
-	}
-	return blockers
-}
-
-// dependsOn reports whether o cannot end before other does: other is its child, holds a lock that it waits for, or bootstraps the
-// cluster of an install.
-func dependsOn(o, other client.Operation) bool {
-	if o.Kind == verb.Install.Kind && other.Kind == verb.Bootstrap.Kind && o.Cluster != nil && other.Cluster != nil {
-		return o.Cluster.ID == other.Cluster.ID
-	}
-	return other.Parent == o.ID || strings.Contains(o.WaitingFor, other.ID)
+	return blockers, err
 }
 
 // newNeedsPersonError says what o waits for, and how to give it that.
@@ -244,7 +204,7 @@ func (p *program) promptWhileWaiting(ctx context.Context, c *client.Client, o cl
 func stillWaits(ctx context.Context, c *client.Client, was client.Operation) (bool, error) {
 	now, err := c.Operation(ctx, was.ID)
 	if was.State != client.Asking { // a paused roll-out runs for a moment at each of its checks
-		return strings.HasPrefix(now.WaitingFor, pausedPrefix), err
+		return now.Resumable && now.WaitingFor == was.WaitingFor, err
 	}
 	return now.State == client.Asking && now.Question == was.Question, err
 }

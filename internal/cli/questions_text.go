@@ -30,7 +30,7 @@ func hasNumber(q client.Question, d client.AskedDisk) bool { return isDiskChoice
 func describeQuestion(o client.Operation) (text, prompt string) {
 	q, server := *o.Asked, o.Subject()
 	if o.State != client.Asking {
-		text = fmt.Sprintf("%s %s is paused: %s.", o.Kind, server, strings.TrimPrefix(o.WaitingFor, pausedPrefix))
+		text = fmt.Sprintf("%s %s waits for %s.", o.Kind, server, o.WaitingFor)
 		return wrapText(text+" To continue it, type "+answerResume+". Enter leaves it paused.", maxTextWidth), "Answer: "
 	}
 	if len(q.Disks) == 0 {

@@ -61,7 +61,8 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, req AdoptReque
 		}
 		if !req.DryRun && !req.Confirmed && len(ad.Skipped) > 0 {
 			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", ad.Cluster.Name, strings.Join(ad.Skipped, "\n")).
-				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", ad.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
+				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", ad.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes")).
+				WithSuggestedField("yes")
 		}
 		return &patches.PendingWrite{Action: "take over cluster " + ad.Cluster.Name, Write: func(e *store.Edit) error {
 			if err := ad.write(ctx, e, actor); err != nil || !req.DryRun {

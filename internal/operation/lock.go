@@ -1,7 +1,9 @@
 package operation
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -88,7 +90,8 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 
 	if last != nil && last.ID != run.ID() {
 		if !last.State.IsFinal() { // it may take long: a CA rotation waits for people
-			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) goes first", waitingFor, last.ID, verb.ByKind(last.Kind).Noun), r.Paced(lockPollInterval))
+			wait := lockWait{Holder: last.ID, Reason: fmt.Sprintf("%s: operation %s (%s) goes first", waitingFor, last.ID, verb.ByKind(last.Kind).Noun)}
+			return cmp.Or[error](run.SetBuffered(lockWaitKey, wait), workflow.Wait(wait.Reason, r.Paced(lockPollInterval)))
 		}
 		if err := checkPrevious(*last); err != nil {
 			return err
@@ -98,6 +101,27 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 		return err
 	}
 	return workflow.Wait(waitingFor, r.Paced(lockPollInterval))
+}
+
+// lockWait is an operation's last wait for a lock. It lasts as long as the operation waits for this reason.
+type lockWait struct {
+	Holder string `json:"holder"`
+	Reason string `json:"reason"`
+}
+
+const lockWaitKey = "lock wait"
+
+// AwaitedLockHolder returns the ID of the operation whose lock op waits for, or "".
+func (r *Runner) AwaitedLockHolder(ctx context.Context, op fleet.Operation) (string, error) {
+	data, err := r.Store.OperationValue(ctx, op.ID, lockWaitKey)
+	if err != nil || len(data) == 0 {
+		return "", err
+	}
+	var wait lockWait
+	if err := json.Unmarshal(data, &wait); err != nil || wait.Reason != op.WaitingFor {
+		return "", err
+	}
+	return wait.Holder, nil
 }
 
 // lockHolder returns the lock's stored value and its current or last holder, which is nil if there is none or it was deleted.

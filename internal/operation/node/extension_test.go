@@ -209,6 +209,10 @@ func TestATalosUpgradeGivesABuiltImageToOneNodeFirst(t *testing.T) {
 		install := l.Start(t, verb.InstallClusterExtension, "prod", extensionOptions(v2.ID(), `"nodes": "worker-1"`))
 		l.WaitForReason(t, install.ID, "operation "+upgrade.ID+" (upgrade) goes first")
 		wantSettings(t, l.Lab, "worker-1", v1)
+		l.WaitForReason(t, upgrade.ID, "test has paused it")
+		if all, err := rollout.New(l.Ops.Runner).Blockers(t.Context()); err != nil || len(all) != 1 || !slices.Equal(all[0].Blocks, []string{upgrade.ID, install.ID}) {
+			t.Errorf("the blockers are %+v, %v", all, err)
+		}
 
 		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "test", upgrade.ID); err != nil {
 			t.Fatal(err)

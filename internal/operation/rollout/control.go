@@ -26,6 +26,10 @@ func (c Control) IsResumable(op fleet.Operation) bool {
 	return !op.State.IsFinal() && (c.PausedBy+c.StoppedBy != "" || c.WindowOverriddenBy == "" && op.Actor == fleet.PolicyActor)
 }
 
+func (c Control) pauseReason() string {
+	return "somebody to resume it: " + c.PausedBy + " has paused it"
+}
+
 func controlKey(id string) string { return "rollout." + id }
 
 // ControlOf reads the instructions given to a roll-out.
@@ -180,7 +184,7 @@ func (c *Controller) CheckPauseAndStop(ctx context.Context, run *workflow.Run) e
 		}
 		return workflow.ErrFenced
 	case control.PausedBy != "":
-		return workflow.Wait("somebody to resume it: "+control.PausedBy+" has paused it", c.ops.Paced(pausedPollInterval))
+		return workflow.Wait(control.pauseReason(), c.ops.Paced(pausedPollInterval))
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (sc *scheduler) pause(active []int) error {
 		}
 		return workflow.Wait(fleet.JoinTruncated(sc.state.Names(active), maxNamesInSentence)+" to be done", interval)
 	case sc.control.PausedBy != "":
-		return workflow.Wait("somebody to resume it: "+sc.control.PausedBy+" has paused it", sc.c.ops.Paced(pausedPollInterval))
+		return workflow.Wait(sc.control.pauseReason(), sc.c.ops.Paced(pausedPollInterval))
 	}
 	return workflow.Wait(sc.waitingFor, cmp.Or(sc.pollInterval, sc.c.ops.Paced(operation.ChildPollInterval)))
 }
