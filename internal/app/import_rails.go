@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rails"
+	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -36,7 +37,7 @@ func databaseExists(ctx context.Context, s Settings) (bool, error) {
 		return true, nil
 	}
 	if file := findRailsFile(ctx, s); file != "" && !s.AcceptDatabase {
-		return false, store.RailsDatabaseError(file)
+		return false, store.RailsDatabaseError(file, "give serve --accept-database")
 	}
 	return false, nil
 }
@@ -98,7 +99,8 @@ func copyToScratch(ctx context.Context, s Settings, dir string) (Settings, error
 		if errors.Is(err, store.ErrRailsDatabase) {
 			err = nil
 		}
-		scratch.SealKey, scratch.SealKeyFile, scratch.SealKeyCommand = "", "", ""
+		// The key is only in memory, so that a killed process leaves no readable secrets.
+		scratch.SealKey, scratch.SealKeyFile, scratch.SealKeyCommand = seal.NewKey().Base64(), "", ""
 		return scratch, err
 	}
 

@@ -17,6 +17,8 @@ type Import struct {
 	// Listings are that program's copies of what the accounts list, by their names. They stand in until the first sync, so that an
 	// import needs no provider. An account that exists must not have servers yet.
 	Listings map[string]provider.Listing
+	// Version is that of the records which the documents add to. After a change, they might overwrite it.
+	Version store.Version
 }
 
 // ErrMachineConfig is the refusal of an imported server whose machine config does not render. A draft would be accepted.
@@ -27,7 +29,10 @@ func (m *Manager) Import(ctx context.Context, actor string, imp Import) (FilesPl
 	return saveStaged(ctx, func() (*applier, error) {
 		a := m.newApplier(actor)
 		a.imported = &imp
-		return a, a.stageDocuments(ctx, imp.Fleet)
+		if err := a.stageDocuments(ctx, imp.Fleet); err != nil || a.before.Version.Records == imp.Version.Records {
+			return a, err
+		}
+		return a, store.ErrStale
 	})
 }
 

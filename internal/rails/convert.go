@@ -72,7 +72,7 @@ type converter struct {
 }
 
 func convert(db *Database, have existing) *converter {
-	c := &converter{db: db, have: have, titles: map[string]string{}, Import: manage.Import{Listings: map[string]provider.Listing{}}}
+	c := &converter{db: db, have: have, titles: map[string]string{}, Import: manage.Import{Listings: map[string]provider.Listing{}, Version: have.Version}}
 	for _, names := range []*map[int64]string{&c.accounts, &c.vSwitches, &c.schematics, &c.configs, &c.clusters} {
 		*names = map[int64]string{}
 	}

@@ -159,6 +159,9 @@ func readRowMaps(ctx context.Context, db *sql.DB, table string) ([]map[string]an
 		row := map[string]any{}
 		for i, name := range names {
 			row[name] = values[i]
+			if blob, ok := values[i].([]byte); ok { // SQLite lets a text column hold one
+				row[name] = string(blob)
+			}
 		}
 		all = append(all, row)
 	}

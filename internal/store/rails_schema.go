@@ -19,10 +19,12 @@ const (
 // ErrRailsDatabase means that a database belongs to the Rails application, and has not been imported.
 var ErrRailsDatabase = errors.New("belongs to the Talos Manager in Ruby on Rails")
 
-// RailsDatabaseError returns the error for the Rails application's database.
-func RailsDatabaseError(name string) error {
+const useEmptyDatabase = "give DATABASE_URL an empty database"
+
+// RailsDatabaseError returns the error for the Rails application's database. toStartEmpty says how to do without it.
+func RailsDatabaseError(name, toStartEmpty string) error {
 	return fleet.Errorf(fleet.Refused, "database %s %w; nothing in it was changed", name, ErrRailsDatabase).
-		WithHint("import it first. To see what comes along: %s", fleet.Command("import rails", "", "--dry-run"))
+		WithHint("import it first. To see what comes along: %s\nto start without its records, %s", fleet.Command("import rails", "", "--dry-run"), toStartEmpty)
 }
 
 // postgresLayout tells whose tables a Postgres database has.
@@ -49,7 +51,7 @@ func (s *Store) chooseSchema(ctx context.Context, conn *pgx.Conn, config *pgx.Co
 	case !l.rails && (l.ours || !l.imported || config.RuntimeParams["search_path"] != ""):
 		return nil
 	case !l.imported && !o.BesideRails:
-		return RailsDatabaseError(s.name)
+		return RailsDatabaseError(s.name, useEmptyDatabase)
 	case s.pooled:
 		return fleet.Errorf(fleet.Refused, "database %s is behind a pooler, which cannot select the schema beside the tables of the Rails application", s.name).
 			WithHint("give DATABASE_URL the address of Postgres itself")
@@ -62,7 +64,7 @@ func (s *Store) chooseSchema(ctx context.Context, conn *pgx.Conn, config *pgx.Co
 	}
 	if _, err := conn.Exec(ctx, `CREATE SCHEMA IF NOT EXISTS `+importingSchema); err != nil {
 		return fleet.Errorf(fleet.Refused, "create a schema in database %s: %w", s.name, err).
-			WithHint("grant its user CREATE on the database. Or give DATABASE_URL an empty database, and name the old one with --from")
+			WithHint("grant its user CREATE on the database. Or " + useEmptyDatabase + ", and name the old one with --from")
 	}
 	return nil
 }
@@ -91,7 +93,7 @@ func CheckNotRails(ctx context.Context, databaseURL string) (exists bool, err er
 
 	l, err := readPostgresLayout(ctx, conn)
 	if err == nil && l.rails && !l.imported {
-		return false, RailsDatabaseError(s.name)
+		return false, RailsDatabaseError(s.name, useEmptyDatabase)
 	}
 	return l.ours || l.imported, s.wrapError("ask the database", err)
 }
