@@ -54,6 +54,7 @@ old tables as they are. It adds only what is missing, so you can run it again.`,
 
 func (p *program) printRailsImport(r rails.Result) {
 	p.printRecordChanges(r.Plan.Changes)
+	writeRuleMatches(p.out, r.Plan.Rules)
 	for _, a := range r.Accounts {
 		text := fmt.Sprintf("* account %s comes with %s", a.Name, formatCount(a.Servers, "server"))
 		if len(a.VSwitches) > 0 {

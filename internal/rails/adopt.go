@@ -69,7 +69,7 @@ func (c *converter) waitingServers(now existing, row clusterRow) (here fleet.Clu
 		if here.ID == "" || s.Assignment.ClusterID != here.ID || s.Assignment.Draft || s.State != fleet.Known {
 			continue
 		}
-		if i := slices.IndexFunc(now.rules, func(r fleet.Rule) bool { return mayChange(r, s) }); i >= 0 {
+		if i := slices.IndexFunc(now.rules, func(r fleet.Rule) bool { return !r.Off && r.MayMatch(&s) }); i >= 0 {
 			c.note("the nodes of cluster %s are not taken over, because rule %s would change them at once", here.Name, now.rules[i].Name).
 				Hint = "if you want that: " + fleet.Command("cluster adopt", here.Name, "--leave-settings").String()
 			return here, nil
@@ -77,12 +77,6 @@ func (c *converter) waitingServers(now existing, row clusterRow) (here fleet.Clu
 		ids = append(ids, s.ID)
 	}
 	return here, ids
-}
-
-// mayChange reports whether a rule may apply to a node whose labels are not known yet.
-func mayChange(r fleet.Rule, s fleet.Server) bool {
-	inCluster := r.ClusterID == "" || r.ClusterID == s.Assignment.ClusterID
-	return !r.Off && inCluster && (r.UsesLabels() || r.AppliesTo(&s, nil))
 }
 
 func describeAdoption(c fleet.Cluster, adopted cluster.AdoptResult) Cluster {

@@ -38,7 +38,8 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		}
 	}
 
-	s.Assignment.Hostname = cmp.Or(node.Hostname, s.Hostname())   // the node keeps its name even if the server is renamed
+	s.Assignment.Hostname = cmp.Or(node.Hostname, s.Hostname()) // the node keeps its name even if the server is renamed
+
 	if s.Assignment.InstallDisk == "" && len(s.Facts.Disks) > 1 { // an install could not tell which it is
 		s.Assignment.InstallDisk = systemDisk(s.Facts)
 	}
