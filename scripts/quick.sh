@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# To be sourced: compiles pages and routes without inlining, for tests and vet. Their code is long and generated, and takes three
-# times as long with it.
-quick=()
-for package in web/... api; do quick+=("-gcflags=github.com/talos-manager/talos-manager/internal/$package=-l"); done
-# With -trimpath, clones in different folders share Go's build cache.
-GOFLAGS="$(go env GOFLAGS) -trimpath ${quick[*]}"
+# To be sourced: flags for tests and vet, which spend more time on compiling most packages than on running them.
+
+# With -trimpath, clones in different folders share Go's build cache. Only debuggers read DWARF; stack traces do not need it.
+quick=(-trimpath -gcflags=all=-dwarf=false)
+# Inlining takes a quarter of the compiler's time. It stays where tests and linters compute: in the standard library, SQLite, YAML,
+# gRPC and compression. The last pattern that matches a package wins.
+for prefix in github.com k8s.io sigs.k8s.io go.etcd.io go.opentelemetry.io gonum.org; do quick+=("'-gcflags=$prefix/...=-dwarf=false -l'"); done
+for prefix in github.com/klauspost github.com/ulikunitz; do quick+=("-gcflags=$prefix/...=-dwarf=false"); done
+GOFLAGS="$(go env GOFLAGS) ${quick[*]}"
 # Without cgo, tests share compiled packages with the shipped program, its image and the tools. Only the race detector needs cgo.
 export GOFLAGS CGO_ENABLED=0

@@ -19,7 +19,7 @@ mixed = ./client $(addprefix ./internal/,api imagecache patches reconcile store 
 live_updates = Stream|Watch|Browsers|Publish|ChangeReaches|ManyChanges|AsTheyChange|Followed|Outlives|Reloads|SwitchesTo
 concurrent = $(live_updates)|AtOnce|Replica|UnderLoad|Concurrent|Wins|Batch|NotBothSaved|WhileOthers|OneDownload|StillFetched|Resumes|ManyDeadNodes
 # SQLite is C translated to Go. The race detector cannot see its memory, and would make it ten times slower.
-race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-race=false)
+race_flags = -race $(foreach m,sqlite/lib libc memory,'-gcflags=modernc.org/$m=-race=false -dwarf=false')
 
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 plain = $(filter-out $(raced),$(tested))
