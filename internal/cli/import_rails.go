@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -22,7 +23,8 @@ func (p *program) importRailsCommand() *cobra.Command {
 
 Run it where serve runs, with the same settings, and with AR_ENCRYPTION_PRIMARY_KEY and AR_ENCRYPTION_KEY_DERIVATION_SALT of the
 application. It writes to the database that serve would use. If that is the application's Postgres, it adds a schema, and leaves the
-old tables as they are. It adds only what is missing, so you can run it again.`,
+old tables as they are. It adds only what is missing, so you can run it again. If a record cannot be imported,
+the others are, and the exit code is 3.`,
 		Example: `  talos-manager import rails --dry-run
   talos-manager import rails
   talos-manager import rails --from storage/production.sqlite3`,
@@ -43,13 +45,23 @@ old tables as they are. It adds only what is missing, so you can run it again.`,
 			return err
 		}
 		if p.output != "table" {
-			return p.show(r, nil)
+			return cmp.Or(p.show(r, nil), missingRecordsError(r))
 		}
 		p.printRailsImport(r)
 		p.printRailsSummary(r, imp.DryRun, describeDataLocation(settings))
-		return nil
+		return missingRecordsError(r)
 	}
 	return cmd
+}
+
+// missingRecordsError keeps a partial import from passing for a whole one.
+func missingRecordsError(r rails.Result) error {
+	missing := slices.DeleteFunc(slices.Clone(r.Notes), func(n rails.Note) bool { return !n.Missing })
+	if len(missing) == 0 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", formatCount(len(missing), "other record")).
+		WithHint("keep the old database. Correct what the notes name, in the application or here, and run the import again")
 }
 
 func (p *program) printRailsImport(r rails.Result) {
@@ -108,7 +120,7 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 	}
 
 	if len(c.Differences) > 0 {
-		fmt.Fprintln(p.out, "  Nodes run this differently from the imported settings:")
+		fmt.Fprintln(p.out, "  Nodes differ from the imported settings (+ only on the node, - not on it):")
 	}
 	for _, text := range c.Differences[:min(len(c.Differences), maxPlanItems)] {
 		fmt.Fprintln(p.out, "    "+strings.ReplaceAll(stripControlChars(text), "\n", "\n    "))

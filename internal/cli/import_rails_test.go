@@ -4,11 +4,12 @@ import (
 	"database/sql"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// cmdWriteRailsFile implements "railsdb FILE". It writes the Rails application's database, with servers on loopback addresses.
+// cmdWriteRailsFile implements "railsdb FILE [SQL]". It writes the Rails application's database, with servers on loopback addresses.
 func cmdWriteRailsFile(ts *testscript.TestScript, _ bool, args []string) {
 	text, err := os.ReadFile("../rails/testdata/production.sqlite3")
 	ts.Check(err)
@@ -19,6 +20,6 @@ func cmdWriteRailsFile(ts *testscript.TestScript, _ bool, args []string) {
 	db, err := sql.Open("sqlite", path)
 	ts.Check(err)
 	defer db.Close()
-	_, err = db.Exec(`UPDATE servers SET ip = replace(replace(ip, '192.0.', '127.192.'), '198.51.', '127.198.')`)
+	_, err = db.Exec(`UPDATE servers SET ip = replace(replace(ip, '192.0.', '127.192.'), '198.51.', '127.198.');` + strings.Join(args[1:], ";"))
 	ts.Check(err)
 }

@@ -87,9 +87,16 @@ func (a *applier) checkImages(ctx context.Context) {
 		if c, ok := a.after.Clusters[user]; ok {
 			subject = "cluster " + c.Name
 		}
-		if err := a.m.checkSchematicBuildable(ctx, subject, need.schematic, need.version, need.architecture); err != nil {
-			refused[need.schematic.ID] = true
-			a.refuse(cmp.Or(a.sources[need.schematic.ID].At(""), a.sources[user].At("schematic")), err)
+		err := a.m.checkSchematicBuildable(ctx, subject, need.schematic, need.version, need.architecture)
+		if err == nil {
+			continue
 		}
+
+		refused[need.schematic.ID] = true
+		problems := &a.refusals
+		if a.imported != nil { // its nodes run already, and the version may be a guess
+			problems = &a.warnings
+		}
+		*problems = append(*problems, fleetfile.Problem{At: cmp.Or(a.sources[need.schematic.ID].At(""), a.sources[user].At("schematic")), Err: err})
 	}
 }

@@ -24,6 +24,11 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
+	return m.saveClusterChange(ctx, actor, ref, change)
+}
+
+// saveClusterChange is UpdateCluster without the image factory. It records what nodes run, whatever the factory can build.
+func (m *Manager) saveClusterChange(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
 	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if c, err = m.checkClusterChange(ctx, t, ref, change); err != nil {
 			return nil, err

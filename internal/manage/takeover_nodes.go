@@ -71,7 +71,7 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref string, nodes [
 func (m *Manager) saveVersions(ctx context.Context, actor string, c, running fleet.Cluster) error {
 	update := func(form string) error {
 		change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &form, Why: "its nodes run them"}
-		_, err := m.UpdateCluster(ctx, actor, c.ID, change)
+		_, err := m.saveClusterChange(ctx, actor, c.ID, change)
 		return err
 	}
 	err := update(running.ConfigForm)

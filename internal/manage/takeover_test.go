@@ -276,3 +276,23 @@ func assertNoDrift(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
 		}
 	}
 }
+
+// The patches of an import are in an old form, and the nodes have got configs of today's since.
+func TestPatchesFollowTheFormOfNodesThatAreTakenOver(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLab(t), t.Context()
+	e := externalCluster{talos: "v1.14.1", form: "v1.14.1"}
+	node := e.nodes(t)[0]
+	c := ok(l.CreateCluster(ctx, "ada", client.NewCluster{Name: "home", Endpoint: e.endpoint, TalosVersion: "v1.10.5", Secrets: string(ok(secrets())(t))}))(t)
+	ok(l.AddPatch(ctx, "ada", managetest.ClusterLayer("home"), fleet.Patch{Name: "old", Text: "machine: {kubelet: {extraArgs: {max-pods: '200'}}}"}, -1, patches.SaveOptions{}))(t)
+	s := ok(l.AddServer(ctx, "ada", client.NewServer{Name: node.Hostname, Address: node.Server.Address()}))(t)
+	s = ok(l.Assign(ctx, "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(fleet.ControlPlane))}))(t)
+	s.TalosVersion = e.talos
+
+	if report := ok(l.ImportVersions(ctx, "ada", c.ID, []manage.RunningNode{{Server: s, Config: node.Config}}))(t); len(report.Skipped) > 0 {
+		t.Fatal(report.Skipped)
+	}
+	if config := l.MachineConfigYAML(t, s.Name); !strings.Contains(config, "kind: KubeletConfig") || !strings.Contains(config, "max-pods") {
+		t.Errorf("the machine config is\n%s", config)
+	}
+}

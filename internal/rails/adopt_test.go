@@ -129,6 +129,10 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		`UPDATE servers SET hetzner_vswitch_id = 4321 WHERE hetzner_vswitch_id IS NOT NULL`,
 		`DELETE FROM machine_configs WHERE server_id IN (2100012, 2100013, 2100021)`,
 		`UPDATE talos_image_factory_schematics SET body = replace(body, '  systemExtensions:', '  - net.ifnames=0' || char(10) || '  systemExtensions:')`, // for eth0
+		`INSERT INTO talos_image_factory_schematics (id, name, body, schematic_id, created_at, updated_at)
+			VALUES (3, 'gone', 'customization: {systemExtensions: {officialExtensions: [siderolabs/gone]}}', '', '', '')`,
+		`UPDATE talos_image_factory_settings SET talos_image_factory_schematic_id = 3`,
+		`UPDATE servers SET talos_image_factory_schematic_id = 1 WHERE id = 2100011`,
 		`UPDATE clusters SET endpoint = 'https://192.0.2.11:6443' WHERE id = 1`,
 	))
 	l.options.Dial = startOldCluster(t, ok(rails.Read(ctx, l.from, l.getenv))(t)).Dial
@@ -137,6 +141,9 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		r := ok(l.run(t, dryRun))(t)
 		if len(r.Clusters) != 1 || r.Accounts[0].Problem+r.Accounts[1].Problem != "" {
 			t.Fatalf("%+v", r)
+		}
+		if w := r.Plan.Warnings; len(w) != 1 || !strings.Contains(w[0].Message, "no extension siderolabs/gone") {
+			t.Errorf("dry run %v: warnings %+v", dryRun, w)
 		}
 		c := r.Clusters[0]
 		if c.Talos != "v1.11.6" || c.Kubernetes != "v1.33.4" || len(c.Nodes) != len(oldNodes) || slices.ContainsFunc(c.Nodes, func(n rails.Node) bool { return n.Problem != "" }) {

@@ -12,7 +12,7 @@ func (c *converter) convertSchematics() {
 	for _, row := range c.db.Schematics {
 		text, err := imagefactory.RemoveConfigURL(row.Body)
 		if err != nil {
-			c.note("schematic %q is not imported: %v", row.Name, err)
+			c.noteMissing("schematic %q is not imported: %v", row.Name, err)
 			continue
 		}
 		needed := slices.ContainsFunc(c.nodes, func(n node) bool { return n.SchematicID == row.ID && c.isNewNode(n) }) ||

@@ -107,11 +107,18 @@ func (c *converter) note(format string, args ...any) *Note {
 	return &c.notes[len(c.notes)-1]
 }
 
+// noteMissing reports a row that should be imported, and cannot be.
+func (c *converter) noteMissing(format string, args ...any) *Note {
+	n := c.note(format, args...)
+	n.Missing = true
+	return n
+}
+
 // matchClusters names the clusters. One with the secrets of a cluster here is that cluster, whatever it is called.
 func (c *converter) matchClusters() {
 	for _, row := range c.db.Clusters {
 		if row.Secrets == "" {
-			c.note("cluster %s is not imported: the key does not open its secrets", row.Name)
+			c.noteMissing("cluster %s is not imported: the key does not open its secrets", row.Name)
 			continue
 		}
 		if here, ok := c.findCluster(row); ok {
@@ -119,7 +126,7 @@ func (c *converter) matchClusters() {
 			continue
 		}
 		if _, err := c.have.FindCluster(row.Name); err == nil || slices.Contains(slices.Collect(maps.Values(c.clusters)), row.Name) {
-			c.note("cluster %s is not imported: another cluster has that name, and its nodes know it by it", row.Name)
+			c.noteMissing("cluster %s is not imported: another cluster has that name, and its nodes know it by it", row.Name)
 			continue
 		}
 		c.clusters[row.ID] = row.Name
@@ -181,9 +188,9 @@ func (c *converter) convertRules() {
 		r.Taints, taintsErr = fleet.ParseTaints(row.Taints)
 		switch err := cmp.Or(labelsErr, taintsErr); {
 		case err != nil:
-			c.note("the rule for %q is not imported: %v", row.Match, err)
+			c.noteMissing("the rule for %q is not imported: %v", row.Match, err)
 		case strings.Contains(row.Match, "="):
-			c.note("the rule for %q is not imported: here a match with = selects by labels, not by name", row.Match)
+			c.noteMissing("the rule for %q is not imported: here a match with = selects by labels, not by name", row.Match)
 		case !slices.ContainsFunc(c.have.rules, func(here fleet.Rule) bool { return isSameRule(here, r) }):
 			rules, ids = append(rules, r), append(ids, row.ID)
 		}

@@ -40,8 +40,9 @@ type Account struct {
 
 // Note tells what is not imported, or not as it was, and why.
 type Note struct {
-	Text string `json:"text"`
-	Hint string `json:"hint,omitempty"`
+	Text    string `json:"text"`
+	Hint    string `json:"hint,omitempty"`
+	Missing bool   `json:"missing,omitempty"` // only the old database has this record
 }
 
 // Import saves the records of db that the manager lacks, in one transaction. It then syncs the new accounts, and takes the nodes over.
@@ -107,7 +108,7 @@ func (c *converter) withdraw(p fleetfile.Problem) {
 		return
 	}
 
-	c.note("%s is not imported: %v", title, p.Err).Hint = hint
+	c.noteMissing("%s is not imported: %v", title, p.Err).Hint = hint
 	delete(c.titles, p.At.File)
 	c.Accounts = slices.DeleteFunc(c.Accounts, isFrom[fleetfile.Account](p))
 	c.Schematics = slices.DeleteFunc(c.Schematics, isFrom[fleetfile.Schematic](p))

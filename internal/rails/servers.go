@@ -79,9 +79,9 @@ func (c *converter) convertServers() {
 		case c.isNewNode(n):
 			c.convertServer(n, users[fmt.Sprint(n.ClusterID, " ", n.assignment.PrivateIP)] > 1)
 		case c.clusters[n.ClusterID] == "":
-			c.note("%s gets no cluster: its cluster is not imported", n.title())
+			c.noteMissing("%s gets no cluster: its cluster is not imported", n.title())
 		case c.accounts[n.APIKeyID] == "":
-			c.note("%s is not imported: there are no credentials for its account", n.title())
+			c.noteMissing("%s is not imported: there are no credentials for its account", n.title())
 		case cluster == "":
 			c.note("%s gets no cluster: it was taken out of one here", n.title())
 		case cluster != c.clusters[n.ClusterID]:
