@@ -110,8 +110,11 @@ func (a *App) openDatabase(ctx context.Context) error {
 	if err := CheckNotMoved(a.Settings.DataDir); err != nil {
 		return err
 	}
-	if err := refuseRailsDatabase(ctx, a.Settings); err != nil && !a.Settings.importsRails {
-		return err
+	if err := refuseRailsDatabase(ctx, a.Settings); err != nil {
+		if !a.Settings.importsRails {
+			return err
+		}
+		a.Settings.AcceptDatabase = a.Settings.DatabaseURL != "" // the new schema is empty, whatever the data directory had before
 	}
 	box, err := loadOrCreateSealKey(a.Settings)
 	if err != nil {

@@ -61,7 +61,7 @@ func missingRecordsError(r rails.Result) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", formatCount(len(missing), "other record")).
-		WithHint("keep the old database. Correct what the notes name, in the application or here, and run the import again")
+		WithHint("keep the old database. Correct in the application what the notes name, and run the import again")
 }
 
 func (p *program) printRailsImport(r rails.Result) {

@@ -17,9 +17,14 @@ type Import struct {
 	// Listings are that program's copies of what the accounts list, by their names. They stand in until the first sync, so that an
 	// import needs no provider. An account that exists must not have servers yet.
 	Listings map[string]provider.Listing
+	// Running names the clusters of the documents that had nodes there. Their etcd may run although no control plane answers here.
+	Running []string
 	// Version is that of the records which the documents add to. After a change, they might overwrite it.
 	Version store.Version
 }
+
+// RanElsewhereKey names the setting that is not empty if a cluster had nodes before its import. Only a person may then bootstrap it.
+func RanElsewhereKey(c fleet.Cluster) string { return "ran-elsewhere." + c.ID }
 
 // ErrMachineConfig is the refusal of an imported server whose machine config does not render. A draft would be accepted.
 var ErrMachineConfig = errors.New("its machine config is refused")
@@ -29,10 +34,19 @@ func (m *Manager) Import(ctx context.Context, actor string, imp Import) (FilesPl
 	return saveStaged(ctx, func() (*applier, error) {
 		a := m.newApplier(actor)
 		a.imported = &imp
-		if err := a.stageDocuments(ctx, imp.Fleet); err != nil || a.before.Version.Records == imp.Version.Records {
+		if err := a.stageDocuments(ctx, imp.Fleet); err != nil {
 			return a, err
 		}
-		return a, store.ErrStale
+		if a.before.Version.Records != imp.Version.Records {
+			return a, store.ErrStale
+		}
+
+		for _, name := range imp.Running {
+			if c, ok := a.findCluster(name); ok {
+				a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.SetSetting(ctx, RanElsewhereKey(c), "yes") })
+			}
+		}
+		return a, nil
 	})
 }
 

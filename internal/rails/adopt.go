@@ -44,7 +44,7 @@ func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, ops *clus
 			continue
 		}
 
-		adopted, err := ops.AdoptNodes(ctx, m, actor, here.ID, cluster.AdoptOptions{Servers: servers, SkipSettings: true})
+		adopted, err := ops.AdoptNodes(ctx, m, actor, here.ID, cluster.AdoptOptions{Servers: servers, SkipSettings: true, ControlPlaneFirst: true})
 		if ctx.Err() != nil {
 			return all, ctx.Err()
 		}

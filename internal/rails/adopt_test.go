@@ -135,8 +135,19 @@ func TestNodesAreTakenOverWithAPlanOfTrueDifferences(t *testing.T) {
 		`UPDATE servers SET talos_image_factory_schematic_id = 1 WHERE id = 2100011`,
 		`UPDATE clusters SET endpoint = 'https://192.0.2.11:6443' WHERE id = 1`,
 	))
-	l.options.Dial = startOldCluster(t, ok(rails.Read(ctx, l.from, l.getenv))(t)).Dial
+	sim := startOldCluster(t, ok(rails.Read(ctx, l.from, l.getenv))(t))
 
+	l.options.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if strings.HasPrefix(addr, oldNodes[0].address) {
+			return noNetwork(ctx, network, addr)
+		}
+		return sim.Dial(ctx, network, addr)
+	}
+	if c := ok(l.run(t, true))(t).Clusters[0]; len(c.Silent) != 1 || !strings.Contains(c.Nodes[0].Problem, "a control plane must be taken over first") {
+		t.Errorf("without its control plane: %+v", c)
+	}
+
+	l.options.Dial = sim.Dial
 	for _, dryRun := range []bool{true, false} {
 		r := ok(l.run(t, dryRun))(t)
 		if len(r.Clusters) != 1 || r.Accounts[0].Problem+r.Accounts[1].Problem != "" {

@@ -13,6 +13,7 @@ func (c *converter) convertSchematics() {
 		text, err := imagefactory.RemoveConfigURL(row.Body)
 		if err != nil {
 			c.noteMissing("schematic %q is not imported: %v", row.Name, err)
+			c.schematics[row.ID] = fleet.DNSLabel(row.Name) // so that the plan refuses its users, which must not get another image
 			continue
 		}
 		needed := slices.ContainsFunc(c.nodes, func(n node) bool { return n.SchematicID == row.ID && c.isNewNode(n) }) ||

@@ -159,6 +159,12 @@ func (c *converter) convertClusters() {
 			VSwitch: c.vSwitches[row.VSwitchID], Schematic: c.schematics[c.settings.SchematicID],
 		}
 		hasNodes := slices.ContainsFunc(c.nodes, func(n node) bool { return n.ClusterID == row.ID })
+		if hasNodes {
+			c.Running = append(c.Running, row.Name)
+		}
+		if row.VSwitchID != 0 && doc.VSwitch == "" {
+			c.note("cluster %s gets no vSwitch: the account of that is not imported", row.Name)
+		}
 		if hasNodes && machineconfig.IsNewerMinor(doc.TalosVersion, defaultForm) {
 			doc.ConfigForm = defaultForm
 		}
@@ -186,13 +192,17 @@ func (c *converter) convertRules() {
 		var labelsErr, taintsErr error
 		r.Labels, labelsErr = fleet.ParseLabels(row.Labels)
 		r.Taints, taintsErr = fleet.ParseTaints(row.Taints)
+		i := slices.IndexFunc(c.have.rules, func(here fleet.Rule) bool { return isSameRule(here, r) })
 		switch err := cmp.Or(labelsErr, taintsErr); {
 		case err != nil:
 			c.noteMissing("the rule for %q is not imported: %v", row.Match, err)
 		case strings.Contains(row.Match, "="):
 			c.noteMissing("the rule for %q is not imported: here a match with = selects by labels, not by name", row.Match)
-		case !slices.ContainsFunc(c.have.rules, func(here fleet.Rule) bool { return isSameRule(here, r) }):
+		case i < 0:
 			rules, ids = append(rules, r), append(ids, row.ID)
+		default:
+			here := c.have.rules[i]
+			c.noteName("rule", here.Name, here.Name, false, maps.Equal(here.Labels, r.Labels) && slices.Equal(here.Taints, r.Taints))
 		}
 	}
 

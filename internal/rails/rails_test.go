@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
@@ -49,6 +50,11 @@ func wantImported(t *testing.T, l *lab) {
 		}
 		if servers := ok(a.Store.Servers(ctx, store.ServerFilter{}))(t); len(servers) != 9 {
 			t.Errorf("%d servers", len(servers))
+		}
+		for name, want := range map[string]string{"production": "yes", "staging": ""} {
+			if got := ok(a.Store.Setting(ctx, manage.RanElsewhereKey(ok(a.Store.Cluster(ctx, name))(t))))(t); got != want {
+				t.Errorf("cluster %s ran before: %q", name, got)
+			}
 		}
 		if parts := ok(a.Store.FileParts(ctx, ""))(t); len(parts) > 0 {
 			t.Errorf("apply --prune would remove what was imported: %v", parts)
@@ -113,7 +119,8 @@ func TestThePostgresIsImportedBesideItsTables(t *testing.T) {
 		return execPostgres(t, url, `SELECT md5(string_agg(nspname || schema_to_xml(nspname, true, false, '')::text, '')) FROM pg_namespace WHERE nspname ~ '`+schemas+`'`)
 	}
 	l := newLab(t, "")
-	l.env["DATABASE_URL"], l.env["DATA_DIR"] = url+"&pool=5", filepath.Join(t.TempDir(), "data")
+	l.env["DATABASE_URL"], l.env["DATA_DIR"] = url+"&pool=5&schema_search_path=public", t.TempDir()
+	must(t, os.WriteFile(filepath.Join(l.env["DATA_DIR"], "database.json"), []byte(`{"id": "of a first try with SQLite", "clusters": 1}`), 0o600))
 	before := contents("public|talos")
 
 	wantRailsRefused(t, l) // without SEAL_KEY
@@ -138,7 +145,7 @@ func TestThePostgresIsImportedBesideItsTables(t *testing.T) {
 		t.Errorf("the old tables have changed, or a dry run would import %v again", dry.Plan.Changes)
 	}
 
-	execPostgres(t, url, `DROP SCHEMA public CASCADE`)
+	execPostgres(t, url, `DROP SCHEMA public CASCADE; CREATE SCHEMA public`)
 	wantTexts(t, l.export(t), "name: production")
 }
 
@@ -213,6 +220,7 @@ url: tcp://192.0.2.7:5044/' WHERE id = 2`,
 		"server worker-1 has 2 machine configs",
 		"server control-plane-3 gets no cluster: it has a machine config, but its cluster is gone",
 		`the rule for "role=db" is not imported`,
+		"server arm-worker-3 gets no private address",
 	)
 	l.withManager(t, func(a *app.App) {
 		ctx := t.Context()
@@ -226,6 +234,17 @@ url: tcp://192.0.2.7:5044/' WHERE id = 2`,
 		ok(a.Manager.Assign(ctx, "test", "staging-worker-1", client.AssignmentChange{Cluster: new("staging"), Config: new("staging-alt")}))(t)
 		wantTexts(t, render("staging-worker-1"), "kind: HostnameConfig", "throw-away-registry-password")
 	})
+}
+
+func TestServersWaitForTheirSchematic(t *testing.T) {
+	t.Parallel()
+	file := railsFile(t, `UPDATE talos_image_factory_schematics SET body = replace(body, 'systemExtensions', 'misspelt') WHERE id = 2`)
+	l := newLab(t, file)
+	wantNotes(t, ok(l.run(t, false))(t), `schematic "cloud" is not imported`, `server worker-2 is not imported: no schematic "cloud"`)
+
+	execSQLite(t, file, `UPDATE talos_image_factory_schematics SET body = replace(body, 'misspelt', 'systemExtensions')`)
+	ok(l.run(t, false))(t)
+	wantImported(t, l)
 }
 
 func TestAReleaseWithCredentialsInVariablesIsImported(t *testing.T) {

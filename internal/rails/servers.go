@@ -86,6 +86,8 @@ func (c *converter) convertServers() {
 			c.note("%s gets no cluster: it was taken out of one here", n.title())
 		case cluster != c.clusters[n.ClusterID]:
 			c.note("%s stays in cluster %s, to which it belongs here", n.title(), cluster)
+		case here.Assignment.Draft:
+			c.note("%s is still a draft, and its node is not taken over", n.title())
 		}
 	}
 }
@@ -104,6 +106,8 @@ func (c *converter) convertServer(n node, sharesAddress bool) {
 	}
 	if n.uses("private_ip") || !sharesAddress {
 		doc.PrivateIP = n.assignment.PrivateIP
+	} else {
+		c.note("%s gets no private address: another server has %s, and its own patches do not use it", n.title(), n.assignment.PrivateIP)
 	}
 
 	if wwid, ok := strings.CutPrefix(doc.EphemeralDisk, "wwid:"); ok {

@@ -40,6 +40,9 @@ func notRailsError(name string) error {
 
 func readRailsPostgres(ctx context.Context, address string) (RailsTables, error) {
 	s, conn, err := connectOnce(ctx, address)
+	if fleet.KindOf(err) == fleet.Unavailable {
+		return nil, fleet.Errorf(fleet.Unavailable, "%w", err).WithHint("check its address, and that it can be reached from here")
+	}
 	if err != nil {
 		return nil, err
 	}

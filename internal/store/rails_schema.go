@@ -48,7 +48,7 @@ func (s *Store) chooseSchema(ctx context.Context, conn *pgx.Conn, config *pgx.Co
 	switch {
 	case err != nil:
 		return s.wrapError("ask the database", err)
-	case !l.rails && (l.ours || !l.imported || config.RuntimeParams["search_path"] != ""):
+	case !l.rails && (l.ours || !l.imported):
 		return nil
 	case !l.imported && !o.BesideRails:
 		return RailsDatabaseError(s.name, useEmptyDatabase)

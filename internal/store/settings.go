@@ -13,12 +13,19 @@ func (s *Store) Setting(ctx context.Context, name string) (string, error) {
 
 // SetSetting writes a setting. Settings are not sealed, so never store a secret in one.
 func (s *Store) SetSetting(ctx context.Context, name, value string) error {
-	return s.write(ctx, "write setting "+name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `
-			INSERT INTO settings (name, value) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value`, name, sanitize(value))
-		t.markChanged("settings", name)
-		return err
-	})
+	return s.write(ctx, "write setting "+name, func(t *tx) error { return setSetting(ctx, t, name, value) })
+}
+
+// SetSetting is like Store.SetSetting.
+func (e *Edit) SetSetting(ctx context.Context, name, value string) error {
+	return setSetting(ctx, e.t, name, value)
+}
+
+func setSetting(ctx context.Context, t *tx, name, value string) error {
+	_, err := t.ExecContext(ctx, `
+		INSERT INTO settings (name, value) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value`, name, sanitize(value))
+	t.markChanged("settings", name)
+	return err
 }
 
 // CompareAndSwapSetting writes a setting if its value is still old ("" for unset), and reports whether it did.

@@ -19,6 +19,8 @@ type AdoptOptions struct {
 	Servers []string
 	// SkipSettings only lists the differences between the nodes' configs and the records, and creates no patches for them.
 	SkipSettings bool
+	// ControlPlaneFirst adopts no worker before a control plane, because the first nodes settle the cluster's versions and form.
+	ControlPlaneFirst bool
 }
 
 // AdoptResult is the result of AdoptNodes or AdoptCluster.
@@ -70,6 +72,9 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		return cmp.Or(cmp.Compare(a.Role, b.Role), fleet.CompareNames(a.Server.Name, b.Server.Name))
 	})
 
+	if options.ControlPlaneFirst && cluster.BootstrappedAt.IsZero() {
+		refuseLoneWorkers(out.Nodes)
+	}
 	if out.TakeoverReport, err = o.importVersionsAndSettings(ctx, m, actor, cluster, out.Nodes, !options.SkipSettings); err != nil {
 		return out, err
 	}
@@ -79,6 +84,16 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		}
 	}
 	return out, ctx.Err()
+}
+
+// refuseLoneWorkers refuses all nodes unless a control plane among them can be adopted.
+func refuseLoneWorkers(nodes []AdoptedNode) {
+	if slices.ContainsFunc(nodes, func(n AdoptedNode) bool { return n.Err == nil && n.Role == fleet.ControlPlane }) {
+		return
+	}
+	for i, n := range nodes {
+		nodes[i].Err = cmp.Or[error](n.Err, fleet.Errorf(fleet.Refused, "it answers, but a control plane must be taken over first"))
+	}
 }
 
 // adoptionCandidates lists the servers that may be unrecorded nodes of the cluster.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -172,7 +173,25 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 		run.Log(ctx, "%s", running)
 		return o.Store.MarkBootstrapped(ctx, cluster.ID, o.Now())
 	}
+	if err := o.confirmImportedClusterIsGone(ctx, run, cluster); err != nil {
+		return err
+	}
 	return o.startEtcd(ctx, run, cluster, s)
+}
+
+// confirmImportedClusterIsGone asks before a cluster that had nodes before its import gets a new etcd. Its old control planes may
+// only be out of reach.
+func (o *Operations) confirmImportedClusterIsGone(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+	ran, err := o.Store.Setting(ctx, manage.RanElsewhereKey(cluster))
+	if err != nil || ran == "" {
+		return err
+	}
+	if answer, ok := run.Answer(); ok && strings.TrimSpace(answer) == cluster.Name {
+		return o.Store.SetSetting(ctx, manage.RanElsewhereKey(cluster), "")
+	}
+	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Start cluster %s again, empty?", cluster.Name), Answers: []string{cluster.Name}, Text: fmt.Sprintf(
+		"Cluster %s had nodes before its import, and none of its old control planes answers. If one still runs, a bootstrap splits the cluster: cancel this, "+
+			"and take that one over. If all are wiped or off for good, answer with %[1]s", cluster.Name)})
 }
 
 // startEtcd calls the bootstrap once per boot, and again if etcd has failed since, for example to pull its image.
@@ -217,14 +236,15 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 	if err != nil {
 		return "", err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Broken, fleet.Installing}, fleet.NodeStates...)...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Known, fleet.Broken, fleet.Installing}, fleet.NodeStates...)...)
 	if err != nil {
 		return "", err
 	}
+	planes = slices.DeleteFunc(planes, func(s fleet.Server) bool { return s.State == fleet.Known && !s.IsUnadopted() })
 
 	var unreachable *etcdReport
 	for _, report := range o.queryEtcdServices(ctx, &cluster, planes) {
-		mustAnswer := report.server.IsNode() || report.server.ID == chosen.ID || called != "" && report.server.State == fleet.Broken
+		mustAnswer := report.server.IsNode() || report.server.IsUnadopted() || report.server.ID == chosen.ID || called != "" && report.server.State == fleet.Broken
 		switch {
 		case report.etcd.HasData && called == "":
 			return "etcd has data on " + report.server.Name + ": there is nothing to bootstrap", nil

@@ -14,6 +14,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -198,5 +200,45 @@ func TestTheInitialKubernetesVersionIsRecorded(t *testing.T) {
 		if v, err := k.Version(t.Context()); err != nil || v != "v1.35.2" {
 			t.Errorf("its API says %s, %v", v, err)
 		}
+	})
+}
+
+func TestAnImportedClusterAsksBeforeItStartsEmpty(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
+		managetest.Must(t, l.Store.SetSetting(t.Context(), manage.RanElsewhereKey(c), "yes"))
+		l.StartEngine(t, workflow.Options{})
+		l.StartInstall(t, "control-plane-1")
+
+		op := l.Wait(t, l.LastBootstrap(t, c).ID, time.Minute)
+		if op.State != fleet.Asking || l.LogContains(t, op.ID, "bootstraps etcd") {
+			t.Fatalf("the bootstrap is %s", op.State)
+		}
+		approveWithName(t, l, op.ID, c.Name)
+		l.WaitSuccess(t, op.ID)
+	})
+}
+
+// The endpoint does not answer, so only the control plane that is not taken over can tell that etcd runs.
+func TestAControlPlaneThatIsNotTakenOverPreventsTheBootstrap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, ctx := operationtest.New(t), t.Context()
+		c := l.CreateCluster(t, nil, []string{"control-plane-1", "control-plane-2"})
+		l.StartEngine(t, workflow.Options{})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+
+		known := managetest.OK(l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "known", Endpoint: "https://192.0.2.1:6443", Secrets: string(c.Secrets)}))(t)
+		managetest.OK(l.Manager.Assign(ctx, "test", "control-plane-1", client.AssignmentChange{Cluster: new(""), Force: true}))(t)
+		for _, name := range []string{"control-plane-1", "control-plane-2"} {
+			l.Assign(t, name, known)
+		}
+		managetest.OK(l.Ops.DetectUnadoptedNode(ctx, l.Server(t, "control-plane-1")))(t)
+		l.StartInstall(t, "control-plane-2")
+
+		op := l.WaitUntil(t, l.LastBootstrap(t, known).ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "wait for etcd" })
+		l.WantLog(t, op, "etcd has data on control-plane-1")
 	})
 }
