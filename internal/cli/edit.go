@@ -39,6 +39,9 @@ secrets, or [secret].`,
 		if err != nil {
 			return err
 		}
+		if cmd.Flags().Changed("file") && file == "" {
+			return &usageError{text: "server edit: --file names no file", hint: "name one, or leave the flag out to open an editor"}
+		}
 		if file != "" && len(refs) > 1 {
 			return &usageError{text: "server edit: --file is for one server only", hint: "a machine config has the name and the disk of its server. For several, save a patch"}
 		}

@@ -13,6 +13,9 @@ func (p *program) editFromFile(ctx context.Context, c *client.Client, ref, file 
 	if err != nil {
 		return nil, err
 	}
+	if len(text) == 0 {
+		return nil, &usageError{text: "--file: it is empty", hint: "give the whole machine config"}
+	}
 	s, err := c.Server(ctx, ref)
 	if err != nil {
 		return nil, err

@@ -75,7 +75,11 @@ func nounFirst(root *cobra.Command, args []string) []string {
 			}
 		}
 		if start != nil {
-			return slices.Concat(start, rest[:i], rest[i+1:])
+			later := rest[i+1:]
+			if noun, _, named := strings.Cut(word, "/"); named { // get server/a server/b
+				later = mapSlice(later, func(arg string) string { return strings.TrimPrefix(arg, noun+"/") })
+			}
+			return slices.Concat(start, rest[:i], later)
 		}
 	}
 	return args

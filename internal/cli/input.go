@@ -104,13 +104,13 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 
 	path := strings.TrimPrefix(value, "@")
 	text, err := p.readInput(path)
-	if err == nil && value == stdinName && len(text) == 0 && flag != "set" { // an empty patch would remove the saved one
+	if err == nil && value == stdinName && len(text) == 0 { // an empty patch would remove the saved one
 		err = errors.New("stdin is empty")
 	}
 	if err != nil {
 		return "", inputError(err, flag, path, "write @FILE for a file, - or @- for stdin, or the text itself")
 	}
-	if !isFreeText && flag != "set" {
+	if !isFreeText {
 		text = incoming.Normalize(text)
 	}
 	return string(text), nil
@@ -119,11 +119,11 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 func namesInput(value string) bool { return value == stdinName || strings.HasPrefix(value, "@") }
 
 // freeTextFlags are the flags whose values may be arbitrary text. Scripts have always been able to set them to a dash.
-var freeTextFlags = []string{"value", "meta", "overlay-option"}
+var freeTextFlags = []string{"value", "set", "meta", "overlay-option"}
 
 // checkMissingAtSign returns an error if value looks like a file name without its @. Flags for arbitrary values are exempt.
 func checkMissingAtSign(flag, value string) error {
-	if slices.Contains(freeTextFlags, flag) || flag == "set" || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
+	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
 		return nil
 	}
 	return &usageError{text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), hint: "did you mean @" + value + "?"}

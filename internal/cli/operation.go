@@ -378,5 +378,13 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 	if !p.isInteractive() {
 		return "", &usageError{text: "operation approve: --answer is missing; the question is: " + o.Question, hint: "talos-manager operation approve " + id + " --answer …"}
 	}
-	return p.prompt(ctx, o.Question+"\nanswer: ")
+
+	answer, err := p.prompt(ctx, o.Question+"\nanswer: ")
+	if err != nil {
+		return "", err
+	}
+	if waits, err := stillWaits(ctx, c, o); err != nil || waits {
+		return answer, err
+	}
+	return "", &client.Error{Kind: client.Conflict, Message: "somebody else has answered that question meanwhile: nothing was done"}
 }

@@ -15,8 +15,10 @@ import (
 )
 
 // isInteractive reports whether stdin is a terminal.
-func (p *program) isInteractive() bool {
-	f, ok := p.in.(*os.File)
+func (p *program) isInteractive() bool { return isTerminalFile(p.in) }
+
+func isTerminalFile(stream any) bool {
+	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
@@ -53,18 +55,14 @@ func (p *program) readLine() (string, error) {
 	return "", err
 }
 
-// discardTypeAhead drops the lines that were typed at a terminal before a question that nobody could expect.
+// discardTypeAhead drops what was typed at a terminal before a question that nobody could expect.
 func (p *program) discardTypeAhead() {
 	select {
 	case <-p.abandonedLine:
 		p.abandonedLine = nil
 	default:
 	}
-	for p.abandonedLine == nil && hasInput(int(p.in.(*os.File).Fd())) {
-		if n, _ := p.in.Read(make([]byte, 4096)); n == 0 {
-			return
-		}
-	}
+	_ = flushInput(int(p.in.(*os.File).Fd())) // it fails only if the terminal is gone, and then so does the read
 }
 
 var errNoAnswer = &usageError{text: "no answer, nothing was done"}

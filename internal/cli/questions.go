@@ -41,7 +41,7 @@ func (p *program) followAndAsk(ctx context.Context, c *client.Client, ids []stri
 
 // askAboutBlockers asks the user about each operation. followed are the IDs that the command waits for.
 func (p *program) askAboutBlockers(ctx context.Context, c *client.Client, blockers []client.Operation, followed []string) error {
-	if !p.isInteractive() {
+	if !p.isInteractive() || !isTerminalFile(p.err) { // nobody would see the question
 		return errors.Join(mapSlice(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
 	}
 	for _, o := range blockers {

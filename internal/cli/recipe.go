@@ -200,7 +200,7 @@ use. The Talos version then comes from the clusters that use the layer.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to make the patches for")
-	f.StringArrayVar(&set, "set", nil, "parameter, NAME=VALUE, NAME=@FILE, or NAME=- for stdin; lists and maps by commas: a,b or k=v,l=w")
+	f.StringArrayVar(&set, "set", nil, "parameter, NAME=VALUE, NAME=@FILE, or NAME=@- for stdin; lists and maps by commas: a,b or k=v,l=w")
 	f.StringVarP(&directory, "directory", "d", "", "write the patches into this directory")
 	f.BoolVarP(&force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagDirname("directory"))
@@ -220,9 +220,6 @@ func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 		text, err := p.readFlagText("set", value)
 		if err != nil {
 			return nil, err
-		}
-		if value == stdinName && text == "" { // nothing is piped in, so it is the dash that it has always been
-			text = value
 		}
 		if namesInput(value) {
 			text = strings.TrimRight(text, "\r\n")

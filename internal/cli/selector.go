@@ -56,7 +56,7 @@ func (s *selectorFlag) matchesServer(server client.Server, nodeLabels map[string
 	for key, value := range serverAttributes(server) {
 		for _, term := range s.terms { // attributes match in any case: FSN1-DC8, fsn1-dc8
 			for _, wanted := range term.ValuesUnsorted() {
-				if term.Key() == key && strings.EqualFold(wanted, value) {
+				if term.Key() == key && strings.EqualFold(client.NormalizeRole(wanted), value) {
 					value = wanted
 				}
 			}
@@ -72,6 +72,9 @@ func (s *selectorFlag) matchesServer(server client.Server, nodeLabels map[string
 func (s *selectorFlag) listServers(ctx context.Context, c *client.Client, f client.ServerFilter) (client.List[client.Server], error) {
 	if len(s.terms) == 0 || f.Limit < 0 || f.Offset < 0 { // the manager refuses such a page
 		return c.Servers(ctx, f)
+	}
+	if err := s.checkRoles(); err != nil {
+		return client.List[client.Server]{}, err
 	}
 	limit, offset := f.Limit, f.Offset
 	f.Limit, f.Offset = 0, 0
@@ -92,6 +95,21 @@ func (s *selectorFlag) listServers(ctx context.Context, c *client.Client, f clie
 		page = page[:min(limit, len(page))]
 	}
 	return client.List[client.Server]{Items: page, Total: len(matching)}, nil
+}
+
+// checkRoles refuses a mistyped role, because role!=wroker would match all servers.
+func (s *selectorFlag) checkRoles() error {
+	for _, term := range s.terms {
+		for _, role := range term.ValuesUnsorted() {
+			if term.Key() != "role" || role == "" {
+				continue
+			}
+			if _, err := fleet.ParseNodeSelector("role=" + strings.ToLower(role)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // fetchNodeLabels returns the Kubernetes labels of the servers' nodes, by server ID. It fails if a cluster does not tell them,

@@ -1,5 +1,5 @@
-//go:build !unix
+//go:build !linux && !darwin
 
 package cli
 
-func hasInput(int) bool { return false }
+func flushInput(int) error { return nil }

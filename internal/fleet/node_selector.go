@@ -23,6 +23,8 @@ func ParseNodeSelector(text string) (NodeSelector, error) {
 			sel.names = append(sel.names, part)
 		case key == "" || value == "" && slices.Contains(serverKeys, key):
 			return NodeSelector{}, Errorf(Invalid, "%q names no nodes", part).WithHint("write their names, or a selector: role=worker,location=fsn1")
+		case key == "role" && value == "control-plane": // as Kubernetes spells it
+			sel.terms[key] = append(sel.terms[key], string(ControlPlane))
 		default:
 			sel.terms[key] = append(sel.terms[key], value)
 		}

@@ -44,7 +44,7 @@ func TestARecipeIsPreviewedBeforeItIsApplied(t *testing.T) {
 		t.Error("it can be applied before it was looked at")
 	}
 	p = l.submit(t, p, to, url.Values{"p_mtu": {"1400"}, "do": {"preview"}}, http.StatusOK)
-	p.assertText(t, "What it does to workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talosctl get kubespanpeerstatuses", "Add it to workers of prod")
+	p.assertText(t, "What it does to workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talos-manager node network NODE", "Add it to workers of prod")
 	if changes := textOf(p.byID("recipe-preview")); strings.Contains(changes, "control-plane-1") {
 		t.Errorf("a server of another role is said to change: %s", changes)
 	}
