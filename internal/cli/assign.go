@@ -55,7 +55,7 @@ control-plane, master or cp are control planes, all others workers.`,
 			for _, ref := range servers {
 				r.Assign = append(r.Assign, client.PlannedAssignment{Server: ref, AssignmentChange: change})
 			}
-			return p.runPlan(ctx, c, r)
+			return p.runPlan(ctx, c, r, change.Draft)
 		}
 		if servers, err = pinServers(ctx, c, servers); err != nil { // the first one's node may get the name of the second
 			return err

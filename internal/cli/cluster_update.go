@@ -36,7 +36,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 			return &usageError{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
 		}
 		if dryRun {
-			return p.runPlan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}})
+			return p.runPlan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}}, false)
 		}
 		v, err := c.UpdateCluster(ctx, args[0], change)
 		if err != nil {

@@ -28,7 +28,7 @@ func (p *program) planLayerEdit(ctx context.Context, c *client.Client, l client.
 	if err := edit(&v.ConfigContents); err != nil {
 		return err
 	}
-	return p.runPlan(ctx, c, client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: l, ConfigContents: v.ConfigContents}}, NextInstall: saveOpts.NextInstall, Modernise: saveOpts.Modernise})
+	return p.runPlan(ctx, c, client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: l, ConfigContents: v.ConfigContents}}, NextInstall: saveOpts.NextInstall, Modernise: saveOpts.Modernise}, saveOpts.Draft)
 }
 
 func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {

@@ -99,9 +99,13 @@ func planDifferenceError(plan client.Plan, running bool) error {
 	return nil
 }
 
-// runPlan fetches a plan and prints it.
-func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest) error {
-	_, err := p.fetchAndShowPlan(ctx, c, r)
+// runPlan fetches a plan and prints it. draft tells that the change would be saved as a draft, which may break servers.
+func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest, draft bool) error {
+	plan, err := p.fetchAndShowPlan(ctx, c, r)
+	if draft && len(plan.Broken) > 0 && hasKind(err, client.Invalid) {
+		p.notef("that holds for publishing it: the draft itself would be saved")
+		return nil
+	}
 	return err
 }
 
