@@ -8,5 +8,5 @@ quick=(-trimpath -gcflags=all=-dwarf=false)
 for prefix in github.com k8s.io sigs.k8s.io go.etcd.io go.opentelemetry.io gonum.org; do quick+=("'-gcflags=$prefix/...=-dwarf=false -l'"); done
 for prefix in github.com/klauspost github.com/ulikunitz; do quick+=("-gcflags=$prefix/...=-dwarf=false"); done
 GOFLAGS="$(go env GOFLAGS) ${quick[*]}"
-# Without cgo, tests share compiled packages with the shipped program, its image and the tools. Only the race detector needs cgo.
+# Without cgo, tests build the same source files as the shipped program. Only the race detector needs cgo.
 export GOFLAGS CGO_ENABLED=0

@@ -28,8 +28,8 @@ func NewestRelease(version string, releases ...string) string {
 	return newest
 }
 
-// TalosRelease is NewestRelease for the Talos releases that this program knows, and those that are in use. A manager asks the
-// image factory instead, which may know later ones.
+// TalosRelease resolves a minor version to its newest Talos release in the built-in list or in inUse. The list may be out of
+// date, so a manager asks the image factory first.
 func TalosRelease(version string, inUse ...string) string {
 	if !IsMinor(version) { // do not load the table
 		return NormalizeVersion(version)
@@ -37,7 +37,7 @@ func TalosRelease(version string, inUse ...string) string {
 	return NewestRelease(version, append(schema.Releases(), inUse...)...)
 }
 
-// KubernetesRelease is NewestRelease for the Kubernetes releases that Talos ships, and those that are in use.
+// KubernetesRelease resolves a minor version to its newest Kubernetes release among the Talos defaults and inUse.
 func KubernetesRelease(version string, inUse ...string) string {
 	return NewestRelease(version, append(DefaultKubernetesVersions(), inUse...)...)
 }

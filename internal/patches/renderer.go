@@ -107,8 +107,8 @@ func (r *Renderer) NewestTalos(ctx context.Context) string {
 	return version
 }
 
-// TalosRelease returns the newest release of a minor version such as v1.12, among those that the image factory builds and those
-// that are in use. If the factory lists none, it goes by what this program knows. Any other version is only normalized.
+// TalosRelease resolves a minor version such as v1.12 to its newest release in the image factory or in inUse. If the factory
+// lists none, it falls back to the built-in list. Any other version is only normalized.
 func (r *Renderer) TalosRelease(ctx context.Context, version string, inUse ...string) string {
 	if machineconfig.IsMinor(version) {
 		if releases, err := r.Factory.Releases(ctx, version, version); err == nil && len(releases) > 0 {

@@ -62,7 +62,7 @@ type converter struct {
 	db   *Database
 	have existing
 
-	// The names that rows have here, by their IDs. A row that is not imported has none.
+	// The names that rows have here, by their IDs.
 	accounts, vSwitches, schematics, configs, clusters map[int64]string
 
 	settings settings
@@ -163,7 +163,7 @@ func (c *converter) convertClusters() {
 			c.Running = append(c.Running, row.Name)
 		}
 		if row.VSwitchID != 0 && doc.VSwitch == "" {
-			c.note("cluster %s gets no vSwitch: the account of that is not imported", row.Name)
+			c.note("cluster %s gets no vSwitch: the vSwitch's account is not imported", row.Name)
 		}
 		if hasNodes && machineconfig.IsNewerMinor(doc.TalosVersion, defaultForm) {
 			doc.ConfigForm = defaultForm
