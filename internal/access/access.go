@@ -1,5 +1,5 @@
-// Package access authenticates requests, by the password, a web session or an API token. There are no roles: every authenticated
-// user can do everything. The package also creates tokens and login links, and rate-limits password guesses.
+// Package access finds the caller of a request, by a password, a web session or an API token, and refuses what package rights does
+// not allow. It also creates tokens and login links, and rate-limits password guesses.
 package access
 
 import (
@@ -11,16 +11,15 @@ import (
 	"crypto/subtle"
 	"encoding/hex"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -92,45 +91,6 @@ func (a *Access) loadOrCreatePassword(ctx context.Context, file string) (string,
 	return password, nil
 }
 
-type actorKey struct{}
-
-// Actor returns the authenticated user or token of ctx's request, or "".
-func Actor(ctx context.Context) string {
-	name, _ := ctx.Value(actorKey{}).(string)
-	return name
-}
-
-type reauthKey struct{}
-
-// Reauthenticate checks the credentials of ctx's request again. Long-lived responses call it, so that they end when the session
-// or token does.
-func Reauthenticate(ctx context.Context) error {
-	if reauth, ok := ctx.Value(reauthKey{}).(func() error); ok {
-		return reauth()
-	}
-	return nil
-}
-
-func WithActor(ctx context.Context, actor string) context.Context {
-	return context.WithValue(ctx, actorKey{}, actor)
-}
-
-// Authenticate returns the actor of a request. It returns fleet.Unauthorized for missing or wrong credentials, and
-// fleet.Exhausted after too many wrong guesses from one address.
-func (a *Access) Authenticate(r *http.Request) (string, error) {
-	if actor, err := a.sessionActor(r); actor != "" || err != nil {
-		return actor, err
-	}
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
-		return a.checkToken(r.Context(), strings.TrimSpace(token))
-	}
-	if _, password, ok := r.BasicAuth(); ok {
-		return a.checkPassword(r, password)
-	}
-	return "", fleet.Errorf(fleet.Unauthorized, "log in first").
-		WithHint("send an API token as `Authorization: Bearer …`, or the password by Basic authentication")
-}
-
 // checkPassword authenticates the admin. After too many wrong guesses it does not compare the password at all, so that the
 // response cannot reveal a correct guess.
 func (a *Access) checkPassword(r *http.Request, password string) (string, error) {
@@ -141,7 +101,7 @@ func (a *Access) checkPassword(r *http.Request, password string) (string, error)
 	}
 	switch result {
 	case guessCorrect:
-		return "admin", nil
+		return rights.FirstAdministrator, nil
 	case guessWrong:
 		return "", fleet.Errorf(fleet.Unauthorized, "the password is wrong").
 			WithHint("it is the setting BASIC_AUTH_PASSWORD, or in the file \"password\" of the data folder")
@@ -151,12 +111,7 @@ func (a *Access) checkPassword(r *http.Request, password string) (string, error)
 
 // rateLimitKey returns the source that guesses count against: an IPv4 address, or an IPv6 /64, which one customer controls entirely.
 func (a *Access) rateLimitKey(r *http.Request) string {
-	host := r.RemoteAddr
-	if a.ClientAddress != nil {
-		host = a.ClientAddress(r)
-	} else if h, _, err := net.SplitHostPort(host); err == nil {
-		host = h
-	}
+	host := a.clientAddress(r)
 	addr, err := netip.ParseAddr(host)
 	if err != nil || addr.Unmap().Is4() {
 		return host
@@ -172,58 +127,6 @@ func (a *Access) rateLimitKey(r *http.Request) string {
 func (a *Access) IsPassword(password string) bool {
 	sum := sha256.Sum256([]byte(password))
 	return subtle.ConstantTimeCompare(sum[:], a.password[:]) == 1
-}
-
-// RequireAuth passes authenticated requests to next and all others to onError.
-func (a *Access) RequireAuth(next http.Handler, onError func(http.ResponseWriter, *http.Request, error)) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		actor, err := a.Authenticate(r)
-		if err != nil {
-			onError(w, r, err)
-			return
-		}
-		reauth := func() error {
-			_, err := a.Authenticate(r)
-			return err
-		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(WithActor(r.Context(), actor), reauthKey{}, reauth)))
-	})
-}
-
-// tokenPrefix makes tokens recognisable to people and to secret scanners.
-const tokenPrefix = "tm_"
-
-// reservedActors cannot be token names, so that no token can impersonate them in the audit log.
-var reservedActors = []string{"admin", "machine", "talos-manager"}
-
-// NewToken creates an API token that expires at expiresAt, or never if that is zero.
-func (a *Access) NewToken(ctx context.Context, actor, name string, expiresAt time.Time) (store.Token, string, error) {
-	if err := fleet.CheckName("token", name); err != nil {
-		return store.Token{}, "", err
-	}
-	if slices.Contains(reservedActors, name) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would look like somebody else in the events", name).WithHint("choose another name")
-	}
-	now := a.now()
-	if !expiresAt.IsZero() && !expiresAt.After(now) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", name, expiresAt.UTC().Format(time.DateTime)).
-			WithHint("choose a later end, or none")
-	}
-	text := tokenPrefix + rand.Text()
-	t, err := a.store.CreateToken(ctx, store.Token{ID: fleet.NewID(), Name: name, Hash: sha256Hex(text), Actor: actor, CreatedAt: now, ExpiresAt: expiresAt})
-	return t, text, err
-}
-
-// checkToken returns the name of a valid token. Tokens have 128 random bits, so guesses are not rate-limited.
-func (a *Access) checkToken(ctx context.Context, text string) (string, error) {
-	if !strings.HasPrefix(text, tokenPrefix) {
-		return "", fleet.Errorf(fleet.Unauthorized, "that is no API token: they begin with %s", tokenPrefix)
-	}
-	t, err := a.store.UseToken(ctx, sha256Hex(text), a.now())
-	if fleet.KindOf(err) == fleet.Unauthorized {
-		return "", fleet.Errorf(fleet.Unauthorized, "the API token is not valid: %w", err).WithHint("%s", fleet.AdviceOf(err))
-	}
-	return t.Name, err
 }
 
 func sha256Hex(text string) string {

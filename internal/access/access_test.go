@@ -99,7 +99,7 @@ func TestAuthenticate(t *testing.T) {
 		{"a token whose time is over", withBearer("tm_old"), "", "token " + expired.Name + " has expired: it was good until 2026-05-01 12:00 UTC"},
 		{"a session", func(r *http.Request) { r.AddCookie(session) }, "admin", ""},
 	} {
-		actor, err := l.Authenticate(requestFrom("203.0.113.8:1", tc.r))
+		actor, err := l.actorOf(requestFrom("203.0.113.8:1", tc.r))
 		if actor != tc.actor || (err == nil) != (tc.text == "") || err != nil && (fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(err.Error(), tc.text)) {
 			t.Errorf("%s: %q, %v (hint %q)", tc.why, actor, err, fleet.HintOf(err))
 		}
@@ -135,7 +135,7 @@ func TestASessionExpiresAndCannotBeForged(t *testing.T) {
 
 	parts := strings.Split(c.Value, ".")
 	with := func(value string) string {
-		actor, _ := l.Authenticate(requestFrom("203.0.113.7:1", func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.Name, Value: value}) }))
+		actor, _ := l.actorOf(requestFrom("203.0.113.7:1", func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.Name, Value: value}) }))
 		return actor
 	}
 
@@ -213,7 +213,7 @@ func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 
 	keep(w.Result().Cookies())
 	for i, l := range []*lab{one, two} {
-		if actor, err := l.Authenticate(with()); actor != "admin" {
+		if actor, err := l.actorOf(with()); actor != "admin" {
 			t.Errorf("manager %d: %v", i, err)
 		}
 	}
@@ -224,10 +224,10 @@ func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 	}
 	keep(w.Result().Cookies())
 
-	if actor, err := one.Authenticate(with()); actor != "admin" {
+	if actor, err := one.actorOf(with()); actor != "admin" {
 		t.Errorf("logging out at another manager ended this session: %v", err)
 	}
-	if actor, _ := two.Authenticate(with()); actor != "" {
+	if actor, _ := two.actorOf(with()); actor != "" {
 		t.Error("still known after the logout")
 	}
 }
@@ -256,11 +256,11 @@ func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 	streams.ServeHTTP(httptest.NewRecorder(), with(mine))
 
 	for _, a := range []*Access{l.Access, replica} {
-		if actor, err := a.Authenticate(with(mine)); actor != "" || fleet.KindOf(err) != fleet.Unauthorized {
+		if actor, err := a.actorOf(with(mine)); actor != "" || fleet.KindOf(err) != fleet.Unauthorized {
 			t.Errorf("a copy of the cookie is taken for %q, %v", actor, err)
 		}
 		for _, c := range []*http.Cookie{other, l.login(t, l.Access)} {
-			if actor, err := a.Authenticate(with(c)); actor != "admin" {
+			if actor, err := a.actorOf(with(c)); actor != "admin" {
 				t.Errorf("another session ended, too: %v", err)
 			}
 		}
@@ -493,4 +493,12 @@ func TestRequireAdmitsOnlyAuthenticatedRequests(t *testing.T) {
 	if Actor(t.Context()) != "" {
 		t.Error("nobody has a name")
 	}
+}
+
+func (a *Access) actorOf(r *http.Request) (string, error) {
+	caller, err := a.Authenticate(r)
+	if err != nil {
+		return "", err
+	}
+	return caller.Actor(), nil
 }

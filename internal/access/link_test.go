@@ -41,7 +41,7 @@ func TestALinkLogsInOnce(t *testing.T) {
 	if err != nil || len(session) != 1 {
 		t.Fatalf("%d cookies, %v", len(session), err)
 	}
-	if actor, err := l.Authenticate(requestFrom("192.0.2.1:1", func(r *http.Request) { r.AddCookie(session[0]) })); actor != "admin" {
+	if actor, err := l.actorOf(requestFrom("192.0.2.1:1", func(r *http.Request) { r.AddCookie(session[0]) })); actor != "admin" {
 		t.Errorf("the session is of %q, %v", actor, err)
 	}
 	l.wantLinkRefused(t, "a used code", code)

@@ -96,9 +96,11 @@ func addRoute[I, O any](a *api, h huma.API, name, route, summary string, handler
 			"application/json": {Schema: h.OpenAPI().Components.Schemas.Schema(errorType, true, "")},
 		}}},
 	}
+	withAction(name)(&op)
 	for _, option := range options {
 		option(&op)
 	}
+	a.authorize(&op)
 	huma.Register(h, op, func(ctx context.Context, in *I) (*O, error) {
 		out, err := handler(ctx, in)
 		if err != nil {

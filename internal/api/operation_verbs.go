@@ -34,10 +34,10 @@ func (a *api) verbRoutes(h huma.API) {
 		addRoute(a, h, name, path, v.TitleWithTarget(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
-		}, statusAccepted, describe)
+		}, statusAccepted, describe, withAction(v.Action()))
 		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.Target())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
 			return a.previewOperation(ctx, v, in)
-		}, describe)
+		}, describe, withAction("preview-operation"))
 	}
 }
 

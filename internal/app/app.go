@@ -252,7 +252,7 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc(operation.InstallerRoute, a.Operations.ServeInstaller)
 	mux.HandleFunc("GET /healthz", a.handleHealthz)
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
-	mux.HandleFunc("GET /metrics", a.handleMetrics)
+	mux.Handle("GET /metrics", a.Access.RequireAuth(http.HandlerFunc(a.handleMetrics), refuseMetrics))
 	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	api.Routes(mux, deps)
 	web.Routes(mux, web.Deps{
@@ -298,12 +298,17 @@ func (a *App) handleReadyz(w http.ResponseWriter, r *http.Request) {
 
 // handleMetrics serves Prometheus, which authenticates with an API token.
 func (a *App) handleMetrics(w http.ResponseWriter, r *http.Request) {
-	if _, err := a.Access.Authenticate(r); err != nil {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-		http.Error(w, err.Error()+"\n"+fleet.HintOf(err), httpd.StatusForKind(fleet.KindOf(err)))
+	ctx, err := a.Access.Authorize(r, "show-metrics")
+	if err != nil {
+		refuseMetrics(w, r, err)
 		return
 	}
-	a.telemetry.ServeHTTP(w, r)
+	a.telemetry.ServeHTTP(w, r.WithContext(ctx))
+}
+
+func refuseMetrics(w http.ResponseWriter, _ *http.Request, err error) {
+	w.Header().Set("WWW-Authenticate", "Bearer")
+	http.Error(w, err.Error()+"\n"+fleet.HintOf(err), httpd.StatusForKind(fleet.KindOf(err)))
 }
 
 // newTLSConfig returns the server's TLS config, or nil for plain HTTP behind a proxy.

@@ -16,6 +16,7 @@ const module = "github.com/talos-manager/talos-manager"
 var allowedImports = map[string][]string{
 	// nouns
 	"internal/fleet":         {},
+	"internal/rights":        {"fleet"},
 	"internal/verdict":       {"fleet"},
 	"internal/field":         {"/client", "fleet"},
 	"internal/verb":          {"field", "fleet"},
@@ -71,10 +72,10 @@ var allowedImports = map[string][]string{
 	"internal/extension/squashfs":    {},
 	"internal/snapshot":              {"fleet"},
 	"internal/sops":                  {"agekey", "fleet"},
-	"internal/store":                 {"fleet", "seal", "wait", "workflow"},
+	"internal/store":                 {"fleet", "rights", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
-	"internal/access":            {"fleet", "store"},
+	"internal/access":            {"fleet", "rights", "store"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "store"},
 	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
@@ -94,7 +95,7 @@ var allowedImports = map[string][]string{
 	"internal/reconcile":   {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
-	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},
+	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
 	"internal/web":            {"fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "store", "verb"},
 	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "store", "verb", "web/page"},

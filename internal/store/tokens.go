@@ -5,14 +5,17 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // Token is an API token. Only its hash is stored.
 type Token struct {
 	ID        string
 	Name      string
-	Hash      string // sha256 of the token, hex
-	Actor     string // its owner
+	Hash      string     // sha256 of the token, hex
+	Actor     string     // who created it
+	OwnerID   string     // the person whose rights limit it; "" for a token with all rights, as earlier releases make them
+	Roles     rights.Set // only with an OwnerID
 	CreatedAt time.Time
 	UsedAt    time.Time // to the minute; zero: never
 	ExpiresAt time.Time // zero: never
@@ -33,12 +36,25 @@ func tokenColumns(token *Token) columns {
 	}
 }
 
+func roleTokenColumns(token *Token) columns {
+	return append(tokenColumns(token), column{"owner_id", &token.OwnerID}, column{"roles", jsonAdapter{&token.Roles}})
+}
+
+// table returns the table of a token, and its columns there.
+func (t *Token) table() (string, columns) {
+	if t.OwnerID == "" {
+		return "tokens", tokenColumns(t)
+	}
+	return "role_tokens", roleTokenColumns(t)
+}
+
 // CreateToken inserts a token. The error is fleet.Conflict if the name is taken.
 func (s *Store) CreateToken(ctx context.Context, token Token) (Token, error) {
 	s.fillIDAndTime(&token.ID, &token.CreatedAt)
 	token.UsedAt = time.Time{}
 	err := s.write(ctx, "create token "+token.Name, func(t *tx) error {
-		err := t.insert(ctx, "tokens", tokenColumns(&token))
+		table, cols := token.table()
+		err := t.insert(ctx, table, cols)
 		t.markChanged("tokens", token.ID)
 		return err
 	})
@@ -49,6 +65,9 @@ func (s *Store) CreateToken(ctx context.Context, token Token) (Token, error) {
 // failure to record the use is ignored, so that a full disk does not lock out the person who must fix it.
 func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token, error) {
 	all, err := selectAll(ctx, s.reader, tokenColumns, `tokens WHERE hash = $1`, hash)
+	if err == nil && len(all) == 0 {
+		all, err = selectAll(ctx, s.reader, roleTokenColumns, `role_tokens WHERE hash = $1`, hash)
+	}
 	if err != nil {
 		return Token{}, s.wrapError("look for a token", err)
 	}
@@ -60,7 +79,8 @@ func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token
 		return token, err
 	}
 	err = s.write(ctx, "note the use of token "+token.Name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `UPDATE tokens SET used_at = $2 WHERE id = $1 AND used_at = $3`, token.ID, toMicros(now), toMicros(token.UsedAt))
+		table, _ := token.table()
+		_, err := t.ExecContext(ctx, `UPDATE `+table+` SET used_at = $2 WHERE id = $1 AND used_at = $3`, token.ID, toMicros(now), toMicros(token.UsedAt))
 		return err
 	})
 	if err != nil {

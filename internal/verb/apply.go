@@ -4,7 +4,7 @@ import "time"
 
 // Apply gives a running node the machine config generated from the settings.
 var Apply = Verb{
-	Kind: "server.apply", Title: "Configure", ProgressTitle: "Configuring", Noun: "config change", StopsNode: true, KeepsState: true, NodesOnly: true, AppliesSettings: true,
+	Kind: "server.apply", Title: "Configure", ProgressTitle: "Configuring", Noun: "config change", Routine: true, StopsNode: true, KeepsState: true, NodesOnly: true, AppliesSettings: true,
 	Short:   "Apply the saved settings to running nodes",
 	Options: ApplyOptions{},
 	Does: []string{

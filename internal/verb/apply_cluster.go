@@ -2,7 +2,7 @@ package verb
 
 // ApplyCluster applies the settings to the nodes of a cluster, one at a time.
 var ApplyCluster = Verb{
-	Kind: "cluster.apply", Title: "Configure the nodes", ProgressTitle: "Configuring the nodes", Noun: "config change", Part: "nodes",
+	Kind: "cluster.apply", Title: "Configure the nodes", ProgressTitle: "Configuring the nodes", Noun: "config change", Routine: true, Part: "nodes",
 	Short:   "Apply the saved settings to all nodes of clusters",
 	Options: ApplyClusterOptions{},
 	Does: []string{

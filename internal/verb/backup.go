@@ -4,7 +4,7 @@ import "time"
 
 // Backup takes a backup of a cluster.
 var Backup = Verb{
-	Kind: "cluster.backup", Title: "Back up", ProgressTitle: "Backing up", Noun: "backup", NowSubcommand: true, ReadOnly: true,
+	Kind: "cluster.backup", Title: "Back up", ProgressTitle: "Backing up", Noun: "backup", Routine: true, NowSubcommand: true, ReadOnly: true,
 	Short:   "Back up clusters now, to the destination of their backup plan",
 	Options: BackupOptions{},
 	Does: []string{

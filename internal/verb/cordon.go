@@ -4,7 +4,7 @@ import "time"
 
 // Cordon makes a node unschedulable.
 var Cordon = Verb{
-	Kind: "server.cordon", Title: "Cordon", ProgressTitle: "Cordoning", Noun: "cordoning", KeepsState: true, NodesOnly: true, UncordonedOnly: true,
+	Kind: "server.cordon", Title: "Cordon", ProgressTitle: "Cordoning", Noun: "cordoning", Routine: true, KeepsState: true, NodesOnly: true, UncordonedOnly: true,
 	Short:   "Keep new pods off nodes",
 	Options: CordonOptions{},
 	Does: []string{

@@ -4,7 +4,7 @@ import "time"
 
 // Defragment shrinks the databases of etcd's members.
 var Defragment = Verb{
-	Kind: "cluster.etcd.defragment", Title: "Defragment etcd", ProgressTitle: "Defragmenting etcd", Noun: "defragmentation", Part: "etcd",
+	Kind: "cluster.etcd.defragment", Title: "Defragment etcd", ProgressTitle: "Defragmenting etcd", Noun: "defragmentation", Routine: true, Part: "etcd",
 	Short:   "Free unused space in the etcd databases",
 	Options: DefragmentOptions{},
 	Does: []string{

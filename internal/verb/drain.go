@@ -4,7 +4,7 @@ import "time"
 
 // Drain evicts the pods of a node.
 var Drain = Verb{
-	Kind: "server.drain", Title: "Drain", ProgressTitle: "Draining", Noun: "drain", KeepsState: true, NodesOnly: true,
+	Kind: "server.drain", Title: "Drain", ProgressTitle: "Draining", Noun: "drain", Routine: true, KeepsState: true, NodesOnly: true,
 	Short:   "Move the pods of nodes to others, and keep new ones away",
 	Options: DrainOptions{},
 	Does: []string{

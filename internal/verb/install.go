@@ -7,7 +7,7 @@ import (
 
 // Install puts Talos on a server and makes it a node of its cluster.
 var Install = Verb{
-	Kind: "server.install", Title: "Install Talos", ProgressTitle: "Installing", Noun: "install", HandWritten: true, StopsNode: true, Wipes: true,
+	Kind: "server.install", Title: "Install Talos", ProgressTitle: "Installing", Noun: "install", Routine: true, HandWritten: true, StopsNode: true, Wipes: true,
 	Phases: []Phase{
 		{"to rescue", "until the rescue system has reported the hardware", installSteps(PhasePrepare, PhaseRescue)},
 		{"image", "the disk is chosen and written", installSteps(PhaseWrite)},

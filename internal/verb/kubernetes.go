@@ -4,7 +4,7 @@ import "time"
 
 // Kubernetes upgrades a cluster's Kubernetes by at most one minor version.
 var Kubernetes = Verb{
-	Kind: "cluster.kubernetes", Title: "Upgrade Kubernetes", ProgressTitle: "Upgrading Kubernetes", Noun: "upgrade of Kubernetes", Part: "Kubernetes", Reconfigures: true,
+	Kind: "cluster.kubernetes", Title: "Upgrade Kubernetes", ProgressTitle: "Upgrading Kubernetes", Noun: "upgrade of Kubernetes", Routine: true, Part: "Kubernetes", Reconfigures: true,
 	Short:   "Upgrade Kubernetes, by at most one minor version",
 	Options: KubernetesOptions{},
 	Does: []string{

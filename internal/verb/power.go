@@ -4,7 +4,7 @@ import "time"
 
 // Power switches a server on or off at its provider.
 var Power = Verb{
-	Kind: "server.power", Title: "Switch on or off", ProgressTitle: "Switching", Noun: "switching", StopsNode: true, ProviderOnly: true, OnlyBoots: true,
+	Kind: "server.power", Title: "Switch on or off", ProgressTitle: "Switching", Noun: "switching", Routine: true, StopsNode: true, ProviderOnly: true, OnlyBoots: true,
 	Short:   "Switch servers on or off at their provider, whatever runs on them",
 	Options: PowerOptions{},
 	Does: []string{

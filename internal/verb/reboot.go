@@ -4,7 +4,7 @@ import "time"
 
 // Reboot reboots a server. A node comes back as the same node.
 var Reboot = Verb{
-	Kind: "server.reboot", Title: "Reboot", ProgressTitle: "Rebooting", Noun: "reboot", Alias: "restart", StopsNode: true, OnlyBoots: true,
+	Kind: "server.reboot", Title: "Reboot", ProgressTitle: "Rebooting", Noun: "reboot", Routine: true, Alias: "restart", StopsNode: true, OnlyBoots: true,
 	Short:   "Reboot servers, and wait until their nodes are back",
 	Options: RebootOptions{},
 	Does: []string{

@@ -2,7 +2,7 @@ package verb
 
 // RebootCluster reboots the nodes of a cluster.
 var RebootCluster = Verb{
-	Kind: "cluster.reboot", Title: "Reboot the nodes", ProgressTitle: "Rebooting the nodes", Noun: "reboot", Alias: "restart", Part: "nodes",
+	Kind: "cluster.reboot", Title: "Reboot the nodes", ProgressTitle: "Rebooting the nodes", Noun: "reboot", Routine: true, Alias: "restart", Part: "nodes",
 	Short:         "Reboot the nodes of clusters, one after the other",
 	Options:       RebootClusterOptions{},
 	Does:          []string{"The nodes reboot one after the other, with the same steps as a single node. A staged machine config or Talos version takes effect."},

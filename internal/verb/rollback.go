@@ -4,7 +4,7 @@ import "time"
 
 // Rollback returns a node to the Talos version it ran before its last upgrade.
 var Rollback = Verb{
-	Kind: "server.rollback", Title: "Roll back Talos", ProgressTitle: "Rolling back Talos", Noun: "rollback", StopsNode: true, NodesOnly: true, Part: "Talos",
+	Kind: "server.rollback", Title: "Roll back Talos", ProgressTitle: "Rolling back Talos", Noun: "rollback", Routine: true, StopsNode: true, NodesOnly: true, Part: "Talos",
 	Short:   "Roll nodes back to the Talos version before their last upgrade",
 	Options: RollbackOptions{},
 	Does: []string{

@@ -4,7 +4,7 @@ import "time"
 
 // Shutdown shuts a server down gracefully.
 var Shutdown = Verb{
-	Kind: "server.shutdown", Title: "Shut down", ProgressTitle: "Shutting down", Noun: "shutdown", StopsNode: true, NodesOnly: true,
+	Kind: "server.shutdown", Title: "Shut down", ProgressTitle: "Shutting down", Noun: "shutdown", Routine: true, StopsNode: true, NodesOnly: true,
 	Short:   "Shut servers down gracefully",
 	Options: ShutdownOptions{},
 	Does: []string{

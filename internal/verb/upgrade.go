@@ -4,7 +4,7 @@ import "time"
 
 // Upgrade changes a node's Talos version.
 var Upgrade = Verb{
-	Kind: "server.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", StopsNode: true, NodesOnly: true, Part: "Talos",
+	Kind: "server.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", Routine: true, StopsNode: true, NodesOnly: true, Part: "Talos",
 	Short:   "Upgrade Talos on nodes, and wait until they are back",
 	Options: UpgradeOptions{},
 	Does: []string{

@@ -2,7 +2,7 @@ package verb
 
 // UpgradeCluster changes the Talos version of a cluster's nodes.
 var UpgradeCluster = Verb{
-	Kind: "cluster.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", Part: "Talos",
+	Kind: "cluster.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", Routine: true, Part: "Talos",
 	Short:   "Upgrade Talos on the nodes of clusters, one after the other",
 	Options: UpgradeClusterOptions{},
 	Does: []string{

@@ -54,6 +54,7 @@ type Verb struct {
 	// FollowUp is offered for each server once the operation has succeeded.
 	FollowUp FollowUp
 
+	Routine           bool // operators may start it; the others need an administrator
 	NodesOnly         bool
 	ControlPlanesOnly bool
 	CordonedOnly      bool
@@ -170,6 +171,14 @@ func AvailableFor(s fleet.Server) []Verb {
 func (v Verb) Target() Target {
 	target, _, _ := strings.Cut(v.Kind, ".")
 	return Target(target)
+}
+
+// Action returns the name of the rule for starting the operation, in package rights.
+func (v Verb) Action() string {
+	if v.Routine {
+		return "start-routine-operation"
+	}
+	return "start-operation"
 }
 
 // Name returns the last part of the kind, e.g. "reboot".

@@ -60,19 +60,30 @@ func Routes(mux *http.ServeMux, deps Deps) {
 	private := http.NewServeMux()
 	for path, load := range s.pages() {
 		s.PageMux.Handle("GET "+path, page.PageRoute{Load: load})
-		private.HandleFunc("GET "+path, s.Wrap(s.PageHandler(load)))
-		private.HandleFunc("GET "+page.LivePrefix+path, s.Wrap(s.StreamHandler(load)))
+		private.HandleFunc("GET "+path, s.Wrap(s.authorized("list-servers", s.PageHandler(load))))
+		private.HandleFunc("GET "+page.LivePrefix+path, s.Wrap(s.authorized("list-servers", s.StreamHandler(load))))
 	}
 	for route, h := range s.actions() {
-		private.HandleFunc(route, s.Wrap(h))
+		private.HandleFunc(route, s.Wrap(s.authorized("", h)))
 	}
-	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.UploadSnapshot))
+	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.authorized("take-etcd-snapshot", s.clusters.UploadSnapshot)))
 	for route, h := range s.verbs.UploadHandlers() {
-		private.HandleFunc(route, s.WrapUpload(h))
+		private.HandleFunc(route, s.WrapUpload(s.authorized("", h)))
 	}
 	mux.Handle("/", deps.Access.RequireAuth(private, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Wrap(h))
+	}
+}
+
+// authorized returns a handler that runs h if the caller may do the action.
+func (s *site) authorized(action string, h page.Handler) page.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		ctx, err := s.Access.Authorize(r, action)
+		if err != nil {
+			return err
+		}
+		return h(w, r.WithContext(ctx))
 	}
 }
 
