@@ -9,6 +9,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,13 +28,22 @@ type Options struct {
 	Password string
 	// HTTP is the HTTP client to use. If nil, a client without a timeout is used, so only contexts limit calls.
 	HTTP *http.Client
+	// UserAgent names the program in the manager's audit log. If empty, it is "talos-manager-go".
+	UserAgent string
 }
+
+// The manager's own commands begin their UserAgent with one of these, and add their version.
+const (
+	CommandAgent    = "talos-manager/"
+	KubeconfigAgent = "talos-manager-kubeconfig/" // the command that kubectl runs for a certificate
+)
 
 // Client calls the API of one manager. It is safe for concurrent use.
 type Client struct {
 	base     *url.URL
 	token    string
 	password string
+	agent    string
 	http     *http.Client
 }
 
@@ -59,7 +69,7 @@ func New(o Options) (*Client, error) {
 	if o.HTTP == nil {
 		o.HTTP = &http.Client{}
 	}
-	return &Client{base: base, token: o.Token, password: o.Password, http: o.HTTP}, nil
+	return &Client{base: base, token: o.Token, password: o.Password, agent: cmp.Or(o.UserAgent, "talos-manager-go"), http: o.HTTP}, nil
 }
 
 // URL returns the manager's base URL.
@@ -117,6 +127,7 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	}
 	req.URL.RawQuery = query.Encode()
 	req.Header = header
+	req.Header.Set("User-Agent", c.agent)
 
 	switch {
 	case c.token != "":

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -46,11 +47,17 @@ func personCaller(p store.Person, login rights.Login) *rights.Caller {
 	return &rights.Caller{PersonID: p.ID, Person: p.Name, Login: login, Rights: p.Rights()}
 }
 
+// wayOf returns the surface of a request. Any program can send the User-Agent of a command, so no right depends on the way.
 func wayOf(r *http.Request) rights.Way {
-	if strings.HasPrefix(r.URL.Path, "/api/") || r.URL.Path == "/metrics" {
-		return rights.API
+	switch {
+	case !strings.HasPrefix(r.URL.Path, "/api/") && r.URL.Path != "/metrics":
+		return rights.Page
+	case strings.HasPrefix(r.UserAgent(), client.CommandAgent):
+		return rights.Command
+	case strings.HasPrefix(r.UserAgent(), client.KubeconfigAgent):
+		return rights.Kubeconfig
 	}
-	return rights.Page
+	return rights.API
 }
 
 func (a *Access) clientAddress(r *http.Request) string {

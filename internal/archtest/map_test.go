@@ -75,7 +75,7 @@ var allowedImports = map[string][]string{
 	"internal/store":                 {"fleet", "rights", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
-	"internal/access":            {"fleet", "rights", "store"},
+	"internal/access":            {"/client", "fleet", "rights", "store"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "store"},
 	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
@@ -97,7 +97,7 @@ var allowedImports = map[string][]string{
 	"internal/httpd":          {"fleet"},
 	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
 	"internal/web":            {"fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
-	"internal/web/page":       {"access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "store", "verb"},
+	"internal/web/page":       {"/client", "access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "rights", "store", "verb"},
 	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "store", "verb", "web/page"},
 	"internal/web/records":    {"/client", "access", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
 	"internal/web/operations": {"access", "fleet", "operation", "operation/rollout", "store", "verb", "web/page", "web/progress", "web/records"},

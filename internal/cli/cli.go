@@ -63,6 +63,8 @@ type program struct {
 	stdinTaken    bool                      // by a text
 	abandonedLine <-chan readResult[string] // the read of a prompt that was withdrawn
 
+	agent string // replaces client.CommandAgent; set it before newClient
+
 	// Global flags.
 	url, token, context string
 	output              string // table, json, yaml or jsonpath

@@ -34,11 +34,17 @@ func (p *program) newClient() (*client.Client, error) {
 			o.Token = c.Token
 		}
 	}
-	c, err := client.New(o)
+	c, err := p.connect(o)
 	if err != nil {
 		return nil, &usageError{text: err.Error(), hint: hintOf(err)}
 	}
 	return c, nil
+}
+
+// connect returns a client that tells the manager that its requests come from a command.
+func (p *program) connect(o client.Options) (*client.Client, error) {
+	o.UserAgent = cmp.Or(p.agent, client.CommandAgent) + p.build.Version
+	return client.New(o)
 }
 
 // sameAddress reports whether two URLs refer to the same manager.

@@ -177,7 +177,7 @@ func (p *program) login(ctx context.Context, name string, m managerContext, pass
 	if err != nil {
 		return err
 	}
-	c, err := client.New(client.Options{URL: m.URL, Token: m.Token, Password: password})
+	c, err := p.connect(client.Options{URL: m.URL, Token: m.Token, Password: password})
 	if err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 // login returns a client with the context's token. If there is none, or it was revoked, it creates one with the password file.
 func (m *localManager) login(ctx context.Context) (*client.Client, error) {
 	if m.Token != "" {
-		c, err := client.New(client.Options{URL: m.URL, Token: m.Token})
+		c, err := client.New(client.Options{URL: m.URL, UserAgent: client.CommandAgent, Token: m.Token})
 		if err == nil {
 			_, err = c.Version(ctx)
 		}
@@ -133,7 +133,7 @@ func (m *localManager) login(ctx context.Context) (*client.Client, error) {
 		return nil, fleet.Errorf(fleet.Unauthorized, "log in to the manager at %s: %w", m.URL, err).
 			WithHint("log in with its password: talos-manager context add %s --url %s", cmp.Or(m.contextName, "NAME"), m.URL)
 	}
-	c, err := client.New(client.Options{URL: m.URL, Password: strings.TrimSpace(string(password))})
+	c, err := client.New(client.Options{URL: m.URL, UserAgent: client.CommandAgent, Password: strings.TrimSpace(string(password))})
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (m *localManager) login(ctx context.Context) (*client.Client, error) {
 		return nil, err
 	}
 	m.Token = created.Token
-	return client.New(client.Options{URL: m.URL, Token: m.Token})
+	return client.New(client.Options{URL: m.URL, UserAgent: client.CommandAgent, Token: m.Token})
 }
 
 func hasKind(err error, kind client.Kind) bool {

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+// roleFlags are --role, --cluster and --secrets, which give a role to a person, group or token.
+type roleFlags struct {
+	cmd      *cobra.Command
+	role     string
+	clusters []string
+	secrets  bool
+}
+
+// addRoleFlags adds the flags to cmd. ifEmpty tells the help what a missing --role means; it may be "".
+func (p *program) addRoleFlags(cmd *cobra.Command, ifEmpty string) *roleFlags {
+	f := &roleFlags{cmd: cmd}
+	usage := "reader, operator or administrator"
+	if ifEmpty != "" {
+		usage += "; without it: " + ifEmpty
+	}
+	cmd.Flags().StringVar(&f.role, "role", "", usage)
+	cmd.Flags().StringSliceVar(&f.clusters, "cluster", nil, "clusters in which the role counts; without it: everywhere")
+	cmd.Flags().BoolVar(&f.secrets, "secrets", false, "may also read secrets")
+	completeFlagValues(cmd, "role", "reader", "operator", "administrator")
+	p.completeFlag(cmd, "cluster", clusterNames)
+	return f
+}
+
+// bindings returns what the flags give, or nil if none of them is set. An empty value is refused: it is often a shell variable that
+// is not set, and would give more rights than were meant.
+func (f *roleFlags) bindings() ([]client.RoleBinding, error) {
+	flags := f.cmd.Flags()
+	isBlank := func(name string) bool { return strings.TrimSpace(name) == "" }
+	switch {
+	case !flags.Changed("role") && !flags.Changed("cluster") && !flags.Changed("secrets"):
+		return nil, nil
+	case f.role == "":
+		return nil, &usageError{text: f.cmd.CommandPath() + ": which role?", hint: "write --role reader, --role operator or --role administrator"}
+	case flags.Changed("cluster") && len(f.clusters) == 0, slices.ContainsFunc(f.clusters, isBlank):
+		return nil, &usageError{text: "--cluster: a name is empty", hint: "write --cluster prod,staging; leave it out for all clusters"}
+	}
+	return client.BindRole(f.role, f.secrets, mapSlice(f.clusters, strings.TrimSpace)...), nil
+}
