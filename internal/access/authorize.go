@@ -42,7 +42,10 @@ func (a *Access) Authorize(r *http.Request, action string) (context.Context, err
 // targetClusters returns the clusters of the record that r's path names, and whether it names one. The routes of the API and the
 // pages have the same forms.
 func (a *Access) targetClusters(r *http.Request) (ids []string, named bool, err error) {
-	before, _, _ := strings.Cut(r.Pattern, "/{")
+	before, _, named := strings.Cut(r.Pattern, "/{")
+	if !named {
+		return nil, false, nil
+	}
 	noun, ref := before[strings.LastIndexByte(before, '/')+1:], r.PathValue("ref")
 	ctx := r.Context()
 	switch noun {

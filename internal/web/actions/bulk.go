@@ -29,6 +29,7 @@ const (
 // bulkAction is an action on several servers at once.
 type bulkAction struct {
 	path, title, summary string
+	action               string // in the table of package rights
 	button               string // with %s for the number of servers
 	noun                 string // "server" or "node"
 	donePrefix           string // followed by the number of servers
@@ -50,7 +51,7 @@ func (s *Site) bulkActions() []bulkAction {
 // overrides them.
 func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string, extra ...string) bulkAction {
 	b := bulkAction{
-		path: "/" + v.Path(), title: v.Label(), button: v.Page.Button, noun: "node",
+		path: "/" + v.Path(), action: v.Action(), title: v.Label(), button: v.Page.Button, noun: "node",
 		command: page.Command{Label: v.Label(), CLI: v.Command() + " SERVER SERVER", API: "POST /api/v1/servers/SERVER/" + v.Path() + " {}"},
 	}
 	b.describe = func(server fleet.Server, row *planRow) {

@@ -12,7 +12,7 @@ import (
 
 func (s *Site) bulkRescue() bulkAction {
 	return bulkAction{
-		path: "/rescue", title: "Boot the rescue system", button: "Boot the rescue system on %s", noun: "server", donePrefix: "Booting the rescue system on ",
+		path: "/rescue", action: "rescue-server", title: "Boot the rescue system", button: "Boot the rescue system on %s", noun: "server", donePrefix: "Booting the rescue system on ",
 		summary: "What runs on the servers stops without warning. Their disks are only read. Servers above Hetzner’s hourly limit of restarts wait.",
 		command: page.Command{Label: "Boot them into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"},
 		describe: func(v fleet.Server, row *planRow) {
@@ -31,7 +31,7 @@ func (s *Site) bulkRescue() bulkAction {
 
 func (s *Site) bulkAssign() bulkAction {
 	return bulkAction{
-		path: "/servers/assign", title: "Assign servers", button: "Assign %s", noun: "server", donePrefix: "Changed the assignment of ",
+		path: "/servers/assign", action: "assign-server", title: "Assign servers", button: "Assign %s", noun: "server", donePrefix: "Changed the assignment of ",
 		summary: "Nothing changes on the servers now. If the config of a server would break, that server stays as it is.",
 		command: page.Command{
 			Label: "Assign servers", CLI: "server assign SERVER SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`,
@@ -111,7 +111,7 @@ func readAssignmentChange(r *http.Request) (change client.AssignmentChange) {
 
 func (s *Site) bulkVSwitch() bulkAction {
 	return bulkAction{
-		path: "/servers/vswitch", title: "Move servers into a vSwitch", button: "Change the vSwitch of %s", noun: "server", donePrefix: "Changing the vSwitch of ",
+		path: "/servers/vswitch", action: "change-server", title: "Move servers into a vSwitch", button: "Change the vSwitch of %s", noun: "server", donePrefix: "Changing the vSwitch of ",
 		summary: "Each server leaves its present vSwitch. A node stays in the vSwitch of its cluster, because it would lose its private network.",
 		command: page.Command{Label: "Move one of them", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},
 		inputs:  s.loadVSwitchInputs,

@@ -20,6 +20,7 @@ import (
 // Installing an extension takes two pages. The first takes a file or an earlier upload, and leads to the verb's page with its plan.
 
 const (
+	uploadAction       = "add-extension"
 	uploadFormName     = "upload"
 	maxProblemsShown   = 50
 	maxEarlierUploads  = 20
@@ -39,15 +40,6 @@ func (req request) uploadURL() string { return req.targetURL() + uploadPathOfTar
 
 func (req request) installURL(e fleet.Extension) string {
 	return page.ActionURL(req.Verb, req.targetID(), url.Values{"extension": {e.ID()}})
-}
-
-// UploadHandlers returns the handlers of forms with a large file, by route. They read the body themselves.
-func (s *Site) UploadHandlers() map[string]page.Handler {
-	all := map[string]page.Handler{}
-	for _, v := range installExtensionVerbs() {
-		all["POST "+uploadPattern(v)] = func(w http.ResponseWriter, r *http.Request) error { return s.uploadExtension(w, r, v) }
-	}
-	return all
 }
 
 // uploadData is the view model of the page that takes an extension.

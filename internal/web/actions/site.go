@@ -22,29 +22,32 @@ type Site struct {
 
 func New(r *records.Site) *Site { return &Site{Site: r} }
 
-// Pages returns the page loaders by path.
-func (s *Site) Pages() map[string]page.Loader {
-	all := map[string]page.Loader{}
+// Pages returns the pages by path.
+func (s *Site) Pages() map[string]page.PageRoute {
+	all := map[string]page.PageRoute{}
 	for _, v := range generatedVerbs() {
-		all[pathPattern(v)] = s.verbLoader(v)
+		all[pathPattern(v)] = page.Show(v.Action(), s.verbLoader(v))
 	}
 	for _, b := range s.bulkActions() {
-		all[b.path] = s.bulkLoader(b)
+		all[b.path] = page.Show(b.action, s.bulkLoader(b))
 	}
 	for _, v := range installExtensionVerbs() {
-		all[uploadPattern(v)] = s.uploadLoader(v)
+		all[uploadPattern(v)] = page.Show(uploadAction, s.uploadLoader(v))
 	}
 	return all
 }
 
 // Handlers returns the handlers of the forms by route. Each form posts to the address of its page.
-func (s *Site) Handlers() map[string]page.Handler {
-	all := map[string]page.Handler{}
+func (s *Site) Handlers() map[string]page.FormRoute {
+	all := map[string]page.FormRoute{}
 	for _, v := range generatedVerbs() {
-		all["POST "+pathPattern(v)] = func(w http.ResponseWriter, r *http.Request) error { return s.startVerb(w, r, v) }
+		all["POST "+pathPattern(v)] = page.Do(v.Action(), func(w http.ResponseWriter, r *http.Request) error { return s.startVerb(w, r, v) })
 	}
 	for _, b := range s.bulkActions() {
-		all["POST "+b.path] = func(w http.ResponseWriter, r *http.Request) error { return s.startBulk(w, r, b) }
+		all["POST "+b.path] = page.Do(b.action, func(w http.ResponseWriter, r *http.Request) error { return s.startBulk(w, r, b) })
+	}
+	for _, v := range installExtensionVerbs() {
+		all["POST "+uploadPattern(v)] = page.Upload(uploadAction, func(w http.ResponseWriter, r *http.Request) error { return s.uploadExtension(w, r, v) })
 	}
 	return all
 }

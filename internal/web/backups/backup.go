@@ -43,6 +43,9 @@ func (s *Site) BackUp(w http.ResponseWriter, r *http.Request) error {
 // setUp saves a cluster's first plan, with a new key unless the form has one, and starts the first backup.
 func (s *Site) setUp(w http.ResponseWriter, r *http.Request, c fleet.Cluster) error {
 	ctx := r.Context()
+	if err := page.Check(ctx, "set-backup-plan", c.ID); err != nil {
+		return err
+	}
 	plan, err := s.readPlanForm(r, fleet.BackupPlan{})
 	if err != nil {
 		return s.rejectPlanForm(w, r, s.LoadBackupPage, err)

@@ -31,7 +31,7 @@ func (s *Site) loadGatesPart(r *http.Request, c fleet.Cluster, files page.FilePa
 		return page.Part{}, err
 	}
 	var results []rollout.GateResult
-	if wantsAnswer(r, "gates") {
+	if wantsAnswer(r, "gates") && page.May(r.Context(), "test-gates", c.ID) {
 		results, err = s.Rollouts.TestGates(r.Context(), c.ID)
 	}
 

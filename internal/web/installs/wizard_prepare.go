@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -108,6 +109,9 @@ func (s *Site) chooseClusterAndRoles(r *http.Request, servers []fleet.Server) (c
 }
 
 func (s *Site) createCluster(r *http.Request, firstPlane fleet.Server) (fleet.Cluster, error) {
+	if err := page.Check(r.Context(), "create-cluster", rights.Everywhere); err != nil {
+		return fleet.Cluster{}, err
+	}
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	n := client.NewCluster{
 		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
@@ -131,6 +135,11 @@ func (s *Site) assignServers(r *http.Request, c fleet.Cluster, servers []fleet.S
 		i := slices.Index(ids, v.ID)
 		if a := v.Assignment; a.ClusterID == c.ID && a.Role == roles[i] && !a.Draft {
 			return nil
+		}
+		for _, clusterID := range []string{c.ID, v.Assignment.ClusterID} {
+			if err := page.Check(ctx, "assign-server", clusterID); err != nil {
+				return err
+			}
 		}
 		role := string(roles[i])
 		change := client.AssignmentChange{Cluster: &c.ID, Role: &role, Hostname: &proposals[i].Hostname, PrivateIP: &proposals[i].PrivateIP}

@@ -82,6 +82,11 @@ func (d planData) confirmedDisks(r *http.Request, ids []string) (map[string]disk
 }
 
 func (s *Site) startInstall(ctx context.Context, v fleet.Server, disk diskOption, options install.Options) (fleet.Operation, error) {
+	if disk.DeletesData { // before the disk is saved; an empty one is the operator's choice, as it is in the install's question
+		if err := page.Check(ctx, "assign-server", v.Assignment.ClusterID); err != nil {
+			return fleet.Operation{}, err
+		}
+	}
 	if id := disk.Disk.ID(); id != v.Assignment.InstallDisk {
 		change := client.AssignmentChange{InstallDisk: &id, Draft: v.Assignment.Draft}
 		if _, err := s.Manager.Assign(ctx, access.Actor(ctx), v.ID, change); err != nil {

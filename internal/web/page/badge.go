@@ -20,6 +20,7 @@ type Badge struct {
 }
 
 func (s *Site) loadBadge(ctx context.Context) (Badge, error) {
+	ctx = withReadingScope(ctx)
 	activity, err := s.LoadActivity(ctx)
 	if err != nil {
 		return Badge{}, err

@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // A POST never returns a page, because the browser would resubmit the form to show that page again. Instead the form is stored,
@@ -106,7 +107,7 @@ func (s *Site) RedirectWithForm(w http.ResponseWriter, r *http.Request, address 
 
 // SaveForm stores f and returns its id for use in URLs.
 func (s *Site) SaveForm(ctx context.Context, f SentForm) (string, error) {
-	f.Actor = access.Actor(ctx)
+	f.Actor = senderOf(ctx)
 	body, err := json.Marshal(f)
 	if err != nil {
 		return "", err
@@ -116,6 +117,15 @@ func (s *Site) SaveForm(ctx context.Context, f SentForm) (string, error) {
 		ttl = secretFormTTL
 	}
 	return s.Store.SaveForm(ctx, body, time.Now().Add(ttl))
+}
+
+// senderOf identifies the viewer. Its name would not: a token can have the name of a person, and names can be used again.
+func senderOf(ctx context.Context) string {
+	c := rights.CallerOf(ctx)
+	if c == nil {
+		return ""
+	}
+	return strings.TrimSpace(c.PersonID + " " + c.Token)
 }
 
 func URLWithFormID(address, id string) string {
@@ -201,7 +211,7 @@ func (s *Site) loadForm(ctx context.Context, id string) (f SentForm, err error) 
 	if err == nil {
 		err = json.Unmarshal(body, &f)
 	}
-	if err == nil && f.Actor != access.Actor(ctx) {
+	if err == nil && f.Actor != senderOf(ctx) {
 		err = fleet.Errorf(fleet.NotFound, "the form belongs to another user")
 	}
 	f.id = id

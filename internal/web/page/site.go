@@ -40,11 +40,11 @@ type Site struct {
 	Assets  Assets
 	watches *watchRegistry
 	causes  *Cache[condition.Cause]
-	PageMux *http.ServeMux // maps addresses to pages for FindPage
+	routes  *http.ServeMux // of routeEntry
 }
 
 func New(deps Deps) *Site {
-	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, causes: &Cache[condition.Cause]{}, PageMux: http.NewServeMux()}
+	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, causes: &Cache[condition.Cause]{}, routes: http.NewServeMux()}
 }
 
 // Handler is an HTTP handler that returns an error.

@@ -69,20 +69,20 @@ func (d actionData) view(t actionTarget) page.View {
 	}
 }
 
-// ActionPages returns the loaders of the hand-written actions' pages, by path.
-func (s *Site) ActionPages() map[string]page.Loader {
-	return map[string]page.Loader{
-		"/servers/{ref}/assign":        s.loadAssignPage,
-		"/servers/{ref}/release":       s.actionLoader(describeRelease),
-		"/servers/{ref}/adopt":         s.actionLoader(describeAdopt),
-		"/servers/{ref}/rename":        s.actionLoader(describeRename),
-		"/servers/{ref}/move":          s.actionLoader(describeAddressChange),
-		"/servers/{ref}/probe":         s.actionLoader(describeProbe),
-		"/servers/{ref}/remove":        s.actionLoader(describeRemove),
-		"/servers/{ref}/rescue":        s.actionLoader(describeRescue),
-		"/servers/{ref}/boot":          s.actionLoader(describeBoot),
-		"/servers/{ref}/vswitch":       s.loadVSwitchPage,
-		"/servers/{ref}/override-uuid": s.actionLoader(describeUUIDOverride),
-		"/servers/{ref}/recover-uuid":  s.actionLoader(describeUUIDRecovery),
+// ActionPages returns the hand-written actions' pages, by path.
+func (s *Site) ActionPages() map[string]page.PageRoute {
+	return map[string]page.PageRoute{
+		"/servers/{ref}/assign":        page.Show("assign-server", s.loadAssignPage),
+		"/servers/{ref}/release":       page.Show("assign-server", s.actionLoader(describeRelease)),
+		"/servers/{ref}/adopt":         page.Show("adopt-nodes", s.actionLoader(describeAdopt)),
+		"/servers/{ref}/rename":        page.Show("change-server", s.actionLoader(describeRename)),
+		"/servers/{ref}/move":          page.Show("change-server", s.actionLoader(describeAddressChange)),
+		"/servers/{ref}/probe":         page.Show("probe-server", s.actionLoader(describeProbe)),
+		"/servers/{ref}/remove":        page.Show("remove-server", s.actionLoader(describeRemove)),
+		"/servers/{ref}/rescue":        page.Show("rescue-server", s.actionLoader(describeRescue)),
+		"/servers/{ref}/boot":          page.Show("boot-server", s.actionLoader(describeBoot)),
+		"/servers/{ref}/vswitch":       page.Show("change-server", s.loadVSwitchPage),
+		"/servers/{ref}/override-uuid": page.Show("change-server", s.actionLoader(describeUUIDOverride)),
+		"/servers/{ref}/recover-uuid":  page.Show("recover-uuid", s.actionLoader(describeUUIDRecovery)),
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -66,7 +67,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		},
 	}
 
-	if page.WantsFreshQuery(r) {
+	if page.WantsFreshQuery(r) && page.May(r.Context(), "check-address", rights.Everywhere) {
 		d.AddressChecks = s.Operations.CheckPublicAddress(r.Context())
 		v.Address, v.ReloadOn = "/settings?ask=now", nil // a one-time result, so no live updates
 	}
