@@ -137,8 +137,9 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 	}
 
 	_, err = t.ExecContext(ctx, `
-		INSERT INTO events (id, at, actor, verb, subject, target_id, text)
-		SELECT key, $2, 'machine', 'config.served', 'server', value->>0, value->>1 FROM json_each($1)`, mustJSON(events), at)
+		INSERT INTO events (id, at, actor, verb, subject, target_id, text, cluster_id)
+		SELECT key, $2, 'machine', 'config.served', 'server', value->>0, value->>1, COALESCE((SELECT cluster_id FROM servers WHERE servers.id = value->>0), '')
+		FROM json_each($1)`, mustJSON(events), at)
 	return served, err
 }
 

@@ -35,9 +35,23 @@ func (s *Store) Audit(ctx context.Context, actor, verb, subject, id, text string
 
 func (s *Store) addEvent(ctx context.Context, t *tx, e *fleet.Event) error {
 	s.fillIDAndTime(&e.ID, &e.At)
-	err := t.insert(ctx, "events", eventColumns(e))
+	err := t.insert(ctx, "events", append(eventColumns(e), column{"cluster_id", eventCluster(e)}))
 	t.markChanged("events", e.ID)
 	return err
+}
+
+// eventCluster returns the cluster that an event's target is in now, or "".
+func eventCluster(e *fleet.Event) expression {
+	switch e.Subject {
+	case "cluster":
+		return expr("$?", e.TargetID)
+	case "server", "operation":
+		return expr(`COALESCE((SELECT cluster_id FROM `+e.Subject+`s WHERE id = $?), '')`, e.TargetID)
+	case "rule": // a deleted rule is known only from its earlier events
+		return expr(`COALESCE((SELECT COALESCE(cluster_id, '') FROM rules WHERE id = $?),
+			(SELECT cluster_id FROM events WHERE target_id = $? ORDER BY at DESC, id DESC LIMIT 1), '')`, e.TargetID, e.TargetID)
+	}
+	return expr("''")
 }
 
 func (s *Store) Event(ctx context.Context, id string) (fleet.Event, error) {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"database/sql"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -145,7 +144,7 @@ func (s *Store) ChildOperations(ctx context.Context, id string) ([]fleet.Operati
 }
 
 func (s *Store) queryOperationsWithSteps(ctx context.Context, from string, args ...any) ([]fleet.Operation, error) {
-	t, err := s.beginSnapshotTx(ctx)
+	t, err := s.reader.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -160,14 +159,6 @@ func (s *Store) queryOperationsWithSteps(ctx context.Context, from string, args 
 		}
 	}
 	return all, nil
-}
-
-// beginSnapshotTx starts a transaction that sees one consistent snapshot.
-func (s *Store) beginSnapshotTx(ctx context.Context) (*sql.Tx, error) {
-	if s.pool == nil {
-		return s.reader.BeginTx(ctx, nil) // the default in SQLite
-	}
-	return s.reader.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
 }
 
 func readSteps(ctx context.Context, q queryer, id string) ([]fleet.OperationStep, error) {
@@ -216,10 +207,11 @@ func (s *Store) OperationInputs(ctx context.Context, ids []string) (map[string][
 
 // isLatestSQL matches an operation that is the newest on its server or, without a server, the newest of its kind on its cluster.
 // It looks up the newest in an index for each operation. With NOT EXISTS, Postgres would compare each operation with all others.
+// The newest counts also if it is hidden, because the server has moved to another cluster.
 const isLatestSQL = `operations.id = CASE WHEN operations.server_id <> ''
-	THEN (SELECT newest.id FROM operations newest WHERE newest.server_id = operations.server_id
+	THEN (SELECT newest.id FROM "operations" newest WHERE newest.server_id = operations.server_id
 		ORDER BY newest.created_at DESC, newest.id DESC LIMIT 1)
-	ELSE (SELECT newest.id FROM operations newest WHERE newest.server_id = '' AND newest.cluster_id = operations.cluster_id AND newest.kind = operations.kind
+	ELSE (SELECT newest.id FROM "operations" newest WHERE newest.server_id = '' AND newest.cluster_id = operations.cluster_id AND newest.kind = operations.kind
 		ORDER BY newest.created_at DESC, newest.id DESC LIMIT 1) END`
 
 // OperationFilter selects operations. Zero fields match everything.

@@ -87,7 +87,7 @@ func (s *Store) openPostgres(ctx context.Context, o Options) error {
 
 	s.pool = pool
 	s.writer = stdlib.OpenDBFromPool(pool)
-	s.reader = s.writer
+	s.reader = newScopedReader(s.writer, true)
 	if err := s.Ping(ctx); err != nil {
 		s.writer.Close()
 		pool.Close()

@@ -2,10 +2,10 @@ package store
 
 import (
 	"context"
-	"database/sql"
 	"maps"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // Records is a consistent snapshot of all inputs of machine configs except the servers. It is shared: do not modify it.
@@ -93,6 +93,7 @@ func findByRef[T any](all map[string]T, ref, kind string, name func(T) string) (
 
 // Records reads a new snapshot. previous may be an earlier result; its contents are reused, so that only changed revisions are unsealed.
 func (s *Store) Records(ctx context.Context, previous *Records) (*Records, error) {
+	ctx = rights.Unscoped(ctx)
 	r := &Records{contents: map[string]fleet.Contents{}}
 	if previous != nil {
 		r.contents = previous.contents
@@ -106,11 +107,7 @@ func (s *Store) Records(ctx context.Context, previous *Records) (*Records, error
 
 // readTx runs fn in a read-only transaction on one consistent snapshot.
 func (s *Store) readTx(ctx context.Context, fn func(queryer) error) error {
-	options := &sql.TxOptions{ReadOnly: true}
-	if s.pool != nil {
-		options.Isolation = sql.LevelRepeatableRead
-	}
-	t, err := s.reader.BeginTx(ctx, options)
+	t, err := s.reader.begin(ctx)
 	if err != nil {
 		return err
 	}

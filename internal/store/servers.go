@@ -168,7 +168,7 @@ func problemSQL(p fleet.ServerProblem) string {
 	switch p {
 	case fleet.ProblemUUID: // an override is never bad, but two servers may share one
 		return `((uuid_override = '' AND uuid_bad) OR ` + nodeUUIDSQL + ` IN (
-			SELECT ` + nodeUUIDSQL + ` FROM servers WHERE missing_at = 0 AND ` + nodeUUIDSQL + ` <> '' GROUP BY 1 HAVING COUNT(*) > 1))`
+			SELECT ` + nodeUUIDSQL + ` FROM "servers" WHERE missing_at = 0 AND ` + nodeUUIDSQL + ` <> '' GROUP BY 1 HAVING COUNT(*) > 1))`
 	case fleet.ProblemGone:
 		return `cluster_id IS NOT NULL AND (cancelled OR missing_at <> 0)`
 	case fleet.ProblemConfig:

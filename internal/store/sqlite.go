@@ -52,7 +52,7 @@ func (s *Store) openSQLite(ctx context.Context, o Options) error {
 	writer.SetMaxOpenConns(1)
 	reader.SetMaxOpenConns(sqliteReaders)
 	reader.SetMaxIdleConns(sqliteReaders)
-	s.writer, s.reader = writer, reader
+	s.writer, s.reader = writer, newScopedReader(reader, false)
 	return nil
 }
 

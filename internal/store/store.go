@@ -7,6 +7,8 @@
 // was looked for, Conflict names who was faster, and Unavailable means that the database does not answer or its disk is full
 // (the call may be retried; nothing is half written).
 //
+// A read sees only the clusters of its context's rights.Scope, and a hidden record is NotFound: see scope.go.
+//
 // It makes no decisions: higher layers check whether an operator may do something, and whether it is wise.
 package store
 
@@ -54,8 +56,8 @@ const FileName = "talos-manager.db"
 
 // Store is an open database. It is safe for concurrent use.
 type Store struct {
-	writer *sql.DB // SQLite: one connection. Postgres: the pool
-	reader *sql.DB // SQLite: several read-only connections. Postgres: the pool
+	writer *sql.DB       // SQLite: one connection. Postgres: the pool
+	reader *scopedReader // SQLite: several read-only connections. Postgres: the pool
 	pool   *pgxpool.Pool
 	pooled bool // a pooler is between us and Postgres
 	box    *seal.Box
@@ -139,8 +141,8 @@ func (s *Store) Close() error {
 	s.stop()
 	s.hub.close()
 	err := s.writer.Close()
-	if s.reader != s.writer {
-		if e := s.reader.Close(); err == nil {
+	if s.reader.db != s.writer {
+		if e := s.reader.db.Close(); err == nil {
 			err = e
 		}
 	}
@@ -176,5 +178,5 @@ func (s *Store) Postgres() *pgxpool.Pool { return s.pool }
 
 // Ping checks that the database answers.
 func (s *Store) Ping(ctx context.Context) error {
-	return s.wrapError("ask the database", s.reader.PingContext(ctx))
+	return s.wrapError("ask the database", s.reader.db.PingContext(ctx))
 }

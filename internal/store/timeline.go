@@ -32,7 +32,7 @@ func (s *Store) OverlappingOperations(ctx context.Context, q OverlapQuery) ([]fl
 	}
 	where := f.where()
 	clause := where + ` ORDER BY created_at, id` + f.limitOffset(q.Limit, 0)
-	t, err := s.beginSnapshotTx(ctx)
+	t, err := s.reader.begin(ctx)
 	if err != nil {
 		return nil, s.wrapError("list operations of one time", err)
 	}
