@@ -70,6 +70,8 @@ var allowedImports = map[string][]string{
 	"internal/notify":                {"fleet"},
 	"internal/extension":             {"diskspace", "extension/squashfs", "fleet", "redirect"},
 	"internal/extension/squashfs":    {},
+	"internal/signon":                {"fleet"},
+	"internal/signon/signontest":     {},
 	"internal/snapshot":              {"fleet"},
 	"internal/sops":                  {"agekey", "fleet"},
 	"internal/store":                 {"fleet", "rights", "seal", "wait", "workflow"},
