@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -40,6 +39,7 @@ type Access struct {
 	limiter       guessLimiter
 	auditThrottle auditThrottle
 	loginCode     atomic.Pointer[loginCode] // nil if there is none
+	disabled      atomic.Bool               // the last known state of the first administrator
 	now           func() time.Time
 }
 
@@ -62,6 +62,11 @@ func New(ctx context.Context, s *store.Store, password, file string) (*Access, e
 		return nil, err
 	}
 	a.cookieName = SessionCookie + "-" + sha256Hex(database.ID)[:8]
+	generation, err := s.FirstAdministrator(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a.disabled.Store(generation.Disabled())
 	a.password = sha256.Sum256([]byte(password))
 	a.sessionKey, err = pbkdf2.Key(sha256.New, password, []byte("talos-manager session"), pbkdf2Iterations, sha256.Size)
 	return a, err
@@ -93,7 +98,11 @@ func (a *Access) loadOrCreatePassword(ctx context.Context, file string) (string,
 
 // checkPassword authenticates the admin. After too many wrong guesses it does not compare the password at all, so that the
 // response cannot reveal a correct guess.
-func (a *Access) checkPassword(r *http.Request, password string) (string, error) {
+func (a *Access) checkPassword(r *http.Request, password string) (store.Generation, error) {
+	generation, err := a.generation(r.Context())
+	if err != nil {
+		return "", err
+	}
 	source := a.rateLimitKey(r)
 	result := a.limiter.checkGuess(source, a.now(), func() bool { return a.IsPassword(password) })
 	if result != guessCorrect {
@@ -101,7 +110,7 @@ func (a *Access) checkPassword(r *http.Request, password string) (string, error)
 	}
 	switch result {
 	case guessCorrect:
-		return rights.FirstAdministrator, nil
+		return generation, nil
 	case guessWrong:
 		return "", fleet.Errorf(fleet.Unauthorized, "the password is wrong").
 			WithHint("it is the setting BASIC_AUTH_PASSWORD, or in the file \"password\" of the data folder")

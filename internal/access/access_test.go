@@ -156,7 +156,7 @@ func TestASessionExpiresAndCannotBeForged(t *testing.T) {
 		t.Error("the real one is not taken")
 	}
 	holds := func(a *Access) bool {
-		actor, err := a.sessionActor(requestFrom("", func(r *http.Request) { r.AddCookie(c) }))
+		actor, err := a.actorOf(requestFrom("", func(r *http.Request) { r.AddCookie(c) }))
 		return actor == "admin" && err == nil
 	}
 	if holds(l.newAccess(t, "another password")) {
@@ -175,7 +175,7 @@ func TestASessionExpiresAndCannotBeForged(t *testing.T) {
 	if with(c.Value) != "" {
 		t.Error("a session lasts longer after the clock was set back")
 	}
-	l.time = noon.Add(sessionTTL)
+	l.time = noon.Add(signedSessionTTL)
 
 	if with(c.Value) != "" {
 		t.Error("a session does not end")

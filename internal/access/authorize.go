@@ -138,5 +138,8 @@ func (a *Access) PeopleWith(ctx context.Context, need rights.Level, clusterID st
 			names = append(names, p.Name)
 		}
 	}
-	return append(names, rights.FirstAdministrator), err
+	if !a.FirstAdministratorDisabled(ctx) {
+		names = append(names, rights.FirstAdministrator)
+	}
+	return names, err
 }

@@ -20,13 +20,17 @@ func (a *Access) Authenticate(r *http.Request) (*rights.Caller, error) {
 	if err != nil {
 		return nil, err
 	}
-	caller.Way, caller.Address, caller.Refuse = wayOf(r), a.clientAddress(r), a.refuse
+	a.describeRequest(caller, r)
 	return caller, nil
 }
 
+func (a *Access) describeRequest(caller *rights.Caller, r *http.Request) {
+	caller.Way, caller.Address, caller.Refuse = wayOf(r), a.clientAddress(r), a.refuse
+}
+
 func (a *Access) checkCredentials(r *http.Request) (*rights.Caller, error) {
-	if actor, err := a.sessionActor(r); actor != "" || err != nil {
-		return firstAdministrator(rights.ByPassword), err
+	if caller, err := a.sessionCaller(r); caller != nil || err != nil {
+		return caller, err
 	}
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
 		return a.checkToken(r.Context(), strings.TrimSpace(token))

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 const loginCodeTTL = 15 * time.Minute
@@ -29,23 +29,24 @@ func (a *Access) NewLoginCode() (code string, ttl time.Duration) {
 // LoginWithCode uses up the code and starts a session. A request that has a session succeeds with any code, so that a second
 // click on the link works. Codes have 128 random bits, so guesses are not rate-limited.
 func (a *Access) LoginWithCode(w http.ResponseWriter, r *http.Request, code string) error {
-	actor, err := a.sessionActor(r)
+	caller, err := a.sessionCaller(r)
 	if err != nil {
 		return err
 	}
 	valid := a.takeLoginCode(code)
-	if actor != "" {
+	if caller != nil {
 		return nil
 	}
 	if !valid {
 		return fleet.Errorf(fleet.Unauthorized, "this link has been used or has expired").WithHint("log in with the password")
 	}
 
-	a.startSession(w, r, "admin")
-	event := fleet.Event{At: a.now(), Actor: "admin", Verb: "login.link", Subject: "login", Text: "logged in by link from " + a.rateLimitKey(r)}
-	if _, err := a.store.AddEvent(context.WithoutCancel(r.Context()), event); err != nil && a.Log != nil { // a full disk must not keep people out
-		a.Log.Warn("a login by link was not recorded", "error", err)
+	generation, err := a.generation(r.Context())
+	if err != nil {
+		return err
 	}
+	a.startSignedSession(w, r, generation)
+	a.recordLogin(r, firstAdministrator(rights.ByPassword), "login.link", "logged in by link from "+a.rateLimitKey(r))
 	return nil
 }
 

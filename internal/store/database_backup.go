@@ -75,9 +75,16 @@ func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
 }
 
 // Restore copies the records of a backup into this database, which must be empty. Operations that were active in the backup are
-// marked failed: the servers may have changed since, and a person must decide whether to retry them.
+// marked failed: the servers may have changed since, and a person must decide whether to retry them. All sessions and
+// invitations end.
 func (s *Store) Restore(ctx context.Context, from *Store) error {
-	return from.readTx(ctx, func(q queryer) error { return s.replaceAllRecords(ctx, q, s.requireEmptyTx, s.failActiveOperations) })
+	after := func(ctx context.Context, t *tx) error {
+		if err := endAllLogins(ctx, t); err != nil {
+			return err
+		}
+		return s.failActiveOperations(ctx, t)
+	}
+	return from.readTx(ctx, func(q queryer) error { return s.replaceAllRecords(ctx, q, s.requireEmptyTx, after) })
 }
 
 // replaceAllRecords copies every table from another database with the same schema. It calls the hooks before and after in the

@@ -2,8 +2,10 @@ package store
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
@@ -13,6 +15,7 @@ type Person struct {
 	Name      string
 	Roles     rights.Set // given by an administrator
 	CreatedAt time.Time
+	LoginAt   time.Time // zero: no login since the person was added or reset
 }
 
 // Rights returns what the person may do.
@@ -24,17 +27,27 @@ func personColumns(p *Person) columns {
 		{"name", &p.Name},
 		{"roles", jsonAdapter{&p.Roles}},
 		{"created_at", timeAdapter{&p.CreatedAt}},
+		{"login_at", timeAdapter{&p.LoginAt}},
 	}
 }
 
-// CreatePerson inserts a person. The error is fleet.Conflict if the name is taken.
+// CreatePerson inserts a person. The error is fleet.Conflict if a person or token has the name.
 func (s *Store) CreatePerson(ctx context.Context, p Person) (Person, error) {
+	err := s.write(ctx, "add person "+p.Name, func(t *tx) error { return s.insertPerson(ctx, t, &p) })
+	return p, err
+}
+
+func (s *Store) insertPerson(ctx context.Context, t *tx, p *Person) error {
+	tokens, err := queryAll(ctx, t, scanText, `SELECT name FROM tokens WHERE name = $1 UNION ALL SELECT name FROM role_tokens WHERE name = $1`, p.Name)
+	if err != nil {
+		return err
+	}
+	if len(tokens) > 0 { // events could not tell the two apart
+		return nameTakenError("token", p.Name)
+	}
 	s.fillIDAndTime(&p.ID, &p.CreatedAt)
-	err := s.write(ctx, "add person "+p.Name, func(t *tx) error {
-		t.markChanged("people", p.ID)
-		return t.insert(ctx, "people", personColumns(&p))
-	})
-	return p, wrapNameTaken(err, "person", p.Name)
+	t.markChanged("people", p.ID)
+	return wrapNameTaken(t.insert(ctx, "people", personColumns(p)), "person", p.Name)
 }
 
 // Person returns the person with this ID or name.
@@ -46,4 +59,80 @@ func (s *Store) Person(ctx context.Context, ref string) (Person, error) {
 func (s *Store) People(ctx context.Context) ([]Person, error) {
 	all, err := selectAll(ctx, s.reader, personColumns, `people ORDER BY `+s.sortKeySQL("name"))
 	return all, s.wrapError("list people", err)
+}
+
+// SetPersonRoles replaces a person's roles. The error is fleet.Refused if no administrator would be left.
+func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) error {
+	return s.write(ctx, "change person "+p.Name, func(t *tx) error {
+		return keepAdministrator(ctx, t, p, func() error {
+			n, err := t.update(ctx, "people", p.ID, columns{{"roles", jsonAdapter{&roles}}})
+			t.markChanged("people", p.ID)
+			return requireRow(n, err, "person", p.Name)
+		})
+	})
+}
+
+// RemovePerson deletes a person with their credentials, sessions and tokens, and returns the names of the tokens. The error is
+// fleet.Refused if no administrator would be left.
+func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, err error) {
+	err = s.write(ctx, "remove person "+p.Name, func(t *tx) error {
+		return keepAdministrator(ctx, t, p, func() error {
+			if tokens, err = endAccess(ctx, t, p.ID); err != nil {
+				return err
+			}
+			n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM people WHERE id = $1`, p.ID))
+			t.markChanged("people", p.ID)
+			return requireRow(n, err, "person", p.Name)
+		})
+	})
+	return tokens, err
+}
+
+// EndAccess deletes a person's sessions and tokens, and returns the names of the tokens.
+func (s *Store) EndAccess(ctx context.Context, p Person) (tokens []string, err error) {
+	err = s.write(ctx, "end the sessions and tokens of "+p.Name, func(t *tx) error {
+		tokens, err = endAccess(ctx, t, p.ID)
+		return err
+	})
+	return tokens, err
+}
+
+func endAccess(ctx context.Context, t *tx, personID string) (tokens []string, err error) {
+	if err := deleteSessions(ctx, t, personID, ""); err != nil {
+		return nil, err
+	}
+	tokens, err = queryAll(ctx, t, scanText, `DELETE FROM role_tokens WHERE owner_id = $1 RETURNING name`, personID)
+	slices.Sort(tokens)
+	t.markChanged("tokens", "")
+	return tokens, err
+}
+
+// keepAdministrator makes a change to p, and refuses it if it leaves nobody with all rights.
+func keepAdministrator(ctx context.Context, t *tx, p Person, change func() error) error {
+	state, err := lockFirstAdministrator(ctx, t)
+	if err != nil {
+		return err
+	}
+	if !state.Disabled() {
+		return change()
+	}
+
+	before, err := hasAdministrator(ctx, t)
+	if err != nil {
+		return err
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	if after, err := hasAdministrator(ctx, t); err != nil || after || !before {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "%s is the last administrator with all rights, and admin is switched off: nobody could manage", p.Name).
+		WithHint("first make another person administrator with secrets everywhere, and let them log in")
+}
+
+// hasAdministrator reports whether a person has all rights, and has proven that they can log in.
+func hasAdministrator(ctx context.Context, q queryer) (bool, error) {
+	people, err := selectAll(ctx, q, personColumns, `people WHERE login_at <> 0`)
+	return slices.ContainsFunc(people, func(p Person) bool { return p.Rights().Covers(rights.All()) }), err
 }

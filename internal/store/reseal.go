@@ -31,6 +31,7 @@ func sealedColumns() []sealedColumn {
 		{"operations", "input", "id"},
 		{"operation_values", "value", "operation_id, name"},
 		{"notifiers", "address", "id"},
+		{"credentials", "factor", "person_id"},
 		{"etcd_snapshot_pieces", "data", "snapshot_id, piece"},
 		{"extension_pieces", "data", "extension_id, architecture, piece"},
 	}

@@ -103,7 +103,7 @@ func watchKey(r *http.Request) string {
 	q.Del("after")
 	words := []string{access.Actor(r.Context()), r.URL.Path, q.Encode()}
 	for _, c := range r.Cookies() {
-		if !strings.HasPrefix(c.Name, access.SessionCookie) && c.Name != flashCookie && c.Name != themeCookie {
+		if !access.IsLoginCookie(c.Name) && c.Name != flashCookie && c.Name != themeCookie {
 			words = append(words, c.Name+"="+c.Value)
 		}
 	}
