@@ -26,6 +26,7 @@ func (a *Access) Authenticate(r *http.Request) (*rights.Caller, error) {
 
 func (a *Access) describeRequest(caller *rights.Caller, r *http.Request) {
 	caller.Way, caller.Address, caller.Refuse = wayOf(r), a.clientAddress(r), a.refuse
+	caller.Program, caller.Request = r.UserAgent(), fleet.NewID()
 }
 
 func (a *Access) checkCredentials(r *http.Request) (*rights.Caller, error) {

@@ -26,6 +26,7 @@ const (
 	API        Way = "api"
 	Command    Way = "command"
 	Kubeconfig Way = "kubeconfig" // the command that kubectl runs for a certificate
+	Manager    Way = "manager"    // no request: a step of an operation, a policy, or the manager's own work
 )
 
 // Caller is the sender of a request.
@@ -37,6 +38,8 @@ type Caller struct {
 
 	Way     Way
 	Address string
+	Program string // the request's User-Agent
+	Request string // an ID that the audit entries of one request share
 
 	// Refuse returns the error for a level that the caller lacks in a cluster, and records the refusal.
 	Refuse func(ctx context.Context, need Level, clusterID string) error

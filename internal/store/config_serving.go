@@ -127,11 +127,11 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 		return nil, err
 	}
 
-	served, events := make(map[string]bool, len(ids)), make(map[string][2]string, len(ids))
+	served, events := make(map[string]bool, len(ids)), make(map[string][3]string, len(ids))
 	for _, id := range ids {
 		served[id] = true
 		event := fleet.NewID()
-		events[event] = [2]string{first[id].ServerID, sanitize(first[id].Text)}
+		events[event] = [3]string{first[id].ServerID, sanitize(first[id].Text), sanitize(first[id].Source)}
 		t.markChangedForReaders("arms", id)
 		t.markChangedForReaders("events", event)
 	}
@@ -140,7 +140,24 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 		INSERT INTO events (id, at, actor, verb, subject, target_id, text, cluster_id)
 		SELECT key, $2, 'machine', 'config.served', 'server', value->>0, value->>1, COALESCE((SELECT cluster_id FROM servers WHERE servers.id = value->>0), '')
 		FROM json_each($1)`, mustJSON(events), at)
-	return served, err
+	if err != nil {
+		return nil, err
+	}
+	return served, auditServed(ctx, t, events, at)
+}
+
+// auditServed writes the audit entries of a batch in one statement, because hundreds of machines wait for it.
+func auditServed(ctx context.Context, t *tx, events map[string][3]string, at int64) error {
+	last, err := t.lockAuditLog(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = t.ExecContext(ctx, `
+		INSERT INTO audit_log (seq, id, at, person, address, way, action, result, kind, object_id, object, cluster_id, cluster, text, changes)
+		SELECT $3 + ROW_NUMBER() OVER (ORDER BY e.key), e.key, $2, 'machine', e.value->>2, 'manager', 'config.served', 'done', 'server', s.id, s.name,
+			COALESCE(c.id, ''), COALESCE(c.name, ''), e.value->>1, 'null'
+		FROM json_each($1) AS e JOIN servers s ON s.id = e.value->>0 LEFT JOIN clusters c ON c.id = s.cluster_id`, mustJSON(events), at, last)
+	return err
 }
 
 // serveBatcher groups concurrent calls. Each call joins the next batch, which starts when the previous one is done.

@@ -78,17 +78,21 @@ func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
 // marked failed: the servers may have changed since, and a person must decide whether to retry them. All sessions and
 // invitations end.
 func (s *Store) Restore(ctx context.Context, from *Store) error {
-	after := func(ctx context.Context, t *tx) error {
-		if err := endAllLogins(ctx, t); err != nil {
-			return err
-		}
-		return s.failActiveOperations(ctx, t)
-	}
-	return from.readTx(ctx, func(q queryer) error { return s.replaceAllRecords(ctx, q, s.requireEmptyTx, after) })
+	return from.readTx(ctx, func(q queryer) error {
+		return s.replaceAllRecords(ctx, q, s.requireEmptyTx, func(ctx context.Context, t *tx) error {
+			if err := endAllLogins(ctx, t); err != nil {
+				return err
+			}
+			if err := s.failActiveOperations(ctx, t); err != nil {
+				return err
+			}
+			return s.auditRestore(ctx, q, t)
+		})
+	})
 }
 
 // replaceAllRecords copies every table from another database with the same schema. It calls the hooks before and after in the
-// same transaction.
+// same transaction. The audit log keeps its entries.
 func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, after func(context.Context, *tx) error) error {
 	ctx = withoutStatementTimeout(ctx)
 	return s.write(ctx, "take over the records", func(t *tx) error {
@@ -98,6 +102,12 @@ func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, aft
 		}
 		if err := before(ctx, t); err != nil {
 			return err
+		}
+		if i := slices.Index(tables, auditTable); i >= 0 {
+			tables = slices.Delete(tables, i, i+1)
+			if err := mergeAuditLog(ctx, from, t); err != nil {
+				return fmt.Errorf("table %s: %w", auditTable, err)
+			}
 		}
 		for _, table := range slices.Backward(tables) { // referencing tables first
 			if _, err := t.ExecContext(ctx, `DELETE FROM `+table); err != nil {

@@ -20,7 +20,7 @@ func eventColumns(e *fleet.Event) columns {
 	}
 }
 
-// AddEvent appends to the audit log, filling in ID and At if they are empty.
+// AddEvent writes an event and its audit entry, filling in ID and At if they are empty.
 func (s *Store) AddEvent(ctx context.Context, e fleet.Event) (fleet.Event, error) {
 	s.fillIDAndTime(&e.ID, &e.At)
 	err := s.write(ctx, "write event "+e.Verb, func(t *tx) error { return s.addEvent(ctx, t, &e) })
@@ -35,9 +35,11 @@ func (s *Store) Audit(ctx context.Context, actor, verb, subject, id, text string
 
 func (s *Store) addEvent(ctx context.Context, t *tx, e *fleet.Event) error {
 	s.fillIDAndTime(&e.ID, &e.At)
-	err := t.insert(ctx, "events", append(eventColumns(e), column{"cluster_id", eventCluster(e)}))
+	if err := t.insert(ctx, "events", append(eventColumns(e), column{"cluster_id", eventCluster(e)})); err != nil {
+		return err
+	}
 	t.markChanged("events", e.ID)
-	return err
+	return s.auditEvent(ctx, t, e)
 }
 
 // eventCluster returns the cluster that an event's target is in now, or "".

@@ -157,7 +157,10 @@ func (s *Store) runMigration(ctx context.Context, version int, file string) erro
 		if _, err := t.ExecContext(ctx, string(text)); err != nil {
 			return err
 		}
-		if after := map[string]func(context.Context, *tx) error{"0009_capacity": s.backfillCapacity, "0010_serials": s.backfillSerials}[name]; after != nil {
+		hooks := map[string]func(context.Context, *tx) error{
+			"0009_capacity": s.backfillCapacity, "0010_serials": s.backfillSerials, "0055_audit_log": s.protectAuditLog,
+		}
+		if after := hooks[name]; after != nil {
 			if err := after(ctx, t); err != nil {
 				return err
 			}

@@ -23,5 +23,8 @@ func (t *tx) beforeCommit(ctx context.Context) error {
 	if err := t.bumpServerRevisions(ctx); err != nil {
 		return err
 	}
-	return t.bumpCounters(ctx)
+	if err := t.bumpCounters(ctx); err != nil {
+		return err
+	}
+	return t.appendEntries(ctx)
 }

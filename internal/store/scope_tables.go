@@ -63,6 +63,8 @@ var tableScopes = map[string]string{
 	"notices":      noRows,
 	"notices_told": noRows,
 
+	"audit_pending": noRows,
+
 	// These are read only by a key from a filtered table, or by a random one.
 	"config_contents":      allRows,
 	"etcd_snapshot_pieces": allRows,

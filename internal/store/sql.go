@@ -28,6 +28,7 @@ type tx struct {
 	changes                            []Change
 	recordsChanged, assignmentsChanged bool            // see Version
 	changedServers                     map[string]bool // see bumpServerRevisions
+	entries                            []AuditEntry    // see appendEntries
 }
 
 // markChanged records a change, which is published after the commit. A change to an input of machine configs also invalidates
