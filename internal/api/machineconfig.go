@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/redact"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // jsonOrYAMLResponse documents that a route responds with JSON, or with plain YAML if the request asks for it.
@@ -37,6 +38,9 @@ func (a *api) showMachineConfig(ctx context.Context, in *struct {
 ) (*rawResponse, error) {
 	s, err := a.store.Server(ctx, in.Ref)
 	if err != nil {
+		return nil, err
+	}
+	if err := rights.Check(ctx, rights.Level{Role: rights.Reader, Secrets: in.Secrets}, s.Assignment.ClusterID); err != nil {
 		return nil, err
 	}
 	config, err := a.renderOrFetchConfig(ctx, s, in.Running)

@@ -78,16 +78,16 @@ var allowedImports = map[string][]string{
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
 	"internal/access":            {"/client", "fleet", "rights", "store"},
-	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "store"},
-	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "sops", "store", "verb"},
+	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "rights", "store"},
+	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "rights", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
 	"internal/operation/etcd":    {"fleet", "kube", "store", "talos"},
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},
-	"internal/operation":         {"fleet", "imagefactory", "installer", "kube", "machineconfig", "operation/etcd", "patches", "provider", "store", "talos", "verb", "workflow"},
+	"internal/operation":         {"fleet", "imagefactory", "installer", "kube", "machineconfig", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb", "workflow"},
 	// subpackages with one group of operations each
 	"internal/operation/cluster": {"/client", "backup", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
-	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
+	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "rights", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
 		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/parse", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
 		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/installerimage", "simulator/rescuehost", "simulator/world",

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -58,6 +59,9 @@ func saveStaged(ctx context.Context, stage func() (*applier, error)) (FilesPlan,
 			return a.result(), store.ErrStale
 		}
 
+		if err := rights.Check(ctx, rights.Level{Role: rights.Administrator, Secrets: a.changesBackupKey}); err != nil {
+			return FilesPlan{}, err
+		}
 		if len(a.tests) > 0 && !tested {
 			if err = a.tryWrites(ctx); err == nil && len(a.refusals) == 0 {
 				a.runTests(ctx)
@@ -90,6 +94,8 @@ type applier struct {
 	sources map[string]fleetfile.Source // of the documents, by the ID of their record
 	changed map[string]bool             // IDs of the records that the plan compares: staged without a refusal, or pruned
 	current fleetfile.Source            // the document that is being staged
+
+	changesBackupKey bool // the holder of the new key can read a cluster's secrets
 
 	writes []fileWrite
 	tests  []fileTest

@@ -9,11 +9,17 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/sops"
 )
 
 // Export returns the fleet as files. With recipients it adds the secrets, encrypted to them, and audits that.
 func (m *Manager) Export(ctx context.Context, actor string, r client.ExportRequest) (out client.Export, err error) {
+	if len(r.Recipients) > 0 { // they include the credentials of accounts
+		if err := rights.Check(ctx, rights.Level{Role: rights.Administrator, Secrets: true}); err != nil {
+			return out, err
+		}
+	}
 	st, err := m.loadState(ctx)
 	if err != nil {
 		return out, err

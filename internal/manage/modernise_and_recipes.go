@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // Some patch changes also need system extensions or kernel arguments in the image. A schematic is then updated together with the layer.
@@ -94,11 +95,18 @@ func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *pa
 // addToSchematic adds parts to a schematic. If there is none of that name, it creates one for the Talos version.
 func (m *Manager) addToSchematic(ctx context.Context, actor, ref, talosVersion string, parts fleet.Customization) (fleet.Schematic, error) {
 	old, err := m.Store.Schematic(ctx, ref)
-	if fleet.KindOf(err) == fleet.NotFound {
-		return m.CreateSchematic(ctx, actor, SchematicEdit{Name: ref, Parts: &parts, TalosVersion: talosVersion})
+	if err != nil && fleet.KindOf(err) != fleet.NotFound {
+		return old, err
 	}
+	clusterIDs, err := m.Store.ClustersOfSchematic(ctx, old.ID)
 	if err != nil {
 		return old, err
+	}
+	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}, clusterIDs...); err != nil { // also beside an operator's draft
+		return old, err
+	}
+	if old.ID == "" {
+		return m.CreateSchematic(ctx, actor, SchematicEdit{Name: ref, Parts: &parts, TalosVersion: talosVersion})
 	}
 	return m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &parts, BaseID: m.factoryID(old.YAML)})
 }

@@ -4,12 +4,16 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // AddRule validates and stores a label and taint rule. Without a name, it gets one from its match.
 func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (fleet.Rule, error) {
 	if err := m.normalizeRule(ctx, &r); err != nil {
+		return r, err
+	}
+	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}, r.ClusterID); err != nil {
 		return r, err
 	}
 	r.ID, r.CreatedAt = fleet.NewID(), m.Now()
@@ -49,6 +53,9 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, ref string, change Rule
 	}
 	r, err := m.changedRule(ctx, old, change)
 	if err != nil {
+		return r, err
+	}
+	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}, r.ClusterID); err != nil {
 		return r, err
 	}
 	if err := m.Store.UpdateRule(ctx, r); err != nil {

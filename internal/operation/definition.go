@@ -19,6 +19,8 @@ type Definition struct {
 	NeedsNoCleanup   func(fleet.Operation) bool
 	// Precheck, if set, validates a request before anything is stored, and again before a stopped operation continues.
 	Precheck func(ctx context.Context, in Request) error
+	// CheckRights, if set, checks the rights that the verb does not describe, before a person starts or continues the operation.
+	CheckRights func(ctx context.Context, op fleet.Operation, input []byte) error
 	// Confirmation, if set, returns the question to ask before the first step, unless the request already confirms it. An empty
 	// question is not asked.
 	Confirmation func(ctx context.Context, in Request) (fleet.Question, error)

@@ -108,6 +108,9 @@ func (r *Runner) Cancel(ctx context.Context, actor, id string) error {
 
 // Approve answers the question an operation asks.
 func (r *Runner) Approve(ctx context.Context, actor, id, answer string) error {
+	if err := r.CheckMayContinue(ctx, id); err != nil {
+		return err
+	}
 	answer, err := r.resolveAnswer(ctx, id, answer)
 	if err != nil {
 		return err

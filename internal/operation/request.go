@@ -106,6 +106,9 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 		return fleet.Operation{}, err
 	}
 	req.Actor = actor
+	if err := r.CheckMayStart(ctx, kind, req.Cluster.ID, req.Options); err != nil {
+		return fleet.Operation{}, err
+	}
 	if def.Precheck != nil {
 		if err := def.Precheck(ctx, req); err != nil {
 			return fleet.Operation{}, err

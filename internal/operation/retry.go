@@ -22,6 +22,9 @@ func (r *Runner) Retry(ctx context.Context, actor, id string) error {
 
 // RetryWith is like Retry with changed settings.
 func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryOptions) error {
+	if err := r.CheckMayContinue(ctx, id); err != nil {
+		return err
+	}
 	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return err

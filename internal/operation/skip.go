@@ -14,6 +14,9 @@ import (
 
 // SkipStep resumes an operation after the step at which it waits or has failed. Only some steps may be skipped; see SkipConsequence.
 func (r *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
+	if err := r.CheckMayContinue(ctx, id); err != nil {
+		return err
+	}
 	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return err

@@ -76,6 +76,9 @@ func (t *Trial) inputsChange(s *ServerChange) bool {
 // Plan checks the trial, and compares the machine configs of its servers. The servers that had no config are one group with an
 // empty diff, because each diff would be a whole config.
 func (t *Trial) Plan(ctx context.Context) (Plan, error) {
+	if err := t.checkSecretUse(ctx); err != nil {
+		return Plan{}, err
+	}
 	refusal := t.Check(ctx)
 	if refusal != nil && fleet.KindOf(refusal) != fleet.Invalid {
 		return Plan{}, refusal

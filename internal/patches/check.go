@@ -148,6 +148,9 @@ func (ls *Layers) Warnings(ctx context.Context, ref LayerRef, contents *fleet.Co
 	}
 	t := ls.newTrial(snap, layer.title)
 	t.stageLayer(layer, c)
+	if err := t.checkSecretUse(ctx); err != nil {
+		return nil, err
+	}
 	servers, err := ls.Store.Servers(ctx, layer.serverFilter())
 	if err != nil {
 		return nil, err

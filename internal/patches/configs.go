@@ -26,6 +26,9 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 		if !known && verb == "config.update" {
 			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
+		if err := ls.checkMayWrite(ctx, configLayer(c), opts.Draft && c.Name == old.Name); err != nil {
+			return nil, err
+		}
 		opts.Base = expandBaseRevision(opts.Base, old.Layer())
 		c := c
 		c.Revision = opts.Base

@@ -188,6 +188,9 @@ type layerWrite struct {
 
 // prepareLayerWrite checks a change of a layer, and returns the write to perform.
 func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor string, layer resolvedLayer, old fleet.Layer, c layerWrite, summary string, saved *fleet.Layer) (*PendingWrite, error) {
+	if err := ls.checkMayWrite(ctx, layer, c.Verb == store.VerbDraft); err != nil {
+		return nil, err
+	}
 	c.Scope, c.OwnerID, c.Actor, c.Base = layer.scope, layer.owner, actor, expandBaseRevision(c.Base, old)
 	if c.Verb == store.VerbDraft {
 		if err := checkDraftNotStale(&layer, old, c.Base); err != nil {
@@ -198,6 +201,9 @@ func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor s
 	t := ls.newTrial(snap, layer.title)
 	t.nextInstall = c.nextInstall
 	t.stageLayer(layer, c.Contents)
+	if err := t.checkSecretUse(ctx); err != nil {
+		return nil, err
+	}
 	if err := t.addAffectedServers(ctx); err != nil {
 		return nil, err
 	}

@@ -185,6 +185,9 @@ func (ls *Layers) trialForChange(ctx context.Context, snap *snapshot, c Change) 
 			return nil, err
 		}
 	}
+	if err := t.checkSecretUse(ctx); err != nil {
+		return nil, err
+	}
 	return t, t.addAffectedServers(ctx)
 }
 

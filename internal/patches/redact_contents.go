@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 	"github.com/talos-manager/talos-manager/internal/redact"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // RedactContents removes secrets from layer contents in place, preserving lines and comments. It reports for each whether anything was
@@ -68,7 +69,7 @@ func unwrapNewPatches(c *fleet.Contents, previous ...fleet.Contents) {
 }
 
 // RedactOrAudit works like RedactContents, unless showSecrets is set. In that case it leaves the contents unchanged, and records
-// an event if they have any secrets.
+// an event if they have any secrets, which needs the right to read secrets.
 func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef, showSecrets bool, all ...*fleet.Contents) ([]bool, error) {
 	if !showSecrets {
 		return ls.RedactContents(ctx, all...)
@@ -84,6 +85,9 @@ func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef,
 	}
 	_, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
+		return nil, err
+	}
+	if err := ls.checkLevel(ctx, layer, rights.Level{Role: rights.Reader, Secrets: true}); err != nil {
 		return nil, err
 	}
 	return make([]bool, len(all)), ls.Store.Audit(ctx, actor, layer.eventSubject+".patches.secrets", layer.eventSubject, layer.id, "patches of "+layer.title+" shown with secrets")

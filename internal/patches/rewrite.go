@@ -211,6 +211,9 @@ func (ls *Layers) dryRunSave(ctx context.Context, ref LayerRef, c fleet.Contents
 	t := ls.newTrial(snap, layer.title)
 	t.nextInstall = opts.NextInstall
 	t.stageLayer(layer, c)
+	if err := t.checkSecretUse(ctx); err != nil {
+		return err
+	}
 	if err := t.addAffectedServers(ctx); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ type ApplyOptions struct {
 	Confirmation
 	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"when it takes effect: auto reboots the node only if a change needs it, no-reboot never does, reboot does in any case, staged leaves it to the next reboot, try takes it back after a minute" label:"When" page:"main"`
 	DowntimeOptions
-	Patch     string `json:"patch,omitempty" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
+	Patch     string `json:"patch,omitempty" needs:"administrator" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
 	PatchName string `json:"as,omitempty" for:"commands" default:"tried" doc:"name of that patch: an existing patch with this name gets the new text"`
 	Layer     string `json:"layer,omitempty" for:"commands" doc:"layer of that patch: config/NAME, cluster/NAME, role/CLUSTER/worker; by default the server's own"`
 }

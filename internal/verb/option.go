@@ -22,14 +22,15 @@ import (
 //	Mode string `json:"mode,omitempty" doc:"what it means" enum:"soft,hard" default:"soft" short:"m" for:"rented"`
 type Option struct {
 	field.Field
-	Default      string
-	Short        string // one-letter flag
-	ProviderOnly bool   // does not apply to manually added servers
-	Positional   bool   // the command's last argument instead of a flag
-	FromFile     bool   // text that commands can read from "@FILE"; not in forms
-	Upload       bool   // commands upload a file and pass its id
-	NoForm       bool   // not in forms
-	FreeServer   bool   // required; names a free server
+	Default           string
+	Short             string // one-letter flag
+	ProviderOnly      bool   // does not apply to manually added servers
+	Positional        bool   // the command's last argument instead of a flag
+	FromFile          bool   // text that commands can read from "@FILE"; not in forms
+	Upload            bool   // commands upload a file and pass its id
+	NoForm            bool   // not in forms
+	FreeServer        bool   // required; names a free server
+	AdministratorOnly bool   // it runs foreign code, publishes a patch or deletes data, also in a routine operation
 
 	// Pages show the options that have a Label.
 	Hint    string
@@ -91,10 +92,19 @@ func (v Verb) OptionList() []Option {
 		all = append(all, Option{
 			Field: f, Default: f.Tag.Get("default"), Short: f.Tag.Get("short"), ProviderOnly: audience == "rented", Positional: arg == "last", FromFile: arg == "file",
 			Upload: arg == "upload", NoForm: arg == "file" || audience == "commands", FreeServer: source == FreeServers,
-			Hint: f.Tag.Get("hint"), Main: f.Tag.Get("page") == "main", Source: source, Loses: f.Tag.Get("loses"), Summary: f.Tag.Get("summary"),
+			AdministratorOnly: f.Tag.Get("needs") == "administrator",
+			Hint:              f.Tag.Get("hint"), Main: f.Tag.Get("page") == "main", Source: source, Loses: f.Tag.Get("loses"), Summary: f.Tag.Get("summary"),
 		})
 	}
 	return all
+}
+
+// NeedsAdministrator reports whether the options in JSON set one that only administrators may use. Unreadable options count as such.
+func (v Verb) NeedsAdministrator(data []byte) bool {
+	options, err := v.ParseOptions(data)
+	return err != nil || slices.ContainsFunc(v.OptionList(), func(o Option) bool {
+		return o.AdministratorOnly && !reflect.ValueOf(options).FieldByName(o.GoName).IsZero()
+	})
 }
 
 // FormatArgs returns the command-line arguments equivalent to options, except "yes".

@@ -62,6 +62,9 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	if err != nil {
 		return fleet.Operation{}, err
 	}
+	if err := o.CheckMayStart(ctx, verb.Install.Kind, s.Assignment.ClusterID, options); err != nil {
+		return fleet.Operation{}, err
+	}
 
 	options = o.withDelivery(s, options)
 	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery), o.checkNotAwaitingRetry(ctx, s)); err != nil {
@@ -130,6 +133,7 @@ func (o *Operations) installDefinition() operation.Definition {
 		OnCancel:       o.cleanUpInstall,
 		SkippableSteps: o.joinSkipRules(),
 		Precheck:       func(_ context.Context, req operation.Request) error { return o.checkInstallable(req.Server) },
+		CheckRights:    o.checkMayOverwrite,
 		RetryPoint:     o.installRetryPoint,
 		WritesImage:    true,
 	}

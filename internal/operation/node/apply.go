@@ -19,7 +19,7 @@ import (
 // reboot steps do nothing.
 func (o *Operations) applyDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Apply, Precheck: o.checkApplyAndNodeName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Apply, CheckRights: o.checkMayKeepPatch, Precheck: o.checkApplyAndNodeName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)

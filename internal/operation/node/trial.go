@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -119,4 +120,17 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 	}
 	run.Log(ctx, logFormat, req.Server.Name)
 	return o.ClearTrial(ctx, req.Server.ID)
+}
+
+// checkMayKeepPatch requires the right to publish a tried patch in its layer, which other clusters may share.
+func (o *Operations) checkMayKeepPatch(ctx context.Context, _ fleet.Operation, input []byte) error {
+	var options verb.ApplyOptions
+	if err := json.Unmarshal(input, &options); err != nil || options.Patch == "" || options.Layer == "" {
+		return err
+	}
+	layer, err := fleet.ParseLayerRef(options.Layer)
+	if err != nil {
+		return err
+	}
+	return o.layers.CheckMayPublish(ctx, layer)
 }

@@ -51,6 +51,9 @@ func (c *Controller) Pause(ctx context.Context, actor, id string) error {
 
 // Resume continues a paused roll-out. A roll-out that waits for a maintenance window continues without one.
 func (c *Controller) Resume(ctx context.Context, actor, id string) error {
+	if err := c.ops.CheckMayContinue(ctx, id); err != nil {
+		return err
+	}
 	op, err := c.ops.Store.Operation(ctx, id)
 	if err != nil {
 		return err
