@@ -139,6 +139,30 @@
 # Environment: BASIC_AUTH_PASSWORD. Secret: better there than here.
 #password: ""
 
+# Issuer of your OpenID Connect provider, exactly as it calls itself; needs host. Empty: no single sign-on.
+# Environment: OIDC_ISSUER.
+#oidc-issuer: ""
+
+# Client ID of the manager at that provider; the redirect address is HOST/login/oidc/callback.
+# Environment: OIDC_CLIENT_ID.
+#oidc-client-id: ""
+
+# Secret of that client; empty: a public client.
+# Environment: OIDC_CLIENT_SECRET. Secret: better there than here.
+#oidc-client-secret: ""
+
+# Claim that has a person's groups.
+# Environment: OIDC_GROUPS_CLAIM.
+#oidc-groups-claim: groups
+
+# Scopes to ask for, comma-separated; empty: openid, profile and email, and offline_access and groups if the provider offers them.
+# Environment: OIDC_SCOPES.
+#oidc-scopes: ""
+
+# Only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace.
+# Environment: OIDC_DOMAIN.
+#oidc-domain: ""
+
 # Token of a Cloud project, to add an account at the start.
 # Environment: HETZNER_CLOUD_API_TOKEN. Secret: better there than here.
 #hetzner-cloud-api-token: ""

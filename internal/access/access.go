@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/signon"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -33,14 +34,17 @@ type Access struct {
 	// ClientAddress returns a request's origin, taking proxies into account. If nil, the peer address is used.
 	ClientAddress func(*http.Request) string
 	Log           *slog.Logger // may be nil
+	// SignOn is the provider of single sign-on, or nil.
+	SignOn *signon.Provider
 
-	sessionKey    []byte // derived from the password, so that changing it ends all sessions
-	cookieName    string // the same on all replicas
-	limiter       guessLimiter
-	auditThrottle auditThrottle
-	loginCode     atomic.Pointer[loginCode] // nil if there is none
-	disabled      atomic.Bool               // the last known state of the first administrator
-	now           func() time.Time
+	sessionKey     []byte // derived from the password, so that changing it ends all sessions
+	cookieName     string // the same on all replicas
+	limiter        guessLimiter
+	auditThrottle  auditThrottle
+	signOnThrottle auditThrottle
+	loginCode      atomic.Pointer[loginCode] // nil if there is none
+	disabled       atomic.Bool               // the last known state of the first administrator
+	now            func() time.Time
 }
 
 // pbkdf2Iterations makes password guesses expensive for an attacker who has a session's signature.

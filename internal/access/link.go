@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"time"
 
@@ -30,7 +31,7 @@ func (a *Access) NewLoginCode() (code string, ttl time.Duration) {
 // click on the link works. Codes have 128 random bits, so guesses are not rate-limited.
 func (a *Access) LoginWithCode(w http.ResponseWriter, r *http.Request, code string) error {
 	caller, err := a.sessionCaller(r)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrNotConfirmed) {
 		return err
 	}
 	valid := a.takeLoginCode(code)

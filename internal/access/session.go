@@ -120,6 +120,9 @@ func (a *Access) sessionCaller(r *http.Request) (*rights.Caller, error) {
 	if !found || !isValid(s, now) {
 		return a.signedSessionCaller(r)
 	}
+	if s.Person, err = a.confirm(r.Context(), s.Person); err != nil {
+		return nil, err
+	}
 	if now.Sub(s.SeenAt) >= sessionUseResolution {
 		_ = a.store.TouchSession(r.Context(), hash, now) // a full disk must not end the session at once
 	}

@@ -62,6 +62,9 @@ func (a *Access) checkToken(ctx context.Context, text string) (*rights.Caller, e
 		if err != nil {
 			return nil, err
 		}
+		if owner, err = a.confirm(ctx, owner); err != nil {
+			return nil, err
+		}
 		caller = personCaller(owner, rights.ByToken)
 	}
 	caller.Token = t.Name

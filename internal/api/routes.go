@@ -84,6 +84,7 @@ func (a *api) routes(h huma.API) {
 	a.logRoutes(h)
 	a.mirrorRoutes(h)
 	a.notifierRoutes(h)
+	a.signOnRoutes(h)
 	a.sealKeyRoutes(h)
 	a.tokenRoutes(h)
 }

@@ -201,6 +201,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log = o.Log
+	a.Access.SignOn = a.newSignOn(o)
 	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
 	a.Handler = a.newHandler(o, factory)
 	return a.syncConfiguredAccounts(ctx)

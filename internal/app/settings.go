@@ -19,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/notify"
+	"github.com/talos-manager/talos-manager/internal/signon"
 )
 
 // Setting describes one setting. It can be given as a flag, as an environment variable, or in the settings file.
@@ -66,6 +67,12 @@ var List = []Setting{
 	{"backup-recipient", "BACKUP_RECIPIENT", "", "age (age1…) or SSH public key to encrypt backups to; empty: only the secrets in them are encrypted", false},
 	{"ssh-private-key", "SSH_PRIVATE_KEY", "", "private SSH key (PEM) for rescue systems; empty: an Ed25519 key is created at the first start", true},
 	{"password", "BASIC_AUTH_PASSWORD", "", "password of the web page and the API; empty: one is created in data-dir at the first start", true},
+	{"oidc-issuer", "OIDC_ISSUER", "", "issuer of your OpenID Connect provider, exactly as it calls itself; needs host. Empty: no single sign-on", false},
+	{"oidc-client-id", "OIDC_CLIENT_ID", "", "client ID of the manager at that provider; the redirect address is HOST/login/oidc/callback", false},
+	{"oidc-client-secret", "OIDC_CLIENT_SECRET", "", "secret of that client; empty: a public client", true},
+	{"oidc-groups-claim", "OIDC_GROUPS_CLAIM", "groups", "claim that has a person's groups", false},
+	{"oidc-scopes", "OIDC_SCOPES", "", "scopes to ask for, comma-separated; empty: openid, profile and email, and offline_access and groups if the provider offers them", false},
+	{"oidc-domain", "OIDC_DOMAIN", "", "only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace", false},
 	{"hetzner-cloud-api-token", "HETZNER_CLOUD_API_TOKEN", "", "token of a Cloud project, to add an account at the start", true},
 	{"hetzner-webservice-user", "HETZNER_WEBSERVICE_USER", "", "user of the Robot webservice, to add an account at the start", false},
 	{"hetzner-webservice-password", "HETZNER_WEBSERVICE_PASSWORD", "", "password of the Robot webservice user", true},
@@ -111,8 +118,9 @@ type Settings struct {
 	BackupRecipient  string // "" leaves backups unencrypted, except for their secrets
 	BackupDir        string // "" disables daily backups
 	BackupKeep       int
-	SSHKey           ssh.Signer // generated if nil
-	Password         string     // generated if empty
+	SSHKey           ssh.Signer    // generated if nil
+	Password         string        // generated if empty
+	SignOn           signon.Config // zero without single sign-on
 	CloudToken       string
 	RobotUser        string
 	RobotPass        string
@@ -234,6 +242,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 		LogFormat: c.parseEnum("log-format", "text", "json"), LogLevel: c.parseEnum("log-level", "debug", "info", "warn", "error"),
 	}
 	s.SSHKey = c.parseSSHKey("ssh-private-key")
+	s.SignOn = c.parseSignOn(s.URL)
 
 	if given := map[bool]int{true: 1}; given[s.SealKey != ""]+given[s.SealKeyFile != ""]+given[s.SealKeyCommand != ""] > 1 {
 		c.fail("seal-key", "seal-key, seal-key-file and seal-key-command say the same: choose one")

@@ -77,7 +77,7 @@ var allowedImports = map[string][]string{
 	"internal/store":                 {"fleet", "rights", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
-	"internal/access":            {"/client", "fleet", "rights", "store"},
+	"internal/access":            {"/client", "fleet", "rights", "signon", "store", "wait"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "rights", "store"},
 	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "rights", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
@@ -98,7 +98,7 @@ var allowedImports = map[string][]string{
 	// surfaces
 	"internal/httpd":          {"fleet"},
 	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
-	"internal/web":            {"fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
+	"internal/web":            {"access", "fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"/client", "access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "rights", "store", "verb"},
 	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "store", "verb", "web/page"},
 	"internal/web/records":    {"/client", "access", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
@@ -117,11 +117,11 @@ var allowedImports = map[string][]string{
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
+	"internal/cli": {"/client", "access", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
 		"access", "agekey", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
-		"provider/robot", "rails", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
+		"provider/robot", "rails", "reconcile", "restoretest", "seal", "signon", "store", "telemetry", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},
 	"deploy":            {},

@@ -208,6 +208,13 @@ var rules = map[string]Rule{
 	"stop-operation":        operate,
 	"leave-out":             operate,
 
+	// Single sign-on. Package access also requires the rights that a group gives.
+	"list-groups":      administerAll,
+	"set-group":        administerAll,
+	"remove-group":     administerAll,
+	"list-identities":  administerAll,
+	"unblock-identity": administerAll,
+
 	// Alerts.
 	"list-notifiers":  readAll,
 	"show-metrics":    readAll,

@@ -16,10 +16,19 @@ type Person struct {
 	Roles     rights.Set // given by an administrator
 	CreatedAt time.Time
 	LoginAt   time.Time // zero: no login since the person was added or reset
+
+	// The store copies these from the person's SignOnIdentity, if there is one.
+	GroupRoles rights.Set // given to the person's groups
+	ConfirmBy  time.Time  // zero for a person without single sign-on
 }
 
 // Rights returns what the person may do.
-func (p Person) Rights() rights.Set { return p.Roles }
+func (p Person) Rights() rights.Set {
+	if len(p.GroupRoles) == 0 {
+		return p.Roles
+	}
+	return slices.Concat(p.Roles, p.GroupRoles)
+}
 
 func personColumns(p *Person) columns {
 	return columns{
@@ -28,6 +37,8 @@ func personColumns(p *Person) columns {
 		{"roles", jsonAdapter{&p.Roles}},
 		{"created_at", timeAdapter{&p.CreatedAt}},
 		{"login_at", timeAdapter{&p.LoginAt}},
+		{"group_roles", jsonAdapter{&p.GroupRoles}},
+		{"confirm_by", timeAdapter{&p.ConfirmBy}},
 	}
 }
 
@@ -78,6 +89,9 @@ func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, er
 	err = s.write(ctx, "remove person "+p.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, p, func() error {
 			if tokens, err = endAccess(ctx, t, p.ID); err != nil {
+				return err
+			}
+			if err := blockIdentity(ctx, t, p.ID); err != nil {
 				return err
 			}
 			n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM people WHERE id = $1`, p.ID))

@@ -30,6 +30,7 @@ func sealedColumns() []sealedColumn {
 		{"sent_forms", "body", "id"},
 		{"operations", "input", "id"},
 		{"operation_values", "value", "operation_id, name"},
+		{"identities", "refresh_token", "id"},
 		{"notifiers", "address", "id"},
 		{"credentials", "factor", "person_id"},
 		{"etcd_snapshot_pieces", "data", "snapshot_id, piece"},

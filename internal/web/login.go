@@ -1,11 +1,13 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -15,7 +17,8 @@ type loginData struct {
 	Next         string // where to go after login
 	Problem      string
 	Hint         string
-	PasswordFile string // "" if the operator set the password
+	PasswordFile string      // "" if the operator set the password
+	SignOn       page.Option // the link to single sign-on
 }
 
 func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
@@ -36,6 +39,7 @@ func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 
 func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
 	d.PasswordFile = s.Access.PasswordFile
+	d.SignOn = s.signOnLink(d.Next)
 	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
 	return page.WriteHTML(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
 }
@@ -50,11 +54,16 @@ func (s *site) login(w http.ResponseWriter, r *http.Request) error {
 // code of a link leaves the address bar and reaches no Referer.
 func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error) {
 	if err != nil {
-		n := page.ErrorNotice(err)
-		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, page.Capitalize(n.Hint)}, "\n"))
+		setLoginProblem(w, r, err)
 		next = "/login?" + url.Values{"next": {next}}.Encode()
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
+}
+
+// setLoginProblem leaves err for the login page.
+func setLoginProblem(w http.ResponseWriter, r *http.Request, err error) {
+	n := page.ErrorNotice(err)
+	page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, page.Capitalize(n.Hint)}, "\n"))
 }
 
 // logout ends the session.
@@ -92,6 +101,9 @@ func (s *site) handleAuthError(w http.ResponseWriter, r *http.Request, err error
 	if strings.HasPrefix(r.URL.Path, page.LivePrefix+"/") {
 		http.Error(w, err.Error(), httpd.StatusForKind(kind))
 		return
+	}
+	if errors.Is(err, access.ErrNotConfirmed) {
+		setLoginProblem(w, r, err)
 	}
 	s.redirectToLogin(w, r)
 }

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/web/actions"
 	"github.com/talos-manager/talos-manager/internal/web/backups"
 	"github.com/talos-manager/talos-manager/internal/web/clusters"
@@ -82,6 +83,8 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/notifiers": page.Show("list-notifiers", s.settings.LoadNotifiersPage),
 		"/settings":  page.Show("open-pages", s.settings.LoadSettingsPage),
 		"/failed":    page.Show("open-pages", s.LoadFailurePage),
+
+		"/single-sign-on": page.Show("list-groups", s.settings.LoadSignOnPage),
 
 		"/servers":                page.Show("list-servers", s.servers.LoadServersPage),
 		"/servers/add":            page.Show("add-server", s.installs.LoadAddServerPage),
@@ -192,6 +195,10 @@ func (s *site) generalActions() map[string]page.FormRoute {
 		"POST /accounts/{ref}/sync":   page.Do("sync-account", s.settings.SyncAccount),
 		"POST /accounts/{ref}/rotate": page.Do("rotate-account", s.settings.RotateCredentials),
 		"POST /accounts/{ref}/remove": page.Do("remove-account", s.settings.RemoveAccount),
+
+		"POST /single-sign-on/groups":                   page.Do("set-group", s.settings.SetGroup),
+		"POST /single-sign-on/groups/remove":            page.Do("remove-group", s.settings.RemoveGroup),
+		"POST /single-sign-on/identities/{ref}/unblock": page.Do("unblock-identity", s.settings.UnblockIdentity),
 
 		"POST /notifiers":              page.Do("add-notifier", s.settings.AddNotifier),
 		"POST /notifiers/{ref}/update": page.Do("update-notifier", s.settings.UpdateNotifier),
@@ -352,5 +359,9 @@ func (s *site) publicRoutes() map[string]page.Handler {
 		"POST /theme":        s.SetTheme,
 		"GET /assets/{file}": s.ServeAsset,
 		"GET /favicon.ico":   s.ServeFavicon,
+
+		"GET " + access.SignOnPath:         s.beginSignOn,
+		"GET " + access.SignOnCallbackPath: s.finishSignOn,
+		"POST " + access.SignOnLogoutPath:  s.logoutByProvider,
 	}
 }

@@ -28,6 +28,7 @@ func pageHits() (all []hit) {
 		{Icon: "account", Title: "Accounts", Detail: "At Hetzner: credentials, budgets", Href: "/accounts", Keywords: "robot cloud ssh key"},
 		{Icon: "event", Title: "Logs", Detail: "Of services and kernels, of all nodes", Href: "/logs"},
 		{Icon: "event", Title: "Alert channels", Detail: "Chat, e-mail, ntfy and webhooks", Href: "/notifiers", Keywords: "notifiers notifications slack mail"},
+		{Icon: "settings", Title: "Single sign-on", Detail: "Groups and their roles", Href: "/single-sign-on", Keywords: "sso oidc openid provider identities"},
 		{Icon: "event", Title: "Registry cache", Detail: "Container images that nodes pull from here", Href: "/mirror", Keywords: "mirror"},
 		{Icon: "event", Title: "Events", Detail: "The audit log: who did what", Href: "/events"},
 	}...)

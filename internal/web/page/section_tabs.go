@@ -9,7 +9,7 @@ type Tab struct{ Path, Name string }
 func tabsOfSection(section, address string) []Tab {
 	switch {
 	case section == "/settings":
-		return []Tab{{"/settings", "General"}, {"/accounts", "Accounts"}, {"/notifiers", "Alert channels"}}
+		return []Tab{{"/settings", "General"}, {"/accounts", "Accounts"}, {"/notifiers", "Alert channels"}, {"/single-sign-on", "Single sign-on"}}
 	case section == "/configs" && !strings.HasPrefix(address, "/configs/") && !strings.HasPrefix(address, "/layers/"):
 		return []Tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
 	}

@@ -1,0 +1,59 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Group is a group at the provider of single sign-on.
+type Group struct {
+	Name   string        `json:"name"`
+	Roles  []RoleBinding `json:"roles" doc:"what its members get; empty for a group that people only came with"`
+	People []string      `json:"people,omitempty" doc:"its members who have logged in"`
+}
+
+// GroupChange is the request for SetGroup.
+type GroupChange struct {
+	Name  string        `json:"name" doc:"exactly as the provider sends it"`
+	Roles []RoleBinding `json:"roles"`
+	Add   bool          `json:"add,omitempty" doc:"keep the roles that the group has"`
+}
+
+// Identity is a person's account at the provider of single sign-on.
+type Identity struct {
+	Person      string    `json:"person"`
+	Issuer      string    `json:"issuer"`
+	Subject     string    `json:"subject"`
+	Groups      []string  `json:"groups,omitempty"`
+	Claims      []string  `json:"claims,omitempty" doc:"names of the claims that the provider sent"`
+	ConfirmedAt time.Time `json:"confirmedAt,omitzero" doc:"when the provider last vouched for the person; absent after it refused"`
+	Blocked     bool      `json:"blocked,omitempty" doc:"the person was removed here, and cannot log in"`
+	Problem     string    `json:"problem,omitempty"`
+}
+
+// Groups lists the groups that have roles, and then those that people came with.
+func (c *Client) Groups(ctx context.Context) (l List[Group], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/groups"), nil, nil, &l)
+}
+
+// SetGroup gives roles to the members of a group.
+func (c *Client) SetGroup(ctx context.Context, change GroupChange) (out Group, err error) {
+	return out, c.call(ctx, http.MethodPut, apiPath("/groups"), nil, change, &out)
+}
+
+// RemoveGroup takes all roles from a group.
+func (c *Client) RemoveGroup(ctx context.Context, name string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("/groups"), url.Values{"name": {name}}, nil, nil)
+}
+
+// Identities lists the accounts of the provider that have logged in.
+func (c *Client) Identities(ctx context.Context) (l List[Identity], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/identities"), nil, nil, &l)
+}
+
+// UnblockIdentity lets a person who was removed log in by single sign-on again.
+func (c *Client) UnblockIdentity(ctx context.Context, person string) error {
+	return c.call(ctx, http.MethodPost, apiPath("/identities/%s/unblock", person), nil, nil, nil)
+}

@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// maxNamesInCell limits the people or groups in a cell of a table.
+const maxNamesInCell = 3
+
+func (p *program) groupCommand() *cobra.Command {
+	return p.newGroupCommand("group", "Roles for the groups of single sign-on", `A person who logs in by single sign-on has the roles of all their groups, and those that an administrator gave them.`,
+		p.groupSet(), p.groupList(), p.groupRemove())
+}
+
+func (p *program) groupSet() *cobra.Command {
+	var change client.GroupChange
+	cmd := &cobra.Command{
+		Use: "set NAME --role ROLE", Short: "Give a role to the members of a group",
+		Long: `Give a role to the members of a group, instead of the roles that the group has. It counts at once. Write the name exactly
+as the provider sends it. You cannot give more than you have.`,
+		Example: `  talos-manager group set developers --role reader
+  talos-manager group set developers --role operator --cluster staging --add
+  talos-manager group set /platform --role administrator --secrets`,
+		Args: expectArgs("NAME"), ValidArgsFunction: p.completeArgs(groupNames, false),
+	}
+	roles := p.addRoleFlags(cmd, "")
+	cmd.Flags().BoolVar(&change.Add, "add", false, "keep the roles that the group has")
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		change.Name = args[0]
+		if change.Roles, err = roles.bindings(); err != nil {
+			return err
+		}
+		if change.Roles == nil {
+			return &usageError{text: "group set: which role?", hint: "write --role reader, --role operator or --role administrator"}
+		}
+		g, err := c.SetGroup(ctx, change)
+		if err != nil {
+			return err
+		}
+		return p.showGroups([]client.Group{g}, g)
+	})
+	return cmd
+}
+
+// showGroups prints groups as a table, or v as JSON or YAML.
+func (p *program) showGroups(groups []client.Group, v any) error {
+	p.noteIfEmpty(len(groups), "groups", "talos-manager group set NAME --role reader")
+	return p.show(v, func(t *table) {
+		for i, g := range groups {
+			if i == 0 {
+				t.row("NAME", "ROLES", "PEOPLE")
+			}
+			t.row(g.Name, access.DescribeBindings(g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
+		}
+	})
+}
+
+func (p *program) groupList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the groups that have roles, or that people came with", Example: "  talos-manager group list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			l, err := c.Groups(ctx)
+			if err != nil {
+				return err
+			}
+			return p.showGroups(l.Items, l)
+		}),
+	}
+}
+
+func (p *program) groupRemove() *cobra.Command {
+	return &cobra.Command{
+		Use: "remove NAME", Aliases: []string{"rm", "delete"}, Short: "Take all roles from a group", Example: "  talos-manager group remove developers",
+		Args: expectArgs("NAME"), ValidArgsFunction: p.completeArgs(groupNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := c.RemoveGroup(ctx, args[0]); err != nil {
+				return err
+			}
+			p.notef("group %s gives no role now", args[0])
+			return nil
+		}),
+	}
+}
+
+func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
+	l, err := c.Groups(ctx)
+	return mapSlice(l.Items, func(g client.Group) string { return g.Name }), err
+}
+
+func (p *program) identityCommand() *cobra.Command {
+	return p.newGroupCommand("identity", "Accounts that have logged in by single sign-on", `The first login of an account adds a person. If you remove that person, the account stays blocked.`,
+		p.identityList(), p.identityUnblock())
+}
+
+func (p *program) identityList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts, with the groups and claims that came", Args: expectArgs(),
+		Example: "  talos-manager identity list\n  talos-manager identity list -o yaml",
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			l, err := c.Identities(ctx)
+			if err != nil {
+				return err
+			}
+			if len(l.Items) == 0 {
+				p.notef("nobody has logged in by single sign-on")
+			}
+			return p.show(l, func(t *table) {
+				for n, i := range l.Items {
+					if n == 0 {
+						t.row("PERSON", "GROUPS", "PROBLEM")
+					}
+					t.row(i.Person, fleet.JoinTruncated(i.Groups, maxNamesInCell), identityProblem(i))
+				}
+			})
+		}),
+	}
+}
+
+func identityProblem(i client.Identity) string {
+	switch {
+	case i.Blocked:
+		return "blocked"
+	case i.Problem != "" && len(i.Groups) == 0 && !i.ConfirmedAt.IsZero():
+		return i.Problem + "; claims: " + strings.Join(i.Claims, ", ")
+	}
+	return i.Problem
+}
+
+func (p *program) identityUnblock() *cobra.Command {
+	return &cobra.Command{
+		Use: "unblock PERSON", Short: "Let a removed person log in again", Example: "  talos-manager identity unblock anna", Args: expectArgs("PERSON"),
+		Long:              `Let a removed person log in again. They come back with the roles of their groups, and without those given by hand.`,
+		ValidArgsFunction: p.completeArgs(blockedNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := c.UnblockIdentity(ctx, args[0]); err != nil {
+				return err
+			}
+			p.notef("%s may log in again", args[0])
+			return nil
+		}),
+	}
+}
+
+func blockedNames(ctx context.Context, c *client.Client) (names []string, err error) {
+	l, err := c.Identities(ctx)
+	for _, i := range l.Items {
+		if i.Blocked {
+			names = append(names, i.Person)
+		}
+	}
+	return names, err
+}
