@@ -39,7 +39,7 @@ func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 
 func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
 	d.PasswordFile = s.Access.PasswordFile
-	d.SignOn = s.signOnLink(d.Next)
+	d.SignOn = s.signOnLink(r, d.Next)
 	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
 	return page.WriteHTML(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
 }

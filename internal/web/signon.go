@@ -12,11 +12,18 @@ import (
 
 // signOnLink returns the login page's link to single sign-on, which is zero if there is none. It cannot be a form: the
 // Content-Security-Policy stops a form that redirects to another site.
-func (s *site) signOnLink(next string) page.Option {
+func (s *site) signOnLink(r *http.Request, next string) page.Option {
 	if s.Access.SignOn == nil {
 		return page.Option{}
 	}
-	return page.Option{Name: "Log in with " + s.Access.SignOn.Host(), Value: s.Access.SignOnURL(access.SignOnPath) + "?" + url.Values{"next": {next}}.Encode()}
+	here, address := "http://"+r.Host, s.Access.SignOnURL(access.SignOnPath)
+	if access.IsHTTPS(r) {
+		here = "https://" + r.Host
+	}
+	if address == here+access.SignOnPath {
+		address = access.SignOnPath
+	}
+	return page.Option{Name: "Log in with " + s.Access.SignOn.Host(), Value: address + "?" + url.Values{"next": {next}}.Encode()}
 }
 
 // beginSignOn sends the browser to the provider.

@@ -80,6 +80,11 @@ func TestSingleSignOnFromTheFirstLoginToTheRemoval(t *testing.T) {
 	down := anna.get(t, access.SignOnPath, http.StatusServiceUnavailable)
 	down.assertText(t, "does not answer as an OpenID provider", "Password")
 	provider.Away.Store(false)
+	byOtherName := httptest.NewRecorder()
+	admin.app.Handler.ServeHTTP(byOtherName, httptest.NewRequest(http.MethodGet, "http://other-name.example/login", nil))
+	if !strings.Contains(byOtherName.Body.String(), `href="`+admin.server.URL+access.SignOnPath) {
+		t.Error("a login that begins under another name would lose its cookie")
+	}
 
 	anna.signOn(t, provider, "anna", "/servers", http.StatusForbidden).assertText(t, "anna has no role", "somebody who has it: admin")
 	p := admin.get(t, "/single-sign-on", http.StatusOK)
@@ -144,6 +149,7 @@ func TestSingleSignOnWorksInABrowser(t *testing.T) {
 	must(t, err)
 
 	b := webtest.Open(t, l.server.URL, webtest.Options{})
+	defer b.IgnoreErrors("a request to " + provider.Issuer)
 	logIn := func(name string) {
 		b.ClickText("Log in with 127.0.0.1")
 		b.WaitForText("Username:")
@@ -154,10 +160,9 @@ func TestSingleSignOnWorksInABrowser(t *testing.T) {
 	b.Navigate("/single-sign-on")
 	logIn("mallory")
 	b.WaitForText("which Kubernetes reserves")
-	b.CheckAccessibility()
 	logIn("anna")
 	b.WaitForText("Who has logged in", "Confirmed")
-	b.IgnoreErrors("a request to " + provider.Issuer)
+	b.CheckAccessibility()
 }
 
 func (l *lab) seedSignOnPage(t testing.TB) []string {
