@@ -17,8 +17,7 @@ type Group struct {
 // GroupChange is the request for SetGroup.
 type GroupChange struct {
 	Name  string        `json:"name" doc:"exactly as the provider sends it"`
-	Roles []RoleBinding `json:"roles"`
-	Add   bool          `json:"add,omitempty" doc:"keep the roles that the group has"`
+	Roles []RoleBinding `json:"roles" doc:"each replaces the group's role in its cluster, or its role everywhere. Other roles stay"`
 }
 
 // Identity is a person's account at the provider of single sign-on.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -61,9 +62,10 @@ func (a *Access) SetGroup(ctx context.Context, change client.GroupChange) (clien
 	if err != nil {
 		return client.Group{}, err
 	}
-	if change.Add {
-		roles = append(slices.Clone(old), slices.DeleteFunc(roles, func(b rights.Binding) bool { return slices.Contains(old, b) })...)
+	isReplaced := func(b rights.Binding) bool {
+		return slices.ContainsFunc(roles, func(r rights.Binding) bool { return r.ClusterID == b.ClusterID })
 	}
+	roles = append(slices.DeleteFunc(slices.Clone(old), isReplaced), roles...)
 	if err := a.replaceGroup(ctx, "group.set", store.Group{Name: change.Name, Roles: roles}, old); err != nil {
 		return client.Group{}, err
 	}
@@ -105,7 +107,7 @@ func (a *Access) replaceGroup(ctx context.Context, verb string, g store.Group, o
 		return err
 	}
 	text := fmt.Sprintf("group %s now gives %s; before: %s", g.Name, g.Roles.Describe(clusters), old.Describe(clusters))
-	return a.store.Audit(ctx, Actor(ctx), verb, "group", g.Name, text)
+	return a.store.Audit(ctx, cmp.Or(Actor(ctx), "talos-manager"), verb, "group", g.Name, text)
 }
 
 // Identities lists the accounts of the provider that have logged in.

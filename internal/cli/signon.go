@@ -23,15 +23,14 @@ func (p *program) groupSet() *cobra.Command {
 	var change client.GroupChange
 	cmd := &cobra.Command{
 		Use: "set NAME --role ROLE", Short: "Give a role to the members of a group",
-		Long: `Give a role to the members of a group, instead of the roles that the group has. It counts at once. Write the name exactly
-as the provider sends it. You cannot give more than you have.`,
+		Long: `Give a role to the members of a group. It replaces the group's role in those clusters, or its role everywhere; other roles
+stay. It counts at once. Write the name exactly as the provider sends it. You cannot give more than you have.`,
 		Example: `  talos-manager group set developers --role reader
-  talos-manager group set developers --role operator --cluster staging --add
+  talos-manager group set developers --role operator --cluster staging
   talos-manager group set /platform --role administrator --secrets`,
 		Args: expectArgs("NAME"), ValidArgsFunction: p.completeArgs(groupNames, false),
 	}
 	roles := p.addRoleFlags(cmd, "")
-	cmd.Flags().BoolVar(&change.Add, "add", false, "keep the roles that the group has")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		change.Name = args[0]
 		if change.Roles, err = roles.bindings(); err != nil {

@@ -74,6 +74,8 @@ var tableScopes = map[string]string{
 
 	// These are about the manager itself. The rules of their routes decide who sees them.
 	"counters":       allRows,
+	"identities":     allRows,
+	"role_groups":    allRows,
 	"settings":       allRows,
 	"ssh_keys":       allRows,
 	"own_secrets":    allRows,

@@ -85,7 +85,7 @@ func identityStatus(i client.Identity) page.Status {
 }
 
 func (s *Site) SetGroup(w http.ResponseWriter, r *http.Request) error {
-	change := client.GroupChange{Name: r.PostFormValue("name"), Add: r.PostFormValue("add") == "true"}
+	change := client.GroupChange{Name: r.PostFormValue("name")}
 	var group client.Group
 	var err error
 	if change.Roles, err = page.ReadRoles(r.PostForm); err == nil {
