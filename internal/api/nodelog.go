@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -16,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/logs"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 func (a *api) logRoutes(h huma.API) {
@@ -47,12 +49,15 @@ func (a *api) newLogQuery(ctx context.Context, in *client.NodeLogFilter) (q logs
 		Filter: logs.Filter{Services: in.Services, Since: in.Since, Until: in.Until, Text: in.Text, Regexp: in.Regexp, Level: in.Level},
 		Limit:  cmp.Or(in.Limit, 200), After: in.After, Before: in.Before, PreferOldest: in.Oldest,
 	}
+	if q.Visible, err = a.store.VisibleServers(ctx); err != nil {
+		return q, err
+	}
 	for _, ref := range in.Nodes {
 		id, err := a.serverID(ctx, ref)
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return q, err
 		}
-		if err != nil && !a.Logs.Store.HasNode(ref) {
+		if err != nil && (q.Visible != nil || !a.Logs.Store.HasNode(ref)) {
 			return q, err
 		}
 		q.Nodes = append(q.Nodes, cmp.Or(id, ref))
@@ -91,14 +96,15 @@ func nodeRef(key string, names map[string]string) client.Ref {
 }
 
 func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLogStatus], error) {
-	if _, err := a.newLogQuery(ctx, &client.NodeLogFilter{}); err != nil {
+	q, err := a.newLogQuery(ctx, &client.NodeLogFilter{})
+	if err != nil {
 		return nil, err
 	}
 	names, err := a.store.AllServerNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := a.Logs.Status()
+	s := a.Logs.Status().For(q.Visible)
 	out := client.NodeLogStatus{
 		Connections: s.Connections, Received: s.Received, Kept: s.Stored, Lost: s.Lost, LostWhy: s.LostReason, Refused: s.Rejected, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
 		Nodes: toList(s.Nodes, func(n logs.NodeUsage) client.NodeLogs {
@@ -131,7 +137,7 @@ func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.S
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
-		s := &lineFollower{stream: stream{w: w, control: http.NewResponseController(w)}, convert: convert}
+		s := &lineFollower{stream: stream{store: a.store, w: w, control: http.NewResponseController(w)}, convert: convert}
 		if err := s.run(c.Context(), a.Logs.Store, q); err != nil && c.Context().Err() == nil {
 			a.Log.Debug("stream of logs", "error", err)
 		}
@@ -144,8 +150,8 @@ type lineFollower struct {
 	convert func(logs.Line) client.NodeLine
 }
 
-func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query) error {
-	found, f, err := store.Follow(ctx, q)
+func (s *lineFollower) run(ctx context.Context, from *logs.Store, q logs.Query) error {
+	found, f, err := from.Follow(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -158,9 +164,6 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 		return err
 	}
 	for {
-		if err := access.Reauthenticate(ctx); err != nil {
-			return err
-		}
 		waitCtx, cancel := context.WithTimeout(ctx, heartbeatInterval)
 		lines, missed, err := f.Next(waitCtx)
 		cancel()
@@ -170,10 +173,27 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 		if err != nil {
 			lines, missed = nil, 0
 		}
+		if err := s.checkStillAllowed(ctx, q.Visible); err != nil {
+			return err
+		}
 		if err := s.writeLines(lines, missed); err != nil {
 			return err
 		}
 	}
+}
+
+// checkStillAllowed returns an error if the caller's rights have changed, or if a server has entered or left the caller's clusters.
+// The client then connects again.
+func (s *lineFollower) checkStillAllowed(ctx context.Context, visible logs.Visible) error {
+	if err := access.Reauthenticate(ctx); err != nil || visible == nil {
+		return err
+	}
+	ids, err := s.store.ServerIDs(ctx, store.ServerFilter{IncludeMissing: true})
+	isNew := func(id string) bool { _, ok := visible[id]; return !ok }
+	if err == nil && (len(ids) != len(visible) || slices.ContainsFunc(ids, isNew)) {
+		return fleet.Errorf(fleet.Conflict, "the servers of the clusters have changed")
+	}
+	return err
 }
 
 // writeLines sends the lines, or a heartbeat if there are none.

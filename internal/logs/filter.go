@@ -20,6 +20,7 @@ type Filter struct {
 	Text     string    // substring of the text or fields; case-sensitive only if it has capitals
 	Regexp   string    // RE2 expression; an alternative to Text
 	Level    string    // minimum level: debug, info, warn or error
+	Visible  Visible
 }
 
 // Levels are the values of Filter.Level, in ascending severity.
@@ -30,6 +31,7 @@ var errorLevels = []string{"error", "dpanic", "panic", "fatal"}
 
 // matcher is a compiled Filter. It is not safe for concurrent use.
 type matcher struct {
+	visible         Visible
 	nodes, services []string
 	since, until    []byte // in timeLayout
 	from, to        int64  // since and until in Unix ns; to is MaxInt64 without an end
@@ -46,7 +48,7 @@ func (f *Filter) Validate() error {
 }
 
 func (f *Filter) compile() (*matcher, error) {
-	m := &matcher{nodes: f.Nodes, services: f.Services, to: 1<<63 - 1}
+	m := &matcher{visible: f.Visible, nodes: f.Nodes, services: f.Services, to: 1<<63 - 1}
 	if !f.Since.IsZero() {
 		m.since, m.from = f.Since.UTC().AppendFormat(nil, timeLayout), f.Since.UnixNano()
 	}
@@ -105,6 +107,9 @@ func requiredLiteral(re *syntax.Regexp) (longest string) {
 }
 
 func (m *matcher) matchesNode(key string) bool {
+	if !m.visible.hasNode(key) {
+		return false
+	}
 	if len(m.nodes) == 0 {
 		return true
 	}

@@ -338,9 +338,12 @@ func (s *searcher) searchText(key string, text []byte) {
 }
 
 func (s *searcher) searchBlock(key string, text []byte) {
-	cutoffID := s.top.cutoff()
+	cutoffID, firstTime := s.top.cutoff(), s.m.visible.firstTime(key)
 	s.hits = s.hits[:0]
 	s.m.forEachMatch(text, func(r record) bool {
+		if string(r.at) < firstTime {
+			return true
+		}
 		if cutoffID != "" {
 			if c := strings.Compare(string(r.at), cutoffID[:len(timeLayout)]); c != 0 && c > 0 == s.top.preferOldest {
 				return true

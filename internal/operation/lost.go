@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -85,6 +86,7 @@ type LostServer struct {
 
 // LostServers lists a cluster's lost servers, and probes the harmful ones to see whether they are running.
 func (r *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
+	ctx = rights.Unscoped(ctx) // they have left the cluster, but can still harm it
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -48,7 +49,7 @@ func (r *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.
 	}
 
 	// A new mainboard changes the UUID. The name alone is not enough, because a successor may have taken it over.
-	owners, err := r.Store.ServersByUUID(ctx, identity.UUID)
+	owners, err := r.Store.ServersByUUID(rights.Unscoped(ctx), identity.UUID)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ func (r *Renderer) RedactFunc(ctx context.Context) (func(text []byte) []byte, er
 		return nil, err
 	}
 	secrets := snap.newSecretSet()
-	for _, c := range snap.Clusters {
+	for _, c := range snap.whole.Clusters {
 		secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
 	for _, c := range snap.allContents() {

@@ -96,7 +96,7 @@ func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef,
 // newClusterRedactor returns a redactor for the secrets bundles of all clusters.
 func (snap *snapshot) newClusterRedactor() *diff.Redactor {
 	secrets := snap.newSecretSet()
-	for _, c := range snap.Clusters {
+	for _, c := range snap.whole.Clusters {
 		secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
 	return secrets.Redactor()

@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/redact"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -130,9 +131,8 @@ func (snap *snapshot) render(ctx context.Context, r *Renderer, in machineconfig.
 	return r.render(ctx, in)
 }
 
-// currentSnapshot returns the current records, and their version for store.Edit. Servers read afterwards are at that version or
-// a later one.
-func (r *Renderer) currentSnapshot(ctx context.Context) (*snapshot, store.Version, error) {
+// wholeSnapshot is currentSnapshot for a context that sees the whole fleet.
+func (r *Renderer) wholeSnapshot(ctx context.Context) (*snapshot, store.Version, error) {
 	version, err := r.Store.Version(ctx)
 	if err != nil {
 		return nil, version, err
@@ -156,7 +156,11 @@ func (r *Renderer) currentSnapshot(ctx context.Context) (*snapshot, store.Versio
 
 // snapshot holds the records at one moment, plus the unsaved changes of a trial.
 type snapshot struct {
-	*store.Records
+	*store.Records // only those of the request's scope
+
+	whole *store.Records // all of them, for redactors: a text may contain any secret
+	parts *rights.PerScope[partCache]
+
 	factory         *imagefactory.Client
 	schematicIDs    map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
 	secretVariables *redact.SecretVariables
@@ -185,7 +189,7 @@ type factorySchematic struct {
 }
 
 func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
-	snap := &snapshot{Records: all, factory: r.Factory, schematicIDs: map[string]factorySchematic{}}
+	snap := &snapshot{Records: all, whole: all, parts: &rights.PerScope[partCache]{}, factory: r.Factory, schematicIDs: map[string]factorySchematic{}}
 	snap.schematicIDs[""] = snap.resolveSchematic("")
 	for id, s := range all.Schematics {
 		snap.schematicIDs[id] = snap.resolveSchematic(s.YAML)
@@ -219,10 +223,10 @@ func (snap *snapshot) contents(scope fleet.Scope, owner string) fleet.Contents {
 	return snap.Layer(scope, owner).Contents
 }
 
-// allContents returns the contents of all layers and drafts, including staged changes.
+// allContents returns the contents of all layers and drafts of the whole fleet, including staged changes.
 func (snap *snapshot) allContents() (all []fleet.Contents) {
-	for _, l := range snap.Layers("") {
-		if draft, ok := snap.ContentsOf(l.Draft); ok {
+	for _, l := range snap.whole.Layers("") {
+		if draft, ok := snap.whole.ContentsOf(l.Draft); ok {
 			all = append(all, draft)
 		}
 		if _, changes := snap.stagedLayers[layerKey{l.Scope, l.OwnerID}]; !changes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 const (
@@ -139,6 +140,7 @@ func (r *Reconciler) Checkup(ctx context.Context, c fleet.Cluster) (operation.Cl
 	if c.BootstrappedAt.IsZero() {
 		return r.Operations.InspectCluster(ctx, c.ID)
 	}
+	ctx = rights.Unscoped(ctx) // the check is shared and recorded, so it must not depend on who asks
 	report, err := r.checkWithPower(ctx, c)
 	if err != nil {
 		return report, err

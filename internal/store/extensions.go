@@ -92,15 +92,16 @@ func (s *Store) RenewExtension(ctx context.Context, digest string) (fleet.Extens
 	return s.Extension(ctx, digest)
 }
 
-// Extension returns the extension with this ID or digest, or the newest upload with this name.
+// Extension returns the extension with this ID or digest, or the newest upload with this name. An ID or digest works
+// in any scope: it comes from the files, and a new upload belongs to no cluster yet.
 func (s *Store) Extension(ctx context.Context, ref string) (fleet.Extension, error) {
 	r, err := s.readExtensionRow(ctx, ref)
 	return r.Extension, err
 }
 
 func (s *Store) readExtensionRow(ctx context.Context, ref string) (extensionRow, error) {
-	all, err := selectAll(ctx, s.reader, extensionRowColumns, fmt.Sprintf(`extensions
-		WHERE digest IS NOT NULL AND $1 IN (digest, name, name || '.' || SUBSTR(digest, 1, %d))
+	all, err := selectAll(ctx, s.reader, extensionRowColumns, fmt.Sprintf(`"extensions"
+		WHERE digest IS NOT NULL AND ($1 IN (digest, name || '.' || SUBSTR(digest, 1, %d)) OR name = $1 AND id IN (SELECT id FROM extensions))
 		ORDER BY CASE WHEN name = $1 THEN 1 ELSE 0 END, uploaded_at DESC, id DESC LIMIT 1`, fleet.ShortDigestLength), sanitize(ref))
 	if err != nil {
 		return extensionRow{}, s.wrapError("read extension "+ref, err)

@@ -19,7 +19,7 @@ func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions,
 	passed, passedErr := queryAll(ctx, s.reader, scanDrill, `SELECT id, cluster_id, what, at FROM drills WHERE id IN (
 		SELECT (SELECT d.id FROM drills d WHERE d.cluster_id = c.id AND d.what LIKE '%"result":"passed"%' ORDER BY d.at DESC LIMIT 1) FROM clusters c)`)
 	dismissals, dismissalsErr := queryAll(ctx, s.reader, scanDismissal, `SELECT COALESCE(cluster_id, ''), precaution FROM dismissed_precautions`)
-	channels, channelsErr := queryAll(ctx, s.reader, scanText, `SELECT id FROM notifiers LIMIT 1`)
+	channels, channelsErr := queryAll(ctx, s.reader, scanText, `SELECT id FROM "notifiers" LIMIT 1`)
 	if err := errors.Join(planesErr, plansErr, backupsErr, passedErr, dismissalsErr, channelsErr); err != nil {
 		return nil, s.wrapError("read the precautions of clusters", err)
 	}

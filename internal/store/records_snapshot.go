@@ -5,7 +5,6 @@ import (
 	"maps"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // Records is a consistent snapshot of all inputs of machine configs except the servers. It is shared: do not modify it.
@@ -93,7 +92,6 @@ func findByRef[T any](all map[string]T, ref, kind string, name func(T) string) (
 
 // Records reads a new snapshot. previous may be an earlier result; its contents are reused, so that only changed revisions are unsealed.
 func (s *Store) Records(ctx context.Context, previous *Records) (*Records, error) {
-	ctx = rights.Unscoped(ctx)
 	r := &Records{contents: map[string]fleet.Contents{}}
 	if previous != nil {
 		r.contents = previous.contents

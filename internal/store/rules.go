@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // offPattern is the stored pattern of a rule that is off; see migration 0051. It matches no server in any release, because no
@@ -110,9 +111,9 @@ func (s *Store) Rule(ctx context.Context, ref string) (fleet.Rule, error) {
 
 // Rules lists the rules that apply to a cluster, its own and the global ones, oldest first. An empty clusterID lists all rules.
 func (s *Store) Rules(ctx context.Context, clusterID string) ([]fleet.Rule, error) {
-	stored, err := selectRules(ctx, s.reader)
+	stored, err := selectRules(rights.Unscoped(ctx), s.reader)
 	all := slices.DeleteFunc(fleet.NameRules(stored), func(r fleet.Rule) bool {
-		return clusterID != "" && r.ClusterID != "" && r.ClusterID != clusterID
+		return r.ClusterID != "" && (clusterID != "" && r.ClusterID != clusterID || !rights.ScopeOf(ctx).Contains(r.ClusterID))
 	})
 	return all, s.wrapError("list rules", err)
 }

@@ -178,6 +178,9 @@ func TestTheHistoryOfAServerStaysWithItsCluster(t *testing.T) {
 			events := must(s.Events(ctx, store.EventFilter{TargetID: moved.ID}))(t)
 			ops := must(s.Operations(ctx, store.OperationFilter{ServerID: moved.ID}))(t)
 			latest := must(s.LatestOperations(ctx, moved.ID))(t)
+			if since, visible := must(s.VisibleServers(ctx))(t)[moved.ID]; visible != (c.latest == 1) || visible && since.IsZero() {
+				t.Errorf("%s sees it: %t, since %s", c.scope.name, visible, since)
+			}
 			if len(events) != c.events || len(ops) != 1 || ops[0].ID != c.operation || len(latest) != c.latest {
 				t.Errorf("%s sees the events %v, the operations %v, and as the latest %v", c.scope.name, events, ops, latest)
 			}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
@@ -20,4 +21,24 @@ func (s *Store) clustersUsing(ctx context.Context, column, id string) ([]string,
 	ids, err := queryAll(rights.Unscoped(ctx), s.reader, scanText, `
 		SELECT id FROM clusters WHERE `+column+` = $1 UNION SELECT cluster_id FROM servers WHERE `+column+` = $1 AND cluster_id IS NOT NULL`, id)
 	return ids, s.wrapError("look which clusters use "+id, err)
+}
+
+// VisibleServers returns the IDs of the servers in a limited scope, each with the time from which it has been in its cluster. That
+// time is zero if no event says so. The result is nil for the whole fleet.
+func (s *Store) VisibleServers(ctx context.Context) (map[string]time.Time, error) {
+	if !rights.ScopeOf(ctx).Limited {
+		return nil, nil
+	}
+	type joined struct {
+		id string
+		at time.Time
+	}
+	all, err := queryAll(ctx, s.reader, func(r row) (j joined, err error) { return j, r.Scan(&j.id, timeAdapter{&j.at}) }, `
+		SELECT id, COALESCE((SELECT MAX(at) FROM "events" other WHERE other.target_id = servers.id AND other.cluster_id <> servers.cluster_id), 0)
+		FROM servers`)
+	since := make(map[string]time.Time, len(all))
+	for _, j := range all {
+		since[j.id] = j.at
+	}
+	return since, s.wrapError("list the visible servers", err)
 }

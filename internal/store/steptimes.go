@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // StepTime is when a step of an operation started and finished.
@@ -29,9 +30,9 @@ func stepTimeColumns(v *StepTime) columns {
 	}
 }
 
-// StepTimes returns the steps of the last limit successful operations of a kind.
+// StepTimes returns the steps of the last limit successful operations of a kind, in all clusters.
 func (s *Store) StepTimes(ctx context.Context, kind string, limit int) ([]StepTime, error) {
-	all, err := selectAll(ctx, s.reader, stepTimeColumns, `operation_steps step
+	all, err := selectAll(rights.Unscoped(ctx), s.reader, stepTimeColumns, `operation_steps step
 		JOIN operations op ON op.id = step.operation_id
 		LEFT JOIN servers server ON server.id = op.server_id
 		LEFT JOIN clusters cluster ON cluster.id = op.cluster_id

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -63,17 +64,24 @@ func (o *Operations) checkUUID(ctx context.Context, s fleet.Server) error {
 }
 
 func (o *Operations) checkUUIDUnique(ctx context.Context, s fleet.Server) error {
-	same, err := o.Store.ServersByUUID(ctx, s.NodeUUID())
+	same, err := o.Store.ServersByUUID(rights.Unscoped(ctx), s.NodeUUID())
 	if err != nil {
 		return err
 	}
 	for _, other := range same {
-		if other.ID != s.ID && other.MissingAt.IsZero() {
-			return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, other.Name, s.NodeUUID()).
-				WithCause(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
-				WithHint("if %s has a new mainboard: %s reads its UUID again. Else ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
-					other.Name, fleet.Command("server rescue", other.Ref()), s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
+		if other.ID == s.ID || !other.MissingAt.IsZero() {
+			continue
 		}
+		if !rights.ScopeOf(ctx).Contains(other.Assignment.ClusterID) {
+			return fleet.Errorf(fleet.Refused, "server %s and a server outside your clusters have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, s.NodeUUID()).
+				WithCause(fleet.Cause{Code: fleet.CodeUUID}).
+				WithHint("ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
+					s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
+		}
+		return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, other.Name, s.NodeUUID()).
+			WithCause(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
+			WithHint("if %s has a new mainboard: %s reads its UUID again. Else ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
+				other.Name, fleet.Command("server rescue", other.Ref()), s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
 	}
 	return nil
 }

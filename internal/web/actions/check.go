@@ -55,6 +55,7 @@ func (s *Site) lintPatches(r *http.Request, req request) (records.PatchLint, tim
 // get returns the results of run, and when the page's stream should reload. Only a stream starts run, so that the page itself
 // never waits for it. A browser without JavaScript asks for the results with a button.
 func (c *checkCache[T]) get(r *http.Request, key string, run func(context.Context) T) (results T, refresh time.Duration) {
+	key += page.ViewerKey(r.Context()) // a dry run also checks rights
 	switch {
 	case page.IsStream(r):
 		return c.poll(r.Context(), key, run)

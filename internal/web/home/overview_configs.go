@@ -40,33 +40,34 @@ func (s *Site) loadConfigCauses(r *http.Request, assigned int) (causes []conditi
 		return nil, false, err
 	}
 
-	switch _, current = s.configs.result(version); {
+	check := s.configs.Of(ctx)
+	switch _, current = check.result(version); {
 	case current:
 	case assigned <= maxInlineConfigChecks || r.URL.Query().Get("configs") == "try":
-		err = s.checkConfigs(ctx, version)
-	case page.IsStream(r) && s.configs.claimBackgroundCheck():
+		err = s.checkConfigs(ctx, check, version)
+	case page.IsStream(r) && check.claimBackgroundCheck():
 		go func() { // ends with the stream
-			if err := s.checkConfigs(ctx, version); err != nil && ctx.Err() == nil {
+			if err := s.checkConfigs(ctx, check, version); err != nil && ctx.Err() == nil {
 				s.Log.Error("check the machine configs", "error", err)
 			}
 		}()
 	}
 
-	broken, current := s.configs.result(version)
+	broken, current := check.result(version)
 	for _, g := range broken {
 		causes = append(causes, configCause(g))
 	}
 	return causes, current, err
 }
 
-func (s *Site) checkConfigs(ctx context.Context, version store.Version) error {
+func (s *Site) checkConfigs(ctx context.Context, check *configCheck, version store.Version) error {
 	broken, err := s.Manager.BrokenConfigs(ctx)
 	if err != nil {
 		return err
 	}
-	s.configs.mu.Lock()
-	defer s.configs.mu.Unlock()
-	s.configs.version, s.configs.broken = &version, broken
+	check.mu.Lock()
+	defer check.mu.Unlock()
+	check.version, check.broken = &version, broken
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
@@ -18,7 +19,7 @@ const serverScanMaxAge = time.Minute
 type Site struct {
 	*records.Site
 	ops     *progress.Site
-	configs configCheck
+	configs rights.PerScope[configCheck]
 
 	obstacles  page.Cache[condition.Cause]
 	nodeGroups page.Cache[store.NodeGroup]

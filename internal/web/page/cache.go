@@ -7,11 +7,16 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Cache holds a list that is costly to read, for all viewers, until any record changes. The zero value is empty.
+// Cache holds a list that is costly to read, for all viewers with the same scope, until any record changes. The zero value is empty.
 type Cache[T any] struct {
+	entries rights.PerScope[cacheEntry[T]]
+}
+
+type cacheEntry[T any] struct {
 	mu          sync.Mutex
 	list        []T
 	loadedAt    time.Time
@@ -21,23 +26,24 @@ type Cache[T any] struct {
 // Get returns a copy of the list. It calls load first if a record has changed, or if the list is older than maxAge.
 func (c *Cache[T]) Get(ctx context.Context, s *store.Store, maxAge time.Duration, load func(context.Context) ([]T, error)) ([]T, error) {
 	wanted := s.ChangeCount() // read before waiting for the lock: any load that starts later is new enough
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.changeCount < wanted || time.Since(c.loadedAt) >= maxAge {
+	e := c.entries.Of(ctx)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.changeCount < wanted || time.Since(e.loadedAt) >= maxAge {
 		startedAt, changeCount := time.Now(), s.ChangeCount()
 		list, err := load(ctx)
 		if err != nil {
 			return nil, err
 		}
-		c.list, c.loadedAt, c.changeCount = list, startedAt, changeCount
+		e.list, e.loadedAt, e.changeCount = list, startedAt, changeCount
 	}
-	return slices.Clone(c.list), nil
+	return slices.Clone(e.list), nil
 }
 
 // CauseRefreshInterval limits the age of causes while no record changes. Time alone can make one, e.g. when planned work is late.
 const CauseRefreshInterval = 5 * time.Second
 
-// FleetCauses returns the causes of the whole fleet, the worst first. They are cached, because the top bar of every page needs them.
+// FleetCauses returns the causes of all clusters in the scope, the worst first. They are cached, because the top bar of every page needs them.
 func (s *Site) FleetCauses(ctx context.Context) ([]condition.Cause, error) {
 	return s.causes.Get(ctx, s.Store, CauseRefreshInterval, s.LoadFleetCauses)
 }

@@ -95,13 +95,13 @@ func (ws *watchRegistry) removeLocked(w *watch) {
 	}
 }
 
-// watchKey is equal for requests that see the same page. It includes the actor, because a page offers each viewer its own
+// watchKey is equal for requests that see the same page. It includes the viewer, because a page shows each its own records and
 // actions, and the preference cookies. It omits the session and the stream's position.
 func watchKey(r *http.Request) string {
 	q := r.URL.Query()
 	q.Del("seen")
 	q.Del("after")
-	words := []string{access.Actor(r.Context()), r.URL.Path, q.Encode()}
+	words := []string{ViewerKey(r.Context()), r.URL.Path, q.Encode()}
 	for _, c := range r.Cookies() {
 		if !access.IsLoginCookie(c.Name) && c.Name != flashCookie && c.Name != themeCookie {
 			words = append(words, c.Name+"="+c.Value)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -104,7 +105,7 @@ func (s *Site) estimateTimeLeft(ctx context.Context, all []fleet.Operation) (str
 	defer s.ends.mu.Unlock()
 	now := time.Now()
 	if now.Sub(s.ends.at) > forecastTTL {
-		ends, err := s.Operations.ForecastInstallEnds(ctx)
+		ends, err := s.Operations.ForecastInstallEnds(rights.Unscoped(ctx)) // all viewers share it
 		if err != nil {
 			return "", err
 		}

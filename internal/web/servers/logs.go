@@ -194,7 +194,11 @@ func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err 
 	if err != nil {
 		return d, err
 	}
-	d.Status = s.Logs.Status()
+	visible, err := s.Store.VisibleServers(ctx)
+	if err != nil {
+		return d, err
+	}
+	d.Status = s.Logs.Status().For(visible)
 	d.Warnings = logsWarnings(d.Status)
 	d.Nodes = []page.Option{{Value: "", Name: "All nodes"}}
 	for _, n := range d.Status.Nodes {
@@ -225,6 +229,9 @@ type logSearchResult struct {
 func (s *Site) searchLogs(ctx context.Context, f logsFilter, names map[string]string) (out logSearchResult, err error) {
 	q, err := f.toSearchQuery()
 	if err != nil {
+		return out, err
+	}
+	if q.Visible, err = s.Store.VisibleServers(ctx); err != nil {
 		return out, err
 	}
 	out.SearchResult, err = s.Logs.Store.Search(ctx, q)
