@@ -6,6 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // SetPolicy sets a cluster's automatic upgrade policy. It resets the policy's progress, including any failure that had stopped it.
@@ -14,13 +15,23 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 	if err != nil {
 		return p, err
 	}
+	current, err := m.Store.Policy(ctx, c.ID)
+	if err != nil {
+		return p, err
+	}
+	// The caller was not shown a canary cluster outside their scope, and must not drop it by saving what they saw.
+	keepCanary := settings.CanaryCluster == "" && settings.Channel != "" && !rights.ScopeOf(ctx).Contains(current.CanaryCluster)
+	if keepCanary {
+		settings.CanaryCluster = current.CanaryCluster
+	}
+
 	if p, err = newPolicy(settings); err != nil {
 		return p, err
 	}
 	if err := m.Store.CheckUnambiguous(ctx, c.ID, p.Canary); err != nil {
 		return p, err
 	}
-	if p.CanaryCluster != "" {
+	if p.CanaryCluster != "" && !keepCanary {
 		canary, err := m.Store.Cluster(ctx, p.CanaryCluster)
 		if err != nil {
 			return p, err

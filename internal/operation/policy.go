@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -143,8 +144,13 @@ func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.
 	if p.CanaryCluster == "" {
 		return inputs, nil
 	}
+	visible := rights.ScopeOf(ctx).Contains(p.CanaryCluster)
+	ctx = rights.Unscoped(ctx)
 	if inputs.canaryCluster, err = r.Store.Cluster(ctx, p.CanaryCluster); err != nil {
 		return inputs, err
+	}
+	if !visible {
+		inputs.canaryCluster.Name = "(not one of yours)"
 	}
 	upgrades, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: inputs.canaryCluster.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
 	if len(upgrades) > 0 {
