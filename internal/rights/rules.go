@@ -229,9 +229,9 @@ var rules = map[string]Rule{
 	"delete-token": secretsAll,
 
 	// Pages that have no twin in the API.
-	"open-pages":      anybody, // the overview, the settings and error pages show each part only to those who may see it
-	"show-secrets":    readSecrets,
-	"make-backup-key": administer, // as set-backup-plan, which takes any key
+	"open-pages":    anybody, // the overview, the settings and error pages show each part only to those who may see it
+	"show-secrets":  readSecrets,
+	"show-settings": readAll,
 
 	// The start of an operation, by verb.Verb.Action. Options and questions can need more: see package operation.
 	"start-routine-operation": operate,

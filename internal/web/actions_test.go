@@ -186,7 +186,7 @@ func TestRemediesStartWithTheirAdvisedOptions(t *testing.T) {
 	l.addAccounts(t)
 	l.rentServers(t, "a-1", "a-2", "a-3")
 
-	force, _ := page.RemedyAction("admin", condition.Remedy{Remedy: fleet.Command("server reboot", "a-3", "--hard")})
+	force, _ := page.RemedyAction(t.Context(), condition.Remedy{Remedy: fleet.Command("server reboot", "a-3", "--hard")})
 	p := l.get(t, force.Href, http.StatusOK)
 	p.assertText(t, "Its provider resets it by force")
 	l.submit(t, p, "/servers/"+l.serverNamed(t, "a-3").ID+"/reboot", nil, http.StatusOK)
@@ -194,7 +194,7 @@ func TestRemediesStartWithTheirAdvisedOptions(t *testing.T) {
 		t.Errorf("the reboot has the options %v", options)
 	}
 
-	on, _ := page.RemedyAction("admin", condition.Remedy{Remedy: fleet.Command("server power", "a-1", "a-2", "on"), Servers: []string{"a-1", "a-2"}})
+	on, _ := page.RemedyAction(t.Context(), condition.Remedy{Remedy: fleet.Command("server power", "a-1", "a-2", "on"), Servers: []string{"a-1", "a-2"}})
 	to := l.postNoRedirect(t, on.Href, nil).Header.Get("Location")
 	if options := l.startedOptions(t, verb.Power); options["state"] != "on" || strings.Count(to, "op=") != 2 {
 		t.Errorf("switching on has the options %v and leads to %s", options, to)

@@ -109,7 +109,7 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 		paths = append(paths, bulk+"?all=true&of="+url.QueryEscape("search=server-1")) // 1,000 nodes, the most that a bulk action takes
 	}
 	for _, subject := range []page.Subject{{Server: &free}, {Server: &node}, {Cluster: &prod}} {
-		for _, a := range page.Actions("admin", subject) {
+		for _, a := range page.Actions(b.Context(), subject) {
 			if path := strings.NewReplacer(free.ID, free.Name, node.ID, node.Name, prod.ID, prod.Name).Replace(a.Href); !a.Immediate && !slices.Contains(paths, path) {
 				paths = append(paths, path)
 			}

@@ -36,3 +36,15 @@ func LiveOperations(p Deps, loads *atomic.Int64) http.Handler {
 	})))
 	return mux
 }
+
+// RouteActions returns the action of every route, by its pattern.
+func RouteActions() map[string]string {
+	all := map[string]string{}
+	for path, route := range emptySite().pages() {
+		all["GET "+path] = route.Action()
+	}
+	for pattern, route := range emptySite().actions() {
+		all[pattern] = route.Action()
+	}
+	return all
+}

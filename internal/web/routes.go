@@ -121,7 +121,7 @@ func (s *site) pages() map[string]page.PageRoute {
 
 		"/clusters/{ref}/backup":            page.Show("start-routine-operation", s.backups.LoadBackupPage),
 		"/clusters/{ref}/backup-plan":       page.Show("set-backup-plan", s.backups.LoadPlanPage),
-		"/clusters/{ref}/backup-key":        page.Show("make-backup-key", s.backups.LoadKeyPage),
+		"/clusters/{ref}/backup-key":        page.Show("set-backup-plan", s.backups.LoadKeyPage),
 		"/clusters/{ref}/restore-test":      page.Show("note-drill", s.backups.LoadRestoreTestPage),
 		"/clusters/{ref}/restore-test/last": page.Show("list-drills", s.backups.LoadRestoreRunPage),
 
@@ -135,7 +135,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/schematics/{ref}":       page.Show("show-schematic", s.configs.LoadSchematicPage),
 		"/schematics/{ref}/edit":  page.Show("update-schematic", s.configs.LoadEditSchematicPage),
 		"/rules":                  page.Show("list-rules", s.configs.LoadRulesPage),
-		"/rules/{id}":             page.Show("update-rule", s.configs.LoadRulePage),
+		"/rules/{id}":             page.Show("list-rules", s.configs.LoadRulePage),
 		"/rules/{id}/on":          page.Show("update-rule", s.configs.RuleSwitchPage(false)),
 		"/rules/{id}/off":         page.Show("update-rule", s.configs.RuleSwitchPage(true)),
 	}
@@ -300,8 +300,8 @@ func (s *site) backupActions() map[string]page.FormRoute {
 	return map[string]page.FormRoute{
 		"POST /clusters/{ref}/backup":            page.Do("start-routine-operation", s.backups.BackUp),
 		"POST /clusters/{ref}/backup-plan":       page.Do("set-backup-plan", s.backups.ChangePlan),
-		"POST /clusters/{ref}/backup-key":        page.Do("make-backup-key", s.backups.ReplaceKey),
-		"POST /clusters/{ref}/backup-key/file":   page.Do("make-backup-key", s.backups.DownloadKey),
+		"POST /clusters/{ref}/backup-key":        page.Do("set-backup-plan", s.backups.ReplaceKey),
+		"POST /clusters/{ref}/backup-key/file":   page.Do("set-backup-plan", s.backups.DownloadKey),
 		"POST /clusters/{ref}/restore-test":      page.Do("note-drill", s.backups.StartRestoreTest),
 		"POST /clusters/{ref}/checklist/dismiss": page.Do("update-cluster", s.DismissChecklistItem),
 	}

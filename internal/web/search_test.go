@@ -224,7 +224,7 @@ func TestSearchFindsEveryActionAndPage(t *testing.T) {
 	l := newLab(t)
 	c := l.populateRunning(t)
 	node := l.serverNamed(t, "server-3")
-	for _, a := range append(page.Actions("admin", page.Subject{Cluster: &c}), page.Actions("admin", page.Subject{Server: &node})...) {
+	for _, a := range append(page.Actions(t.Context(), page.Subject{Cluster: &c}), page.Actions(t.Context(), page.Subject{Server: &node})...) {
 		if p := l.get(t, "/search?"+url.Values{"q": {a.Title}}.Encode(), http.StatusOK); !strings.Contains(p.source, `"`+html.EscapeString(a.Href)+`"`) {
 			t.Errorf("%q does not find %s", a.Title, a.Href)
 		}

@@ -40,7 +40,7 @@ type input struct {
 // loadInputs returns the fields of the main choices and of "More". It stores the defaults that it preselects in req.values.
 func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input, err error) {
 	for _, o := range req.OptionList() {
-		if !req.offers(o) {
+		if !req.offers(o) || o.AdministratorOnly && !page.May(ctx, "start-operation", req.cluster.ID) {
 			continue
 		}
 		choices, err := s.loadChoices(ctx, req, o)

@@ -18,6 +18,10 @@ func (s *Site) LoadBackupPage(r *http.Request) (page.View, error) {
 	}
 	now := page.Command{Label: "Back it up", CLI: "cluster backup now " + page.ShellQuote(c.Name) + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/backup {}"}
 	if plan.Destination == "" {
+		if ask := page.WhomToAsk(r.Context(), "set-backup-plan", tabURL(c)); ask != "" {
+			form := page.ActionForm{Title: "Back up " + c.Name, Back: tabURL(c), Refusal: "Its backups must be set up first. " + ask}
+			return newView(c, "/backup", form.Title, page.ActionPage(form), planCommand(c), now), nil
+		}
 		return newView(c, "/backup", "Back up "+c.Name, setupPage(s.newPlanForm(r, c, plan)), planCommand(c), now), nil
 	}
 	return newView(c, "/backup", "Back up "+c.Name, backupPage(c, plan), now), nil

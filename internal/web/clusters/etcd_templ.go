@@ -158,7 +158,7 @@ func etcdAnswer(d etcdData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.canChangeLeader() {
+		if d.canChangeLeader() && page.May(ctx, "forfeit-etcd", d.ClusterID) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<form method=\"post\" action=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -177,7 +177,7 @@ func etcdAnswer(d etcdData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if d.hasAlarms() {
+		if d.hasAlarms() && page.May(ctx, "disarm-etcd", d.ClusterID) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<form method=\"post\" action=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -313,7 +313,7 @@ func memberItem(clusterID string, m etcd.Member) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if !m.Running {
+		if !m.Running && page.May(ctx, "remove-etcd-member", clusterID) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 27, "<a class=\"linked\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

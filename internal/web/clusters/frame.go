@@ -10,7 +10,6 @@ import (
 
 	"github.com/a-h/templ"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -86,7 +85,7 @@ func (s *Site) loadCluster(r *http.Request) (fleet.Cluster, error) {
 func (s *Site) loadHeader(ctx context.Context, f frame, hasExtension bool) header {
 	c, row := f.Cluster, records.NewClusterRow(f.Cluster, f.nodes, f.status)
 	h := header{
-		Row: row, Sentence: describeState(row), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c, HasExtension: hasExtension}),
+		Row: row, Sentence: describeState(row), Actions: page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: hasExtension}),
 		Bootstrapped: !c.BootstrappedAt.IsZero(),
 	}
 	if i := slices.IndexFunc(f.causes, func(cause condition.Cause) bool { return strings.HasPrefix(h.Sentence, cause.Fact) }); i >= 0 {

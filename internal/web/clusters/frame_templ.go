@@ -60,7 +60,7 @@ func clusterHeader(h header) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if h.Bootstrapped {
+		if h.Bootstrapped && page.MayPost(ctx, "/clusters/"+h.Row.ID+"/kubeconfig") {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<form class=\"wide\" method=\"post\" action=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

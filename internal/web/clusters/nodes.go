@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -135,7 +134,7 @@ func (s *Site) loadNodeLines(ctx context.Context, f frame, nodes []nodeState) ([
 		subject := page.Subject{Server: &servers[i], Cordoned: f.status.IsCordoned(row.ID), InRescue: !row.RescueSince.IsZero(), Busy: f.status.IsBusy(row.ID)}
 		lines[i] = nodeLine{
 			ServerRow: row, LeadsEtcd: health.Etcd.OK && health.Leader() == servers[i].Hostname(),
-			Actions: slices.DeleteFunc(page.Actions(access.Actor(ctx), subject), func(a page.Action) bool { return !a.Common }),
+			Actions: slices.DeleteFunc(page.Actions(ctx, subject), func(a page.Action) bool { return !a.Common }),
 		}
 	}
 	return lines, nil

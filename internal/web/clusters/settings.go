@@ -71,13 +71,21 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	}
 	cards.record = page.NewPart("cluster-record", d, recordCards)
 
-	v := f.view("/settings", settingsTab(cards, s.previewChange(r.Context(), d)),
+	v := f.view("/settings", settingsTab(f.Cluster.ID, cards, s.previewChange(r.Context(), d)),
 		cards.unapplied, cards.record, cards.policy, cards.gates, cards.layers, cards.vswitch, cards.etcd)
 	v.ReloadOn, v.Commands = reloadOn("gates", "policies", "configs"), settingsCommands(f.Cluster)
 	if d.Proposed != nil || r.URL.Query().Has("ask") { // a stream would overwrite the answer
 		v.Address, v.ReloadOn = v.Address+"?"+r.URL.RawQuery, nil
 	}
 	return v, nil
+}
+
+// readOnlyNote says who can change the settings, if the viewer cannot.
+func readOnlyNote(ctx context.Context, clusterID string) string {
+	if ask := page.WhomToAsk(ctx, "update-cluster", settingsURL(clusterID)); ask != "" {
+		return "You cannot change these settings. " + ask
+	}
+	return ""
 }
 
 // settingsCards are the live parts of the tab.

@@ -47,7 +47,9 @@ func (s *Site) LoadEditorPage(r *http.Request) (page.View, error) {
 	if d.New {
 		v.Address = h.pageURL("/edit")
 	}
-	v.Scripts, v.EditedPatch = []string{"editor.min.js"}, d.editedPatch(ctx)
+	if v.EditedPatch = d.editedPatch(ctx); d.mayDraft(ctx) {
+		v.Scripts = []string{"editor.min.js"}
+	}
 	return v, nil
 }
 
@@ -63,12 +65,20 @@ func (s *Site) loadEditedPatch(ctx context.Context, d *configEditData, name stri
 		return err
 	}
 	hasSecrets := unredacted.PatchText(name) != d.Patch.Text
-	if page.SentFormFrom(ctx).ShowSecrets {
+	if d.wereSecretsRequested(ctx) {
 		d.Patch.Text, d.SecretsShown = unredacted.PatchText(name), hasSecrets
 		return nil
 	}
 	d.Redacted = hasSecrets
 	return nil
+}
+
+// secretsOfField names the layer in the stored form of ShowSecrets, so that the form opens no other layer.
+const secretsOfField = "secrets-of"
+
+func (d configEditData) wereSecretsRequested(ctx context.Context) bool {
+	f := page.SentFormFrom(ctx)
+	return f.ShowSecrets && f.Form.Get(secretsOfField) == d.pageURL("") && page.MayPost(ctx, d.pageURL("/secrets"))
 }
 
 // loadExampleValues sets d.Variables to the values on one of the layer's servers. It ignores errors: the page works without them.
@@ -98,7 +108,12 @@ func patchCommands(d configEditData) []page.Command {
 // ShowSecrets records an audit event and then opens the editor with the patch unredacted.
 func (s *Site) ShowSecrets(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	ref := requestedLayer(r)
+	h, err := s.loadLayer(ctx, requestedLayer(r), "/edit")
+	if err != nil {
+		return err
+	}
+	ref := h.Ref
+	r.PostForm.Set(secretsOfField, h.pageURL(""))
 	c, err := s.Manager.PreviewEdit(ctx, ref, r.PostFormValue("of") == "draft", func(*fleet.Contents) error { return nil })
 	if err != nil {
 		return err

@@ -282,7 +282,7 @@ func historyRow(d configHistoryData, save savedRevision, i int) templ.Component 
 				return templ_7745c5c3_Err
 			}
 		}
-		if !save.Current && save.Revision != d.Layer.Revision {
+		if !save.Current && save.Revision != d.Layer.Revision && d.mayDraft(ctx) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 17, "<form method=\"post\" action=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -269,3 +269,13 @@ func rolePlural(role fleet.Role) string {
 	}
 	return "workers"
 }
+
+// mayDraft reports whether the viewer may write a draft of the layer. A shared config needs the right in all its clusters.
+func (h layerInfo) mayDraft(ctx context.Context) bool {
+	return page.MayAt(ctx, "update-layer", h.pageURL(""))
+}
+
+// whomToAskToPublish returns "" if the viewer may put a change of the layer into effect.
+func (h layerInfo) whomToAskToPublish(ctx context.Context) string {
+	return page.WhomToAsk(ctx, "publish-layer", h.pageURL(""))
+}

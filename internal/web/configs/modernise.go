@@ -330,3 +330,9 @@ func noteStatus(kind modernise.NoteKind) page.Status {
 	}
 	return page.Status{Tone: "", Label: "Hint", Detail: ""}
 }
+
+// whomToAsk is page.WhomToAsk for the layer of the patch.
+func (d moderniseData) whomToAsk(ctx context.Context, action string) string {
+	ref, _ := fleet.ParseLayerRef(d.Layer) // the loader has read this layer
+	return page.WhomToAsk(ctx, action, page.LayerURL(ref, "", nil))
+}

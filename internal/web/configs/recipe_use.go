@@ -136,6 +136,7 @@ func (s *Site) parseRecipeForm(r *http.Request, v recipe.Recipe) (req recipeRequ
 	ref, err := fleet.ParseLayerRef(layer)
 	if err == nil {
 		req.layer = &ref
+		req.save.Draft = req.save.Draft || !page.MayAt(r.Context(), "publish-layer", page.LayerURL(ref, "", nil))
 	}
 	return req, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -316,4 +317,9 @@ func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
 	return s.RedirectDone(w, r, "/rules", "Deleted the rule “"+v.Name+"”. Nodes lose what it put on them")
+}
+
+// ruleClusterOptions returns the clusters, or "every cluster", for which the viewer may make a rule.
+func ruleClusterOptions(ctx context.Context, all []page.Option) []page.Option {
+	return slices.DeleteFunc(slices.Clone(all), func(o page.Option) bool { return !page.May(ctx, "create-rule", o.Value) })
 }

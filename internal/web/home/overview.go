@@ -7,15 +7,20 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-const maxRunningRows = 5
+const (
+	maxRunningRows    = 5
+	maxAdministrators = 5 // that a person without a role is sent to
+)
 
 // overview is the data of the first page. Its size does not depend on the number of servers.
 type overview struct {
@@ -38,6 +43,9 @@ type runningWork struct {
 
 // Overview loads the first page.
 func (s *Site) Overview(r *http.Request) (page.View, error) {
+	if !page.MayAnywhere(r.Context(), "list-clusters") {
+		return s.loadNoRolePage(r.Context())
+	}
 	d, err := s.loadOverview(r)
 	if err != nil {
 		return page.View{}, err
@@ -72,6 +80,12 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 			{Label: "Check the machine configs of all servers against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
 		},
 	}, nil
+}
+
+func (s *Site) loadNoRolePage(ctx context.Context) (page.View, error) {
+	administrators, err := s.Access.PeopleWith(ctx, rights.Level{Role: rights.Administrator}, rights.Everywhere)
+	body := noRolePage(access.Actor(ctx), administrators)
+	return page.View{Title: "Overview", Section: "/", Address: "/", Body: func([]fleet.LogLine) templ.Component { return body }}, err
 }
 
 func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
@@ -123,7 +137,7 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 		return d, err
 	}
 
-	if !slices.ContainsFunc(d.All, func(c clusterSummary) bool { return c.hasRun }) {
+	if !slices.ContainsFunc(d.All, func(c clusterSummary) bool { return c.hasRun }) && page.May(ctx, "add-account", rights.Everywhere) {
 		d.Guide, err = s.loadGuide(ctx, accounts)
 	}
 	return d, err

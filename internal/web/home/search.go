@@ -10,7 +10,6 @@ import (
 
 	"github.com/a-h/templ"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -38,6 +37,7 @@ type hit struct {
 	Keywords            string // other words that find it
 	Href                string
 	Post                string // replaces Href for an action that starts at once
+	Needs               string // the action of the form that Href leads to, if its page needs less
 	Key, Value          string // a field that is posted; "" if none
 	Status              page.Status
 	Cause               *condition.Cause // its sentence replaces Title on the page
@@ -94,8 +94,8 @@ func searchSheet(d searchData) page.Sheet {
 func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 	d := searchData{Words: q.text}
 	if len(q.words) == 0 {
-		d.add("Go to", pageHits()...)
-		d.add("Do", taskHits()...)
+		d.add("Go to", allowedHits(ctx, pageHits())...)
+		d.add("Do", allowedHits(ctx, taskHits())...)
 		return d, nil
 	}
 	found, err := s.findSubjects(ctx, q)
@@ -113,13 +113,13 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 	if err != nil {
 		return d, err
 	}
-	pages := q.filter(pageHits())
+	pages := q.filter(allowedHits(ctx, pageHits()))
 	if i := slices.IndexFunc(pages, func(h hit) bool { return strings.EqualFold(h.Title, q.text) }); i >= 0 {
 		d.add("Go to", pages[i])
 		pages = slices.Delete(pages, i, i+1)
 	}
-	actions, subjectPages := found.matchActions(access.Actor(ctx), q)
-	d.add("Do", append(actions, q.filter(taskHits())...)...)
+	actions, subjectPages := found.matchActions(ctx, q)
+	d.add("Do", append(actions, q.filter(allowedHits(ctx, taskHits()))...)...)
 	d.add("Go to", append(pages, subjectPages...)...)
 	return d, s.addOperations(ctx, &d, q, servers)
 }

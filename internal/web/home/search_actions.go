@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -58,7 +57,7 @@ func (s *Site) findSubjects(ctx context.Context, q query) (found subjects, err e
 }
 
 // matchActions returns the best matches among the actions of the subjects, and among their pages.
-func (found subjects) matchActions(viewer string, q query) (actions, pages []hit) {
+func (found subjects) matchActions(ctx context.Context, q query) (actions, pages []hit) {
 	add := func(to *[]hit, name string, all ...hit) {
 		for _, h := range all {
 			if h.rank = q.rank(h, name); h.rank > 0 {
@@ -67,7 +66,7 @@ func (found subjects) matchActions(viewer string, q query) (actions, pages []hit
 		}
 	}
 	for _, c := range found.clusters {
-		add(&actions, c.Name, actionHits(page.Actions(viewer, page.Subject{Cluster: &c, HasExtension: found.extensionOwners[c.ID]}))...)
+		add(&actions, c.Name, actionHits(page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: found.extensionOwners[c.ID]}))...)
 		add(&pages, c.Name, clusterPageHits(c)...)
 	}
 	for _, v := range found.servers {
@@ -77,7 +76,7 @@ func (found subjects) matchActions(viewer string, q query) (actions, pages []hit
 		}
 		subject := records.ServerSubject(&v, found.status)
 		subject.HasExtension = found.extensionOwners[v.ID]
-		add(&actions, name, actionHits(page.Actions(viewer, subject))...)
+		add(&actions, name, actionHits(page.Actions(ctx, subject))...)
 		add(&pages, name, serverPageHits(v)...)
 	}
 	return bestHits(actions), bestHits(pages)
@@ -141,7 +140,7 @@ func (s *Site) addCauses(ctx context.Context, d *searchData, q query, found subj
 		if len(c.Remedies) == 0 || c.Remedies[0].LosesData {
 			continue
 		}
-		if a, ok := page.RemedyAction(access.Actor(ctx), c.Remedies[0]); ok {
+		if a, ok := page.RemedyAction(ctx, c.Remedies[0]); ok {
 			remedy := actionHit(a)
 			remedy.Title, remedy.Detail = a.Label, page.JoinNonEmpty(c.Fact, c.Remedies[0].Note)
 			d.add("Do", remedy)

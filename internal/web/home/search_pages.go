@@ -1,6 +1,9 @@
 package home
 
 import (
+	"context"
+	"slices"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -41,18 +44,25 @@ func taskHits() []hit {
 		{Icon: "do", Title: "Install Talos on servers", Href: "/install", Keywords: "wizard new"},
 		{Icon: "do", Title: "Boot the rescue system of servers", Href: "/rescue"},
 		{Icon: "do", Title: "Add a server by its address", Href: "/servers/add", Keywords: "other provider manual new"},
-		{Icon: "do", Title: "Create a cluster", Href: "/clusters#new-cluster", Keywords: "new add"},
+		{Icon: "do", Title: "Create a cluster", Href: "/clusters#new-cluster", Needs: "create-cluster", Keywords: "new add"},
 		{Icon: "do", Title: "Take over a running cluster", Href: "/clusters/adopt", Keywords: "adopt import"},
-		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Keywords: "new add"},
+		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Needs: "create-config", Keywords: "new add"},
 		{Icon: "do", Title: "Create a schematic", Href: "/schematics/new", Keywords: "new add extension"},
 		{Icon: "do", Title: "Create an API token", Href: "/settings", Keywords: "new add"},
-		{Icon: "do", Title: "Add an account", Href: "/accounts#new-account", Keywords: "new create"},
-		{Icon: "do", Title: "Create a rule", Href: "/rules#new-rule", Keywords: "new add label taint"},
+		{Icon: "do", Title: "Add an account", Href: "/accounts#new-account", Needs: "add-account", Keywords: "new create"},
+		{Icon: "do", Title: "Create a rule", Href: "/rules#new-rule", Needs: "create-rule", Keywords: "new add label taint"},
 		{Icon: "do", Title: "Dark colours", Post: "/theme", Key: "theme", Value: "dark", Keywords: "theme mode colors"},
 		{Icon: "do", Title: "Light colours", Post: "/theme", Key: "theme", Value: "light", Keywords: "theme mode colors"},
 		{Icon: "do", Title: "Colours of the system", Post: "/theme", Key: "theme", Value: "system", Keywords: "theme mode colors"},
 		{Icon: "do", Title: "Log out", Post: "/logout", Keywords: "logout sign"},
 	}
+}
+
+// allowedHits removes the hits that the viewer may not use. It is for hits that name no record.
+func allowedHits(ctx context.Context, all []hit) []hit {
+	return slices.DeleteFunc(all, func(h hit) bool {
+		return !page.MayOpen(ctx, h.Href) || !page.MayPost(ctx, h.Post) || h.Needs != "" && !page.MayAnywhere(ctx, h.Needs)
+	})
 }
 
 // clusterPageHits returns the pages of a cluster, and the settings that people look for by name.

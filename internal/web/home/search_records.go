@@ -83,7 +83,7 @@ func (s *Site) addNamedRecords(ctx context.Context, d *searchData, text string) 
 	for _, n := range all {
 		switch n.Kind {
 		case "account":
-			d.add("Accounts", hit{Icon: "account", Title: n.Name, Detail: page.AccountTitle(fleet.Provider(n.Detail)), Href: "/accounts"})
+			d.add("Accounts", allowedHits(ctx, []hit{{Icon: "account", Title: n.Name, Detail: page.AccountTitle(fleet.Provider(n.Detail)), Href: "/accounts"}})...)
 		case "cluster":
 			d.add("Clusters", hit{Icon: "cluster", Title: n.Name, Detail: n.Detail, Href: "/clusters/" + n.ID})
 		case "config":

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -22,6 +23,8 @@ type selection struct {
 	Servers []fleet.Server // in the order of the request
 	LeftOut []leftOut
 	active  map[string]fleet.Operation // by server id
+
+	assignedOnly bool // the viewer may not assign a free server
 }
 
 // leftOut is a server that Talos cannot be installed on now.
@@ -35,6 +38,7 @@ func (s *Site) loadSelection(ctx context.Context, refs []string) (selected selec
 		return selected, fleet.Errorf(fleet.Invalid, "install Talos on %d servers: at most %d are planned at once", len(refs), page.MaxWizardServers).
 			WithHint("choose fewer, and the others when these are under way")
 	}
+	selected.assignedOnly = !page.May(ctx, "assign-server", rights.Everywhere)
 	if selected.active, err = s.loadActiveOperations(ctx); err != nil {
 		return selected, err
 	}
@@ -108,6 +112,8 @@ func (s selection) obstacle(v fleet.Server) string {
 		return "It runs as a node of its cluster already; take it over"
 	case !v.MissingAt.IsZero():
 		return "Its account does not list it any more"
+	case s.assignedOnly && !v.Assignment.Assigned():
+		return "An administrator must assign it to a cluster first"
 	}
 	return ""
 }

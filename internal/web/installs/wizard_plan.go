@@ -214,3 +214,8 @@ func (d planData) blocker() string {
 func (d planData) confirmationWord() string {
 	return cmp.Or(d.Cluster, page.FormatCount(len(d.Servers), "server"))
 }
+
+// mayDeleteData reports whether the viewer may install over data on all servers of the plan.
+func (d planData) mayDeleteData(ctx context.Context) bool {
+	return !slices.ContainsFunc(d.Servers, func(v fleet.Server) bool { return !page.May(ctx, "start-operation", v.Assignment.ClusterID) })
+}

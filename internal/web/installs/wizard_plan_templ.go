@@ -452,13 +452,15 @@ func optionFields(d planData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "policy", Label: "If an install finds other data than you see here", Value: string(d.Options.DiskPolicy)}, []page.Choice{
-			{Value: string(fleet.CleanOnly), Name: "Ask", Meaning: "It stops before it writes, and shows the data."},
-			{Value: string(fleet.WipeOurs), Name: "Overwrite earlier installs", Meaning: "Only a disk that this manager wrote on this server. For others it asks."},
-			{Value: string(fleet.WipeAll), Name: "Overwrite without asking", Meaning: "Everything on the ticked disk is lost."},
-		}).Render(ctx, templ_7745c5c3_Buffer)
-		if templ_7745c5c3_Err != nil {
-			return templ_7745c5c3_Err
+		if d.mayDeleteData(ctx) {
+			templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "policy", Label: "If an install finds other data than you see here", Value: string(d.Options.DiskPolicy)}, []page.Choice{
+				{Value: string(fleet.CleanOnly), Name: "Ask", Meaning: "It stops before it writes, and shows the data."},
+				{Value: string(fleet.WipeOurs), Name: "Overwrite earlier installs", Meaning: "Only a disk that this manager wrote on this server. For others it asks."},
+				{Value: string(fleet.WipeAll), Name: "Overwrite without asking", Meaning: "Everything on the ticked disk is lost."},
+			}).Render(ctx, templ_7745c5c3_Buffer)
+			if templ_7745c5c3_Err != nil {
+				return templ_7745c5c3_Err
+			}
 		}
 		templ_7745c5c3_Err = page.PickField(page.Field{Form: planForm, Name: "boot", Label: "How Talos starts the first time", Value: string(d.Options.Boot)}, []page.Choice{
 			{Value: "", Name: "From its disk", Meaning: "The image is written, and the server restarts. This works everywhere."},
@@ -545,7 +547,7 @@ func optionCheckbox(name, label, hint string, checked bool) templ.Component {
 		var templ_7745c5c3_Var21 string
 		templ_7745c5c3_Var21, templ_7745c5c3_Err = templ.JoinStringErrs(name)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 110, Col: 36}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 112, Col: 36}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var21))
 		if templ_7745c5c3_Err != nil {
@@ -568,7 +570,7 @@ func optionCheckbox(name, label, hint string, checked bool) templ.Component {
 		var templ_7745c5c3_Var22 string
 		templ_7745c5c3_Var22, templ_7745c5c3_Err = templ.JoinStringErrs(label)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 111, Col: 15}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 113, Col: 15}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var22))
 		if templ_7745c5c3_Err != nil {
@@ -581,7 +583,7 @@ func optionCheckbox(name, label, hint string, checked bool) templ.Component {
 		var templ_7745c5c3_Var23 string
 		templ_7745c5c3_Var23, templ_7745c5c3_Err = templ.JoinStringErrs(hint)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 111, Col: 31}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 113, Col: 31}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var23))
 		if templ_7745c5c3_Err != nil {

@@ -72,8 +72,8 @@ func (s *Site) listMatchingIDs(ctx context.Context, query string) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	active, err := s.loadActiveOperations(ctx)
-	all = slices.DeleteFunc(all, func(v fleet.Server) bool { return selection{active: active}.obstacle(v) != "" })
+	none, err := s.loadSelection(ctx, nil)
+	all = slices.DeleteFunc(all, func(v fleet.Server) bool { return none.obstacle(v) != "" })
 	return records.ServerIDs(all[:min(len(all), page.MaxWizardServers)]), err
 }
 

@@ -96,6 +96,9 @@ func (s *Site) loadClusterChoice(ctx context.Context, d *serversData, ref string
 	}
 	d.Clusters = page.BuildOptions([]page.Option{{Value: "", Name: "A new cluster"}}, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
 	d.ClusterNames = page.OptionNames(d.Clusters[1:])
+	if !page.MayPost(ctx, "/clusters") {
+		d.Clusters = d.Clusters[1:]
+	}
 
 	if d.FixedCluster = ref != "" && ref != records.Unassigned; d.FixedCluster {
 		d.Cluster, err = s.Store.Cluster(ctx, ref)

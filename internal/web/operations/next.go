@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -87,7 +86,7 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cl
 	}
 
 	policy, err := s.Store.Policy(ctx, c.ID)
-	if done.Kind != kubernetesKind && policy.Channel == fleet.NoChannel {
+	if done.Kind != kubernetesKind && policy.Channel == fleet.NoChannel && page.May(ctx, "set-policy", c.ID) {
 		all = append(all, offer{
 			Title: "Install patch releases automatically", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
 			Actions: []page.Action{{Label: "Automatic upgrades…", Href: "/clusters/" + c.ID + "/settings#at-policy"}},
@@ -135,7 +134,7 @@ func (s *Site) loadServerOffer(ctx context.Context, f verb.FollowUp, nodes []run
 		if f.WorkersOnly && server.Assignment.Role == fleet.ControlPlane {
 			continue
 		}
-		actions := page.Actions(access.Actor(ctx), page.Subject{Server: &server, Cordoned: isCordoned(server.ID)})
+		actions := page.Actions(ctx, page.Subject{Server: &server, Cordoned: isCordoned(server.ID)})
 		if i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == f.Command }); i >= 0 {
 			o.Actions = append(o.Actions, labelWithTarget(actions[i]))
 		}

@@ -105,8 +105,9 @@ func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operati
 		return d, err
 	}
 
-	d.Heading, d.Controls = stepsHeading(title, op), s.newControls(op, rollout.Pending)
+	d.Heading, d.Controls = stepsHeading(title, op), s.newControls(ctx, op, rollout.Pending)
 	rollout.updateHeading(&d.Heading, op)
+	d.Heading.Buttons = allowedButtons(ctx, op, d.Heading.Buttons)
 	d.Heading.showQuestion(d.Stops)
 	if rollout.listsNodes(op) {
 		if d.Nodes, err = s.loadNodeList(ctx, page.FormatCount(len(rollout.Nodes), "node")+", in their order", rollout.Nodes); err != nil {
@@ -167,12 +168,26 @@ func (s *Site) loadOperationStops(ctx context.Context, run progress.RunData) ([]
 	}), operationURL(op.ID))
 }
 
-func (s *Site) newControls(op fleet.Operation, pending []page.Option) controls {
-	c := controls{ID: op.ID, Step: op.Step, SkipLoss: s.Operations.SkipConsequence(op), Cancelling: isCancelling(op), Pending: pending}
-	if canCancel(op) {
+func (s *Site) newControls(ctx context.Context, op fleet.Operation, pending []page.Option) controls {
+	c := controls{ID: op.ID, Step: op.Step, Cancelling: isCancelling(op)}
+	if page.May(ctx, "leave-out", op.ClusterID) {
+		c.Pending = pending
+	}
+	if loss := s.Operations.SkipConsequence(op); loss != "" && page.WhomToAskToContinue(ctx, op.ID) == "" {
+		c.SkipLoss = loss
+	}
+	if canCancel(op) && page.May(ctx, "cancel-operation", op.ClusterID) {
 		c.CancelLoss = verb.ByKind(op.Kind).DescribeCancel(op)
 	}
 	return c
+}
+
+// allowedButtons removes the buttons of a roll-out that the viewer may not press. Every operator may stop one, but to resume it
+// needs the right to start it.
+func allowedButtons(ctx context.Context, op fleet.Operation, all []button) []button {
+	return slices.DeleteFunc(all, func(b button) bool {
+		return !page.MayPost(ctx, b.URL) || b.URL == operationURL(op.ID)+"/resume" && page.WhomToAskToContinue(ctx, op.ID) != ""
+	})
 }
 
 // isCancelling reports whether op was cancelled and is still cleaning up.

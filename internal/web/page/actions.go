@@ -1,6 +1,7 @@
 package page
 
 import (
+	"context"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ type Action struct {
 	LosesData bool     // menus list it last, in red
 	Common    bool     // menus list it first, and the menu of a row has only these
 	Keywords  []string // other words that people search it by
+
+	rule string // its action in the table of package rights; "" if only its address says
 }
 
 // Subject is the target of actions: a server or a cluster.
@@ -32,6 +35,13 @@ type Subject struct {
 	HasExtension bool // its own settings have an own extension
 }
 
+func (s Subject) clusterID() string {
+	if s.Server != nil {
+		return s.Server.Assignment.ClusterID
+	}
+	return s.Cluster.ID
+}
+
 // lacksArgumentOf reports whether v works on an installed extension, and the subject has none.
 func (s Subject) lacksArgumentOf(v verb.Verb) bool {
 	return v.TargetFlag && !s.HasExtension && v.PositionalOption().Source == verb.InstalledExtensions
@@ -43,10 +53,10 @@ type offer struct {
 	applies bool
 }
 
-// Actions returns what viewer may do with subject now. Menus, buttons, the palette and causes all take their actions from it.
-func Actions(viewer string, subject Subject) (all []Action) {
-	for _, o := range offersTo(viewer, subject) {
-		if o.applies {
+// Actions returns what the viewer may do with subject now. Menus, buttons, the palette and causes all take their actions from it.
+func Actions(ctx context.Context, subject Subject) (all []Action) {
+	for _, o := range offersFor(subject) {
+		if o.applies && May(ctx, o.rule, subject.clusterID()) {
 			all = append(all, o.Action)
 		}
 	}
@@ -61,11 +71,19 @@ func FindAction(all []Action, command string) Action {
 	return Action{}
 }
 
-// offersTo returns the actions that viewer may take, in any state of subject. Every logged-in viewer may do everything.
-func offersTo(viewer string, subject Subject) (all []offer) {
-	if viewer == "" {
-		return nil
+// IsAllowed reports whether the viewer may take a. The results of Actions and RemedyAction have been checked already.
+func (a Action) IsAllowed(ctx context.Context) bool {
+	if a.Immediate {
+		return a.rule != "" || MayPost(ctx, a.Href)
 	}
+	return a.rule != "" || MayOpen(ctx, a.Href)
+}
+
+// AsLink returns a plain link to a's page.
+func (a Action) AsLink(label string) Action { return Action{Label: label, Href: a.Href, rule: a.rule} }
+
+// offersFor returns the actions of subject, in any state and for any viewer.
+func offersFor(subject Subject) (all []offer) {
 	if subject.Server != nil {
 		all = serverOffers(subject)
 	}
@@ -89,7 +107,10 @@ func WithQuery(path string, query url.Values) string {
 func verbAction(v verb.Verb, id, name string) Action {
 	a := Action{
 		Command: v.Command(), Label: v.Label() + "…", Title: v.Heading(name), Href: ActionURL(v, id, nil),
-		LosesData: v.Wipes, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords),
+		LosesData: v.Wipes, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords), rule: v.Action(),
+	}
+	if v.TargetFlag && v.PositionalOption().Source == verb.UploadedExtensions { // its first page is the upload
+		a.rule = "add-extension"
 	}
 	if v.Target() == verb.Server && !v.HasOptions() {
 		a.Label, a.Immediate = v.Label(), true

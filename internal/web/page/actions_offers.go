@@ -11,15 +11,16 @@ import (
 
 // handWritten describes an action whose page is not generated from a verb.
 type handWritten struct {
-	command, label string
-	title          string // with %s for the subject's name
-	href           string
-	keywords       string
-	applies        bool
+	command, rule string
+	label         string
+	title         string // with %s for the subject's name
+	href          string
+	keywords      string
+	applies       bool
 }
 
 func (h handWritten) offer(name string) offer {
-	return offer{Action{Command: h.command, Label: h.label, Title: strings.Replace(h.title, "%s", name, 1), Href: h.href, Keywords: strings.Fields(h.keywords)}, h.applies}
+	return offer{Action{Command: h.command, Label: h.label, Title: strings.Replace(h.title, "%s", name, 1), Href: h.href, Keywords: strings.Fields(h.keywords), rule: h.rule}, h.applies}
 }
 
 func (o offer) common(common bool) offer {
@@ -38,7 +39,7 @@ func serverOffers(subject Subject) []offer {
 	for i := range all {
 		all[i].applies = all[i].applies && !subject.Busy
 	}
-	logs := handWritten{"node logs", "Logs", "Logs of %s", "/servers/" + url.PathEscape(s.ID) + "/logs", "log dmesg kernel kubelet", s.IsNode()}
+	logs := handWritten{"node logs", "show-node-log", "Logs", "Logs of %s", "/servers/" + url.PathEscape(s.ID) + "/logs", "log dmesg kernel kubelet", s.IsNode()}
 	return append(all, logs.offer(s.Name).common(true))
 }
 
@@ -79,9 +80,9 @@ func powerOffers(v verb.Verb, s *fleet.Server) []offer {
 	maybeOff := s.Power == fleet.PowerOff || s.Power != fleet.PowerOn && s.State == fleet.Unhealthy
 	address := func(state string) string { return ActionURL(v, s.ID, url.Values{"state": {state}}) }
 
-	on := handWritten{v.Command(), "Switch on", "Switch on %s", address("on"), "power start boot turn wake", switchable && maybeOff && !s.IsLost()}.offer(s.Name)
+	on := handWritten{v.Command(), v.Action(), "Switch on", "Switch on %s", address("on"), "power start boot turn wake", switchable && maybeOff && !s.IsLost()}.offer(s.Name)
 	on.Immediate, on.Common = true, true
-	off := handWritten{v.Command(), "Switch off…", "Switch off %s", address("off"), "power cut cycle turn", switchable && s.Power != fleet.PowerOff}.offer(s.Name)
+	off := handWritten{v.Command(), v.Action(), "Switch off…", "Switch off %s", address("off"), "power cut cycle turn", switchable && s.Power != fleet.PowerOff}.offer(s.Name)
 	return []offer{on, off}
 }
 
@@ -92,25 +93,27 @@ func serverSetupOffers(subject Subject) []offer {
 	assigned, manual, node := s.Assignment.Assigned(), s.Provider == fleet.Manual, s.IsNode()
 	ours := !s.IsUnadopted() || s.WasNode()
 	ranTalos := s.WasNode() || s.State == fleet.Unhealthy
-	assign := handWritten{"server assign", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "role hostname disk config schematic", true}
+	assign := handWritten{"server assign", "assign-server", "Assign to a cluster…", "Assign %s to a cluster", at + "assign", "role hostname disk config schematic", true}
+	installRule := "assign-server" // the wizard assigns a free server first
 	if assigned {
+		installRule = "install-servers"
 		assign.label, assign.title = "Change the assignment…", "Change the assignment of %s"
 	}
 
 	return []offer{
-		handWritten{"server adopt", "Take over…", "Take over %s", at + "adopt", "adopt import", s.IsUnadopted()}.offer(s.Name).common(true),
-		handWritten{"server install", "Install Talos…", "Install Talos on %s", "/install?server=" + url.QueryEscape(s.ID), "setup provision", !node && ours}.offer(s.Name).common(true),
+		handWritten{"server adopt", "adopt-nodes", "Take over…", "Take over %s", at + "adopt", "adopt import", s.IsUnadopted()}.offer(s.Name).common(true),
+		handWritten{"server install", installRule, "Install Talos…", "Install Talos on %s", "/install?server=" + url.QueryEscape(s.ID), "setup provision", !node && ours}.offer(s.Name).common(true),
 		assign.offer(s.Name).common(!node),
-		handWritten{"server boot", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
-		handWritten{"server rescue", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
-		handWritten{"server rename", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
-		handWritten{"server vswitch", "Move to another vSwitch…", "Move %s to another vSwitch", at + "vswitch", "vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
-		handWritten{"server recover-uuid", "Give Talos its UUID back…", "Give Talos on %s its UUID back", at + "recover-uuid", "mainboard recover", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),
-		handWritten{"server override-uuid", "Set the UUID…", "Set the UUID of %s", at + "override-uuid", "override smbios", !node}.offer(s.Name),
-		handWritten{"server probe", "Check what answers…", "Check what answers at %s", at + "probe", "probe ping reach", manual}.offer(s.Name),
-		handWritten{"server move", "Change the address…", "Change the address of %s", at + "move", "move ip", manual}.offer(s.Name),
-		handWritten{releaseCommand, "Take out of its cluster…", "Take %s out of its cluster", at + "release", "release unassign free", assigned}.offer(s.Name),
-		handWritten{"server remove", "Forget the server…", "Forget %s", at + "remove", "remove delete", !assigned && (manual || !s.MissingAt.IsZero())}.offer(s.Name).losingData(),
+		handWritten{"server boot", "boot-server", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
+		handWritten{"server rescue", "rescue-server", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy || node && s.Power == fleet.PowerOff}.offer(s.Name).common(s.IsLost()),
+		handWritten{"server rename", "change-server", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
+		handWritten{"server vswitch", "change-server", "Move to another vSwitch…", "Move %s to another vSwitch", at + "vswitch", "vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),
+		handWritten{"server recover-uuid", "recover-uuid", "Give Talos its UUID back…", "Give Talos on %s its UUID back", at + "recover-uuid", "mainboard recover", assigned && ranTalos && !slices.Contains([]fleet.State{fleet.Ready, fleet.Configured, fleet.Installing}, s.State)}.offer(s.Name),
+		handWritten{"server override-uuid", "change-server", "Set the UUID…", "Set the UUID of %s", at + "override-uuid", "override smbios", !node}.offer(s.Name),
+		handWritten{"server probe", "probe-server", "Check what answers…", "Check what answers at %s", at + "probe", "probe ping reach", manual}.offer(s.Name),
+		handWritten{"server move", "change-server", "Change the address…", "Change the address of %s", at + "move", "move ip", manual}.offer(s.Name),
+		handWritten{releaseCommand, "assign-server", "Take out of its cluster…", "Take %s out of its cluster", at + "release", "release unassign free", assigned}.offer(s.Name),
+		handWritten{"server remove", "remove-server", "Forget the server…", "Forget %s", at + "remove", "remove delete", !assigned && (manual || !s.MissingAt.IsZero())}.offer(s.Name).losingData(),
 	}
 }
 
@@ -128,13 +131,13 @@ func clusterOffers(subject Subject) (all []offer) {
 	slices.SortStableFunc(all, func(a, b offer) int { return upgradeRank(a) - upgradeRank(b) })
 
 	return append(all,
-		handWritten{"cluster kubeconfig", "Kubeconfig", "Kubeconfig of %s", at + "access", "talosconfig kubectl access credentials download", true}.offer(c.Name),
-		handWritten{"server install", "Add nodes…", "Add nodes to %s", "/install?cluster=" + url.QueryEscape(c.ID), "install grow scale worker", true}.offer(c.Name).common(!runs),
-		handWritten{"cluster backup drill", "Test a restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
-		handWritten{"cluster bootstrap", "Start etcd…", "Start etcd of %s", at + "bootstrap", "bootstrap", !runs}.offer(c.Name),
-		handWritten{"cluster endpoint", "Change the endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
-		handWritten{"cluster adopt", "Take over running nodes…", "Take over the nodes of %s", at + "adopt", "adopt import", true}.offer(c.Name),
-		handWritten{"cluster delete", "Delete the cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
+		handWritten{"cluster kubeconfig", "list-access", "Kubeconfig", "Kubeconfig of %s", at + "access", "talosconfig kubectl access credentials download", true}.offer(c.Name),
+		handWritten{"server install", "install-servers", "Add nodes…", "Add nodes to %s", "/install?cluster=" + url.QueryEscape(c.ID), "install grow scale worker", true}.offer(c.Name).common(!runs),
+		handWritten{"cluster backup drill", "note-drill", "Test a restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
+		handWritten{"cluster bootstrap", "bootstrap-cluster", "Start etcd…", "Start etcd of %s", at + "bootstrap", "bootstrap", !runs}.offer(c.Name),
+		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change the endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
+		handWritten{"cluster adopt", "adopt-nodes", "Take over running nodes…", "Take over the nodes of %s", at + "adopt", "adopt import", true}.offer(c.Name),
+		handWritten{"cluster delete", "delete-cluster", "Delete the cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
 	)
 }
 

@@ -29,7 +29,7 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		subject := Subject{Server: &fleet.Server{ID: "s1", Name: "db-1", Provider: fleet.HetznerCloud, Power: fleet.PowerOn, State: fleet.Ready}}
 		tc.change(&subject)
 		var labels []string
-		for _, a := range Actions("anna", subject) {
+		for _, a := range Actions(t.Context(), subject) {
 			labels = append(labels, a.Label)
 		}
 		for _, label := range slices.Concat(tc.want, tc.absent) {
@@ -42,7 +42,7 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 
 func TestARemedyForSeveralServersSaysIfItsPageHasOnlyOne(t *testing.T) {
 	remedy := condition.Remedy{Remedy: fleet.Command("server drain", "a"), Servers: []string{"a", "b"}, Label: "Drain both"}
-	if a, _ := RemedyAction("anna", remedy); a.Label != "Drain a…" || a.Href != "/servers/a/drain" {
+	if a, _ := RemedyAction(t.Context(), remedy); a.Label != "Drain a…" || a.Href != "/servers/a/drain" {
 		t.Errorf("got %+v", a)
 	}
 }
@@ -65,11 +65,8 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		{condition.Remedy{Remedy: fleet.UnassignCommand("db-1")}, "/servers/db-1/release", false},
 		{condition.Remedy{Remedy: fleet.Command("cluster health", "prod")}, "/clusters/prod", false},
 	} {
-		if a, ok := RemedyAction("anna", tc.remedy); !ok || a.Href != tc.href || a.Immediate != tc.immediate {
+		if a, ok := RemedyAction(t.Context(), tc.remedy); !ok || a.Href != tc.href || a.Immediate != tc.immediate {
 			t.Errorf("%s: got %+v, want %s, immediate %t", tc.remedy.Command, a, tc.href, tc.immediate)
-		}
-		if _, ok := RemedyAction("", tc.remedy); ok {
-			t.Errorf("%s is offered without a login", tc.remedy.Command)
 		}
 	}
 }

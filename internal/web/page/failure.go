@@ -24,6 +24,9 @@ func NewFailure(r *http.Request, err error) Failure {
 	if kind == fleet.Internal {
 		f.Advice += " It is the line of " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
 	}
+	if kind == fleet.Forbidden {
+		f.Notice.Hint = Capitalize(f.Notice.Hint)
+	}
 	switch {
 	case len(f.Notice.Choices) > 0:
 		f.Title, f.Advice = "Which server?", "Nothing was changed."
@@ -74,8 +77,6 @@ func failureAdvice(kind fleet.Kind) string {
 		return "It may have been removed or renamed meanwhile."
 	case fleet.Conflict:
 		return "Nothing was changed. Look at the present state, then do it again if you still want it."
-	case fleet.Forbidden:
-		return "Nothing was changed. Log in with an account that may do it."
 	case fleet.Unavailable:
 		return "Nothing was lost: running operations continue. Try again in a moment."
 	case fleet.Exhausted:

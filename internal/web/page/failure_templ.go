@@ -165,7 +165,7 @@ func failurePage(f Failure) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if f.Search != "" {
+		if f.Search != "" && MayOpen(ctx, "/search") {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<a class=\"button\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -197,7 +197,7 @@ func failurePage(f Failure) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if f.List.Href != "/" {
+		if f.List.Href != "/" && MayOpen(ctx, f.List.Href) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 16, "<a class=\"button\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -1,5 +1,10 @@
 package page
 
+import (
+	"context"
+	"slices"
+)
+
 // FrameData holds the data for the layout around a page's content.
 type FrameData struct {
 	Title     string
@@ -36,10 +41,15 @@ func Sections() []Section {
 	}
 }
 
+// openSections returns the sections that the viewer may open.
+func openSections(ctx context.Context) []Section {
+	return slices.DeleteFunc(Sections(), func(s Section) bool { return !MayOpen(ctx, s.Href) })
+}
+
 // shortcut is a keyboard shortcut. Spaces separate the keys of a sequence.
 type shortcut struct{ Keys, Description string }
 
-func shortcuts() []shortcut {
+func shortcuts(ctx context.Context) []shortcut {
 	all := []shortcut{
 		{"/", "Search, or type what to do; also Ctrl K"},
 		{"j", "Next row"},
@@ -51,7 +61,7 @@ func shortcuts() []shortcut {
 		{"r", "What is running"},
 		{"?", "These keys"},
 	}
-	for _, s := range Sections() {
+	for _, s := range openSections(ctx) {
 		all = append(all, shortcut{"g " + s.Key, "To " + s.Name})
 	}
 	return all

@@ -2,6 +2,8 @@ package page
 
 import (
 	"cmp"
+	"context"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,16 +14,52 @@ import (
 )
 
 // RemedyAction returns the action that applies a remedy, with the advised options filled in. It reports false if no page can
-// apply it, or if viewer may not.
-func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
-	a, ok := actionOfRemedy(viewer, remedy.Remedy)
+// apply it, or if the viewer may not.
+func RemedyAction(ctx context.Context, remedy condition.Remedy) (Action, bool) {
+	a, ok := remedyAction(remedy)
+	return a, ok && whomToAskFor(ctx, remedy.Remedy) == ""
+}
+
+// whomToAskFor is WhomToAsk for the page or button of a remedy.
+func whomToAskFor(ctx context.Context, remedy fleet.Remedy) string {
+	if hasAllRights(ctx) {
+		return ""
+	}
+	if a, ok := actionOfRemedy(remedy); ok {
+		return WhomToAsk(ctx, a.rule, a.targetURL(remedy.Target))
+	}
+	switch address := remedyPage(remedy).Value; {
+	case address == "":
+		return ""
+	case remedy.Action == "operation retry" || remedy.Action == "operation skip":
+		return WhomToAskToContinue(ctx, remedy.Target)
+	case remedy.Action == "node service":
+		return WhomToAsk(ctx, "change-node-service", address)
+	case remedy.Action == "cluster update":
+		return WhomToAsk(ctx, "update-cluster", address)
+	default:
+		_, e := memoOf(ctx).resolve(http.MethodGet, address)
+		return WhomToAsk(ctx, e.action, address)
+	}
+}
+
+// targetURL returns a page of a's server or cluster. The wizard has its server only in the query, which decides no rights.
+func (a Action) targetURL(ref string) string {
+	if strings.HasPrefix(a.Href, "/install") {
+		return "/servers/" + url.PathEscape(ref)
+	}
+	return a.Href
+}
+
+func remedyAction(remedy condition.Remedy) (Action, bool) {
+	a, ok := actionOfRemedy(remedy.Remedy)
 	if !ok {
 		link := remedyPage(remedy.Remedy)
 		a = Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}
 		if remedy.Action == "node service" && slices.Equal(remedy.Args, []string{"restart", "kubelet"}) { // pods keep running
 			a.Href, a.Immediate = a.Href+"?do=restart&service=kubelet", true
 		}
-		return a, viewer != "" && link.Value != ""
+		return a, link.Value != ""
 	}
 
 	switch v, _ := verb.ByCommand(remedy.Action); {
@@ -41,7 +79,7 @@ func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
 }
 
 // actionOfRemedy returns the action whose command a remedy runs. The remedy's author has checked that it applies.
-func actionOfRemedy(viewer string, remedy fleet.Remedy) (Action, bool) {
+func actionOfRemedy(remedy fleet.Remedy) (Action, bool) {
 	if remedy.Target == "" {
 		return Action{}, false
 	}
@@ -49,7 +87,7 @@ func actionOfRemedy(viewer string, remedy fleet.Remedy) (Action, bool) {
 	if remedy.IsUnassign() {
 		command = releaseCommand
 	}
-	offers := offersTo(viewer, Subject{
+	offers := offersFor(Subject{
 		Server:  &fleet.Server{ID: remedy.Target, Name: remedy.Target, Assignment: fleet.Assignment{ClusterID: "any"}},
 		Cluster: &fleet.Cluster{ID: remedy.Target, Name: remedy.Target},
 	})
@@ -76,8 +114,7 @@ func actionOfRemedy(viewer string, remedy fleet.Remedy) (Action, bool) {
 
 // remedyButton returns the link to the page that performs a remedy. The option is empty if only the CLI can perform it.
 func remedyButton(remedy fleet.Remedy) Option {
-	const anyViewer = "anybody" // a link only opens a page
-	if a, ok := actionOfRemedy(anyViewer, remedy); ok {
+	if a, ok := actionOfRemedy(remedy); ok {
 		return Option{a.Href, a.Title + "…"}
 	}
 	return remedyPage(remedy)
@@ -155,6 +192,18 @@ func RemedyLinks(remedies []fleet.Remedy) (all []Option) {
 		}
 	}
 	return all
+}
+
+// AllowedRemedies returns the remedies that the viewer may apply, and whom to ask for the first of the others.
+func AllowedRemedies(ctx context.Context, all []fleet.Remedy) (allowed []fleet.Remedy, ask string) {
+	for _, remedy := range all {
+		if whom := whomToAskFor(ctx, remedy); whom == "" {
+			allowed = append(allowed, remedy)
+		} else if ask == "" {
+			ask = Quote(strings.TrimSuffix(remedyButton(remedy).Name, "…")) + ": " + whom
+		}
+	}
+	return allowed, ask
 }
 
 // HintPiece is a part of a hint: either text or a command that has no equivalent in the UI.

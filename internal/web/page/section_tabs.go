@@ -1,6 +1,10 @@
 package page
 
-import "strings"
+import (
+	"context"
+	"slices"
+	"strings"
+)
 
 // Tab is a link in a TabBar. Path follows the bar's base address.
 type Tab struct{ Path, Name string }
@@ -14,6 +18,11 @@ func tabsOfSection(section, address string) []Tab {
 		return []Tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
 	}
 	return nil
+}
+
+// openTabs removes the tabs that the viewer may not open.
+func openTabs(ctx context.Context, tabs []Tab) []Tab {
+	return slices.DeleteFunc(tabs, func(t Tab) bool { return !MayOpen(ctx, t.Path) })
 }
 
 // findTab returns the path of the tab that contains the page at address, or "".

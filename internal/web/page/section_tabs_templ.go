@@ -30,7 +30,7 @@ func sectionTabs(section, current string) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if tabs := tabsOfSection(section, current); len(tabs) > 0 {
+		if tabs := openTabs(ctx, tabsOfSection(section, current)); len(tabs) > 1 {
 			templ_7745c5c3_Err = TabBar("section-tabs", "Pages of this section", "", tabs, findTab(tabs, current)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -31,7 +31,8 @@ type Deps struct {
 	Store   *store.Store
 	Log     *slog.Logger
 
-	LoadFleetCauses func(context.Context) ([]condition.Cause, error) // pages call FleetCauses instead
+	LoadFleetCauses  func(context.Context) ([]condition.Cause, error)    // pages call FleetCauses instead
+	CheckMayContinue func(ctx context.Context, operationID string) error // pages call WhomToAskToContinue instead
 }
 
 // Site renders pages and handles their forms.
@@ -70,7 +71,7 @@ func (s *Site) Wrap(h Handler) http.HandlerFunc {
 // WrapUpload is like Wrap but leaves the body unread, so that h can stream files that do not fit in memory.
 func (s *Site) WrapUpload(h Handler) http.HandlerFunc {
 	return httpd.LimitBodyReadTime(httpd.BodyReadTimeout, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := h(w, r); err != nil {
+		if err := h(w, s.withMemo(r)); err != nil {
 			s.ServeError(w, r, err)
 		}
 	})).ServeHTTP
@@ -197,6 +198,7 @@ func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
 		return // the client is gone
 	}
+	r = s.withMemo(r)
 	kind := fleet.KindOf(err)
 	if kind == fleet.Internal {
 		s.Log.Error("page", "path", r.URL.Path, "error", err)

@@ -24,7 +24,7 @@ func TestHintShowsCommandsAsButtonLabels(t *testing.T) {
 	here := RunData{Op: op, Recovery: Recovery{BackURL: "/servers/s1", Server: "db-1"}}
 	here.Op.Cause.Remedies = []fleet.Remedy{fleet.Command("server show", "db-1"), fleet.Command("server rescue", "db-1"), fleet.Command("server show", "db-2")}
 	var buttons []page.Option
-	for _, a := range here.remedyActions("admin") {
+	for _, a := range here.remedyActions(t.Context()) {
 		buttons = append(buttons, page.Option{Value: a.Href, Name: a.Label})
 	}
 	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1/rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, buttons); diff != "" {

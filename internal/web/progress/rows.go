@@ -49,6 +49,7 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 			row.Server = servers[op.ServerID]
 		}
 		switch {
+		case !page.May(ctx, verb.ByKind(op.Kind).Action(), op.ClusterID):
 		case op.State == fleet.Failed || op.State == fleet.Cancelled:
 			row.CheckboxName = "stopped"
 		case op.State == fleet.Asking && op.Kind == verb.Install.Kind:

@@ -54,13 +54,13 @@ func (s *Site) LoadRunData(ctx context.Context, op fleet.Operation) (d RunData, 
 }
 
 // remedyActions returns the remedies of the operation, or of the failed child that it asks about. It omits links to the current page.
-func (d RunData) remedyActions(viewer string) (all []page.Action) {
+func (d RunData) remedyActions(ctx context.Context) (all []page.Action) {
 	isHere := func(href string) bool {
 		onServerPage := strings.HasPrefix(d.Recovery.BackURL, "/servers/")
 		return href == d.Recovery.BackURL || href == "/operations/"+d.Op.ID || onServerPage && href == "/servers/"+d.Recovery.Server
 	}
 	for _, remedy := range page.OperationRemedies(d.failed()) {
-		a, ok := page.RemedyAction(viewer, condition.Remedy{Remedy: remedy})
+		a, ok := page.RemedyAction(ctx, condition.Remedy{Remedy: remedy})
 		if ok && !isHere(a.Href) && !slices.ContainsFunc(all, func(other page.Action) bool { return other.Href == a.Href }) {
 			all = append(all, a)
 		}

@@ -126,6 +126,9 @@ func (s *Site) addChecklistActions(ctx context.Context, rows []ChecklistRow, clu
 }
 
 func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condition.ChecklistItem) (page.Action, error) {
+	if !page.May(ctx, precautionRule(item.Precaution), c.ID) {
+		return page.Action{}, nil
+	}
 	switch item.Precaution {
 	case fleet.PrecautionSavedKey:
 		return page.Action{Label: "Save the key…", Href: "/clusters/" + c.ID + "/backups"}, nil
@@ -144,10 +147,23 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 	return linkToAction(ctx, page.Subject{Server: &server}, "server replace", "Replace one…"), err
 }
 
+// precautionRule returns the action that a precaution takes in the end. Its button may only lead to a page that everybody can open.
+func precautionRule(p fleet.Precaution) string {
+	switch p {
+	case fleet.PrecautionSavedKey, fleet.PrecautionBackup, fleet.PrecautionSecondPlace:
+		return "set-backup-plan"
+	case fleet.PrecautionAlertChannel:
+		return "add-notifier"
+	case fleet.PrecautionRestoreTest:
+		return "note-drill"
+	}
+	return "assign-server"
+}
+
 // linkToAction returns a link with the given label to the page of one of subject's actions, or the zero Action.
 func linkToAction(ctx context.Context, subject page.Subject, command, label string) page.Action {
-	if a := page.FindAction(page.Actions(access.Actor(ctx), subject), command); a.Href != "" {
-		return page.Action{Label: label, Href: a.Href}
+	if a := page.FindAction(page.Actions(ctx, subject), command); a.Href != "" {
+		return a.AsLink(label)
 	}
 	return page.Action{}
 }

@@ -240,7 +240,7 @@ func checklistItem(row ChecklistRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			if row.Precaution.Goal() != "" {
+			if row.Precaution.Goal() != "" && page.May(ctx, "update-cluster", row.ClusterID) {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 21, "<form method=\"post\" action=\"")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -58,7 +57,7 @@ func (s *Site) ClusterExtensionsPart(ctx context.Context, c fleet.Cluster) (page
 		return page.Part{}, err
 	}
 
-	l := extensionList{Install: page.FindAction(page.Actions(access.Actor(ctx), page.Subject{Cluster: &c}), verb.InstallClusterExtension.Command())}
+	l := extensionList{Install: page.FindAction(page.Actions(ctx, page.Subject{Cluster: &c}), verb.InstallClusterExtension.Command())}
 	groups := groupByExtension(servers, uses)
 	for _, g := range groups {
 		row := newExtensionRow(g.use.Extension, g.servers)

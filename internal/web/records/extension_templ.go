@@ -219,7 +219,7 @@ func extensionItem(row extensionRow) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if row.RemoveURL != "" {
+		if row.RemoveURL != "" && page.MayOpen(ctx, row.RemoveURL) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 18, "<a class=\"button\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

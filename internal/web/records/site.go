@@ -56,6 +56,7 @@ func New(deps Deps) *Site {
 		LoadFleetCauses: func(ctx context.Context) ([]condition.Cause, error) {
 			return manage.LoadCauses(ctx, deps.Manager.Store, "")
 		},
+		CheckMayContinue: deps.Operations.CheckMayContinue,
 	})
 	return &Site{
 		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,

@@ -1,12 +1,15 @@
 package records
 
 import (
+	"context"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -38,6 +41,11 @@ func applyButton(nodes []fleet.Server) page.Option {
 		text = strings.Replace(text, "to ", "to the first ", 1)
 	}
 	return page.Option{Value: "/apply?" + url.Values{"server": ids}.Encode(), Name: text}
+}
+
+// applicableNodes returns the nodes to which the viewer may apply the settings.
+func applicableNodes(ctx context.Context, nodes []fleet.Server) []fleet.Server {
+	return slices.DeleteFunc(slices.Clone(nodes), func(s fleet.Server) bool { return !page.May(ctx, verb.Apply.Action(), s.Assignment.ClusterID) })
 }
 
 // DiffLines splits the diff of two machine configs into display lines.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -33,7 +32,7 @@ func (s *Site) ClusterVersions(ctx context.Context, c fleet.Cluster) (talos, kub
 		return Version{Running: c.TalosVersion}, Version{Running: c.KubernetesVersion}
 	}
 
-	actions := page.Actions(access.Actor(ctx), page.Subject{Cluster: &c})
+	actions := page.Actions(ctx, page.Subject{Cluster: &c})
 	return talos.withHref(actions, upgradeVerb("Talos"), "talos"), kubernetes.withHref(actions, upgradeVerb("Kubernetes"), "to")
 }
 

@@ -257,7 +257,11 @@ func (s *Site) SaveOwnPatch(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Site) SetServerVariable(w http.ResponseWriter, r *http.Request) error {
 	name := strings.TrimSpace(r.PostFormValue("name"))
-	return s.editOwnLayer(w, r, "Set variable "+name, func(ctx context.Context, actor string, ref patches.LayerRef) error {
+	message := "Set variable " + name
+	if parseSaveOptions(r).Draft {
+		message += " in the draft"
+	}
+	return s.editOwnLayer(w, r, message, func(ctx context.Context, actor string, ref patches.LayerRef) error {
 		_, err := s.Manager.SetVariable(ctx, actor, ref, name, r.PostFormValue("value"), parseSaveOptions(r))
 		return err
 	})

@@ -1,10 +1,10 @@
 package servers
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -55,7 +55,7 @@ func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderDa
 	}
 	subject := records.ServerSubject(&d.Server, standing)
 	subject.HasExtension = owners[d.Server.ID]
-	d.Actions = page.Actions(access.Actor(ctx), subject)
+	d.Actions = page.Actions(ctx, subject)
 
 	causes, err := s.FleetCauses(ctx)
 	if err != nil {
@@ -73,6 +73,11 @@ func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderDa
 }
 
 func (d serverHeaderData) href(path string) string { return "/servers/" + d.Server.ID + path }
+
+// may reports whether the viewer may do an action to the server.
+func (d serverHeaderData) may(ctx context.Context, action string) bool {
+	return page.May(ctx, action, d.Server.Assignment.ClusterID)
+}
 
 // newView returns a view with the title, breadcrumbs, address and the header's live parts set.
 func (d serverHeaderData) newView() page.View {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/a-h/templ"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -119,7 +118,7 @@ func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d *server
 	for i, v := range all {
 		row := &d.Rows[i]
 		row.Account, row.Config, row.VSwitch = accountNames[v.AccountID], configNames[v.Assignment.ConfigID], vswitchNames[v.VSwitchID]
-		actions := page.Actions(access.Actor(ctx), records.ServerSubject(&v, standing))
+		actions := page.Actions(ctx, records.ServerSubject(&v, standing))
 		d.RowActions[v.ID] = slices.DeleteFunc(actions, func(a page.Action) bool { return !a.Common || a.LosesData })
 	}
 	return nil
@@ -199,4 +198,18 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	return s.RedirectDone(w, r, "/servers", "Synced "+page.FormatCount(len(synced), "account")+" of "+page.FormatCount(len(all), "chosen server"))
+}
+
+// bulkButtons returns the actions on the checked servers that the viewer may take.
+func bulkButtons(ctx context.Context) []page.Action {
+	return slices.DeleteFunc([]page.Action{
+		{Label: "Install Talos…", Href: "/servers/install"},
+		{Label: "Boot rescue…", Href: "/rescue"},
+		{Label: "Apply settings…", Href: "/apply"},
+		{Label: "Switch on…", Href: "/power"},
+		{Label: "Cluster, role, config…", Href: "/servers/assign"},
+		{Label: "vSwitch…", Href: "/servers/vswitch"},
+		{Label: "Retry", Href: "/servers/retry", Immediate: true},
+		{Label: "Sync", Href: "/servers/sync", Immediate: true},
+	}, func(a page.Action) bool { return !a.IsAllowed(ctx) })
 }
