@@ -50,31 +50,6 @@ type EventFilter struct {
 	Before  string `query:"before" doc:"id of the last event on the previous page"`
 }
 
-// Token describes an API token. Its value is returned only once, by CreateToken.
-type Token struct {
-	ID        string    `json:"id"`
-	Name      string    `json:"name" doc:"name that events show for its user"`
-	Actor     string    `json:"actor" doc:"who created it"`
-	CreatedAt time.Time `json:"createdAt"`
-	UsedAt    time.Time `json:"usedAt,omitzero" doc:"last use, to the minute"`
-	ExpiresAt time.Time `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
-}
-
-// NewToken is the request for CreateToken.
-type NewToken struct {
-	Name      string    `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	ExpiresAt time.Time `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
-}
-
-// CreatedToken is a new API token, including its value, which cannot be read again.
-type CreatedToken struct {
-	ID        string    `json:"id"`
-	Name      string    `json:"name"`
-	CreatedAt time.Time `json:"createdAt"`
-	ExpiresAt time.Time `json:"expiresAt,omitzero"`
-	Token     string    `json:"token" doc:"tm_…; send it as Authorization: Bearer"`
-}
-
 // AddressCheck is the result of one check of the manager's public address.
 type AddressCheck struct {
 	What    string `json:"what" doc:"what was checked, such as: It is an HTTPS address"`
@@ -112,19 +87,4 @@ func (c *Client) VSwitches(ctx context.Context) (l List[VSwitch], err error) {
 func (c *Client) Events(ctx context.Context, f EventFilter) (l List[AuditEvent], err error) {
 	q := queryParams{}.add("subject", f.Subject).add("target", f.Target).addInt("limit", f.Limit).add("before", f.Before)
 	return l, c.call(ctx, http.MethodGet, apiPath("/events"), (map[string][]string)(q), nil, &l)
-}
-
-// Tokens lists the API tokens.
-func (c *Client) Tokens(ctx context.Context) (l List[Token], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/tokens"), nil, nil, &l)
-}
-
-// CreateToken creates an API token.
-func (c *Client) CreateToken(ctx context.Context, n NewToken) (t CreatedToken, err error) {
-	return t, c.call(ctx, http.MethodPost, apiPath("/tokens"), nil, n, &t)
-}
-
-// DeleteToken revokes a token by ID or name.
-func (c *Client) DeleteToken(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/tokens/%s", ref), nil, nil, nil)
 }

@@ -33,6 +33,9 @@ func (a *Access) checkCredentials(r *http.Request) (*rights.Caller, error) {
 	if caller, err := a.sessionCaller(r); caller != nil || err != nil {
 		return caller, err
 	}
+	if len(r.Header.Get("Authorization")) > maxAuthorizationSize {
+		return nil, fleet.Errorf(fleet.Unauthorized, "the Authorization header is longer than %d KiB", maxAuthorizationSize>>10).WithHint("send only the token")
+	}
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
 		return a.checkToken(r.Context(), strings.TrimSpace(token))
 	}

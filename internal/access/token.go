@@ -1,8 +1,12 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
+	"hash/crc32"
+	"math/big"
 	"slices"
 	"strings"
 	"time"
@@ -12,64 +16,119 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// tokenPrefix makes tokens recognisable to people and to secret scanners.
-const tokenPrefix = "tm_"
+// A token is tokenPrefix and 26 random characters. A token with an owner also has a checksum, so that a mistyped one is refused
+// without a query, and secret scanners can tell it from similar text.
+const (
+	tokenPrefix    = "tm_"
+	plainTokenSize = len(tokenPrefix) + 26
+	checksumSize   = 6
+)
+
+// maxAuthorizationSize limits the Authorization header, in bytes.
+const maxAuthorizationSize = 4 << 10
 
 // reservedActors cannot be token names, so that no token can impersonate them in the audit log.
 var reservedActors = []string{"admin", "machine", "talos-manager"}
 
-// NewToken creates an API token that expires at expiresAt, or never if that is zero.
+// NewToken creates an API token with all rights that expires at expiresAt, or never if that is zero.
 func (a *Access) NewToken(ctx context.Context, actor, name string, expiresAt time.Time) (store.Token, string, error) {
 	return a.IssueToken(ctx, store.Token{Name: name, Actor: actor, ExpiresAt: expiresAt})
 }
 
-// IssueToken gives t a secret and stores it. It returns the secret, which cannot be read again.
+// IssueToken gives t a secret and stores it. It returns the secret, which cannot be read again. It checks no rights: requests
+// go through CreateToken.
 func (a *Access) IssueToken(ctx context.Context, t store.Token) (store.Token, string, error) {
-	name, expiresAt := t.Name, t.ExpiresAt
-	if err := fleet.CheckName("token", name); err != nil {
+	if err := fleet.CheckName("token", t.Name); err != nil {
 		return store.Token{}, "", err
 	}
-	if slices.Contains(reservedActors, name) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would look like somebody else in the events", name).WithHint("choose another name")
+	if slices.Contains(reservedActors, t.Name) {
+		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would look like somebody else in the events", t.Name).WithHint("choose another name")
 	}
-	now := a.now()
-	if !expiresAt.IsZero() && !expiresAt.After(now) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", name, expiresAt.UTC().Format(time.DateTime)).
-			WithHint("choose a later end, or none")
+	if err := a.checkEndIsAhead(t); err != nil {
+		return store.Token{}, "", err
 	}
-	text := tokenPrefix + rand.Text()
-	t.ID, t.Hash, t.CreatedAt = fleet.NewID(), sha256Hex(text), now
+	if t.OwnerID == rights.FirstAdministrator && t.Roles.Covers(rights.All()) && !t.Login {
+		t.OwnerID, t.Roles = "", nil // replicas of the release before accept it too
+	}
+
+	text := newSecret(t)
+	t.ID, t.Hash, t.CreatedAt = fleet.NewID(), sha256Hex(text), a.now()
 	t, err := a.store.CreateToken(ctx, t)
 	return t, text, err
 }
 
+func (a *Access) checkEndIsAhead(t store.Token) error {
+	if t.ExpiresAt.IsZero() || t.ExpiresAt.After(a.now()) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", t.Name, t.ExpiresAt.UTC().Format(time.DateTime)).
+		WithHint("choose a later end, or none")
+}
+
+func newSecret(t store.Token) string {
+	text := tokenPrefix + rand.Text()[:plainTokenSize-len(tokenPrefix)]
+	if t.OwnerID == "" {
+		return text
+	}
+	return text + checksum(text)
+}
+
+// checksum returns the CRC-32 of text in base 62.
+func checksum(text string) string {
+	return fmt.Sprintf("%0*s", checksumSize, big.NewInt(int64(crc32.ChecksumIEEE([]byte(text)))).Text(62))
+}
+
 // checkToken returns the caller that a valid token stands for. Tokens have 128 random bits, so guesses are not rate-limited.
 func (a *Access) checkToken(ctx context.Context, text string) (*rights.Caller, error) {
-	if !strings.HasPrefix(text, tokenPrefix) {
-		return nil, fleet.Errorf(fleet.Unauthorized, "that is no API token: they begin with %s", tokenPrefix)
-	}
-	t, err := a.store.UseToken(ctx, sha256Hex(text), a.now())
-	if fleet.KindOf(err) == fleet.Unauthorized {
-		return nil, fleet.Errorf(fleet.Unauthorized, "the API token is not valid: %w", err).WithHint("%s", fleet.AdviceOf(err))
-	}
+	t, err := a.useToken(ctx, text)
 	if err != nil {
 		return nil, err
 	}
 
 	caller := firstAdministrator(rights.ByToken)
-	if t.OwnerID != "" && t.OwnerID != rights.FirstAdministrator {
-		owner, err := a.store.Person(ctx, t.OwnerID)
-		if err != nil {
+	if ownerID(t) != rights.FirstAdministrator {
+		if t.Owner, err = a.confirm(ctx, t.Owner); err != nil {
 			return nil, err
 		}
-		if owner, err = a.confirm(ctx, owner); err != nil {
-			return nil, err
-		}
-		caller = personCaller(owner, rights.ByToken)
+		caller = personCaller(t.Owner, rights.ByToken)
 	}
-	caller.Token = t.Name
-	if t.OwnerID != "" {
-		caller.Rights = caller.Rights.Intersect(t.Roles)
-	}
+	caller.Token, caller.Rights = t.Name, tokenRights(t)
 	return caller, nil
+}
+
+func (a *Access) useToken(ctx context.Context, text string) (store.Token, error) {
+	use := a.store.UseToken
+	switch {
+	case !strings.HasPrefix(text, tokenPrefix):
+		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "that is no API token: they begin with %s", tokenPrefix)
+	case len(text) <= plainTokenSize:
+	case text[plainTokenSize:] != checksum(text[:plainTokenSize]):
+		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "the API token is not valid: its checksum is wrong, so it was mistyped or cut")
+	default:
+		use = a.store.UseRoleToken
+	}
+
+	t, err := use(ctx, sha256Hex(text), a.now())
+	if fleet.KindOf(err) == fleet.Unauthorized {
+		return t, fleet.Errorf(fleet.Unauthorized, "the API token is not valid: %w", err).WithHint("%s", fleet.AdviceOf(err))
+	}
+	return t, err
+}
+
+func ownerID(t store.Token) string { return cmp.Or(t.OwnerID, rights.FirstAdministrator) }
+
+// tokenRights returns what a token may do now: the lower of its own rights and its owner's.
+func tokenRights(t store.Token) rights.Set {
+	if ownerID(t) == rights.FirstAdministrator {
+		return tokenCeiling(t)
+	}
+	return t.Owner.Rights().Intersect(t.Roles)
+}
+
+// tokenCeiling returns what a token may do if its owner has all rights.
+func tokenCeiling(t store.Token) rights.Set {
+	if t.OwnerID == "" {
+		return rights.All()
+	}
+	return t.Roles
 }

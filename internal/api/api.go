@@ -3,7 +3,7 @@
 //
 // Every error response has the shape {"error":{"kind","message","hint"}}, wherever the error arose. Misspelt fields and query
 // parameters are rejected, not ignored. Credentials and secrets are returned only by routes made for that, which record an
-// event. /openapi.json describes the API and is the only route that needs no login.
+// event. /openapi.json describes the API. Only it and the last step of a command's login need no credentials.
 //
 // The package makes no decisions about records or machines.
 package api
@@ -45,7 +45,7 @@ type Deps struct {
 
 const basePath = "/api/v1"
 
-// Routes registers everything under /api/v1, and /openapi.json, on mux.
+// Routes registers everything under /api/v1, /openapi.json and /oauth/token on mux.
 func Routes(mux *http.ServeMux, deps Deps) {
 	a := &api{Deps: deps, store: deps.Manager.Store, rollouts: rollout.New(deps.Operations.Runner)}
 	routes := http.NewServeMux()
@@ -59,6 +59,7 @@ func Routes(mux *http.ServeMux, deps Deps) {
 	completeSchemas(h.OpenAPI().Components.Schemas)
 	routes.HandleFunc(basePath+"/", noRouteHandler(routes))
 	mux.Handle(basePath+"/", a.recoverPanics(deps.Access.RequireAuth(httpd.LimitBodyReadTime(httpd.BodyReadTimeout, routes), writeError)))
+	mux.Handle("POST "+client.LoginTokenPath, httpd.LimitBodyReadTime(httpd.BodyReadTimeout, http.HandlerFunc(a.finishCommandLogin)))
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(h))
 }
 

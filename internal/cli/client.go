@@ -86,7 +86,7 @@ func isMissingRoute(err error) bool {
 	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
 }
 
-const loginHint = "log in: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
+const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
 
 // addCLIHint adds command-line advice to errors of the API client.
 func addCLIHint(err error) error {

@@ -13,12 +13,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/filelock"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // contextConfig is the content of the context file: the known managers and the current one.
@@ -31,6 +34,8 @@ type contextConfig struct {
 type managerContext struct {
 	URL   string `yaml:"url"`
 	Token string `yaml:"token"`
+	// LoginID is the ID of the token, if login made it. Such a token is revoked with its context.
+	LoginID string `yaml:"loginID,omitempty"`
 	// DataDir is set for a manager on this computer, which up starts again.
 	DataDir string `yaml:"dataDir,omitempty"`
 }
@@ -74,18 +79,53 @@ func readContexts() (contextConfig, error) {
 	return config, nil
 }
 
-// write replaces the context file atomically, readable only by its owner.
-func (c contextConfig) write() error {
+// updateContexts changes the context file. Commands that run at once take turns, so none loses the change of another.
+func updateContexts(ctx context.Context, change func(*contextConfig) error) error {
 	file, err := contextFilePath()
 	if err != nil {
 		return err
 	}
-	text, err := yaml.Marshal(c)
+	lock, err := lockContextFile(ctx, file)
+	if err != nil {
+		return fleet.Errorf(fleet.Invalid, "context file: %w", err)
+	}
+	defer lock.Close()
+
+	all, err := readContexts()
 	if err != nil {
 		return err
 	}
+	if err := change(&all); err != nil {
+		return err
+	}
+	return all.write(file)
+}
+
+// lockContextFile locks a file beside the context file, which is itself replaced at each write.
+func lockContextFile(ctx context.Context, file string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return fleet.Errorf(fleet.Invalid, "context file: %w", err)
+		return nil, err
+	}
+	lock, err := os.OpenFile(file+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	err = wait.Until(ctx, "another command to unlock "+lock.Name(), 10*time.Millisecond, func(context.Context) (bool, error) { return filelock.TryLock(lock), nil })
+	if err != nil {
+		lock.Close()
+		return nil, err
+	}
+	return lock, nil
+}
+
+// write replaces the context file atomically, readable only by its owner.
+func (c contextConfig) write(file string) error {
+	text, err := yaml.Marshal(c)
+	if err != nil {
+		return err
 	}
 	temporary := file + ".new"
 	if err := os.WriteFile(temporary, text, 0o600); err != nil {
@@ -104,7 +144,7 @@ func (p *program) currentContext() (managerContext, error) {
 	if chosen == "" {
 		return managerContext{}, &usageError{
 			text: "which manager?",
-			hint: "log in once: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
+			hint: "log in once: talos-manager login --url URL, or with the manager's password: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
 		}
 	}
 	return all.find(chosen)
@@ -135,8 +175,8 @@ func (p *program) contextAdd() *cobra.Command {
 	var withToken, withPassword bool
 	cmd := &cobra.Command{
 		Use: "add NAME --url URL", Short: "Log in to a manager and use it from now on",
-		Long: `Log in to a manager and use it from now on. It asks for the password of the web page, makes an API token for this computer,
-and keeps only the token. Scripts give the password by --password-stdin.`,
+		Long: `Log in to a manager and use it from now on. It asks for the manager's own password, makes an API token for this computer,
+and keeps only the token. Scripts give the password by --password-stdin. People with a name of their own use "login".`,
 		Example: `  talos-manager context add laptop --url http://127.0.0.1:8080
   talos-manager context add prod --url https://manager.example.com
   talos-manager context add prod --url https://manager.example.com --password-stdin < password
@@ -173,8 +213,7 @@ and keeps only the token. Scripts give the password by --password-stdin.`,
 
 // login verifies the credentials and saves the manager as the current context.
 func (p *program) login(ctx context.Context, name string, m managerContext, password string) error {
-	all, err := readContexts() // fail before creating a token that could not be saved
-	if err != nil {
+	if _, err := readContexts(); err != nil { // fail before creating a token that could not be saved
 		return err
 	}
 	c, err := p.connect(client.Options{URL: m.URL, Token: m.Token, Password: password})
@@ -191,16 +230,36 @@ func (p *program) login(ctx context.Context, name string, m managerContext, pass
 	} else if _, err := c.Version(ctx); err != nil {
 		return err
 	}
+	return p.useContext(ctx, name, m)
+}
 
-	if old := all.Contexts[name]; sameAddress(old.URL, m.URL) {
-		m.DataDir = old.DataDir // up can still start it
-	}
-	all.Context, all.Contexts[name] = name, m
-	if err := all.write(); err != nil {
+// useContext saves m as the current context, and revokes the login that it replaces.
+func (p *program) useContext(ctx context.Context, name string, m managerContext) error {
+	var old managerContext
+	err := updateContexts(ctx, func(all *contextConfig) error {
+		if old = all.Contexts[name]; sameAddress(old.URL, m.URL) {
+			m.DataDir = old.DataDir // up can still start it
+		}
+		all.Context, all.Contexts[name] = name, m
+		return nil
+	})
+	if err != nil {
 		return err
+	}
+	if old.Token != m.Token {
+		p.abandonLogin(ctx, old)
 	}
 	p.notef("context %s is used from now on: %s", name, m.URL)
 	return nil
+}
+
+// abandonLogin tries to revoke the login of a context that is gone. Its manager may be gone too, so a failure is only a warning.
+func (p *program) abandonLogin(ctx context.Context, m managerContext) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	if err := p.revokeLogin(ctx, m); err != nil {
+		p.notef("warning: the login at %s stays valid until it ends: %s", m.URL, stripControlChars(err.Error()))
+	}
 }
 
 // newTokenName includes the host name, so that the audit log shows which computer was used. The random suffix allows repeated logins.
@@ -248,17 +307,14 @@ func (p *program) contextUse() *cobra.Command {
 	return &cobra.Command{
 		Use: "use NAME", Short: "Use another manager from now on", Example: "  talos-manager context use staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
-		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := readContexts()
-			if err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var m managerContext
+			err := updateContexts(cmd.Context(), func(all *contextConfig) (err error) {
+				all.Context = args[0]
+				m, err = all.find(args[0])
 				return err
-			}
-			m, err := all.find(args[0])
+			})
 			if err != nil {
-				return err
-			}
-			all.Context = args[0]
-			if err := all.write(); err != nil {
 				return err
 			}
 			p.notef("context %s is used from now on: %s", args[0], m.URL)
@@ -269,25 +325,24 @@ func (p *program) contextUse() *cobra.Command {
 
 func (p *program) contextRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Forget a manager; its token stays valid",
-		Long:    "Forget a manager. Its token stays valid until it is revoked: talos-manager token delete.",
+		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Forget a manager",
+		Long:    `Forget a manager. A token from "login" is revoked. Any other stays valid until it is revoked: talos-manager token delete.`,
 		Example: "  talos-manager context remove staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
-		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := readContexts()
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var m managerContext
+			err := updateContexts(cmd.Context(), func(all *contextConfig) (err error) {
+				m, err = all.find(args[0])
+				delete(all.Contexts, args[0])
+				if all.Context == args[0] {
+					all.Context = ""
+				}
+				return err
+			})
 			if err != nil {
 				return err
 			}
-			if _, err := all.find(args[0]); err != nil {
-				return err
-			}
-			delete(all.Contexts, args[0])
-			if all.Context == args[0] {
-				all.Context = ""
-			}
-			if err := all.write(); err != nil {
-				return err
-			}
+			p.abandonLogin(cmd.Context(), m)
 			p.notef("context %s removed", args[0])
 			return nil
 		},

@@ -87,7 +87,7 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 		if err := m.Start(ctx, o.https, o.timeout); err != nil {
 			return err
 		}
-		usesToken, err := p.switchContexts(local.DataDir, m.Mark)
+		usesToken, err := p.switchContexts(ctx, local.DataDir, m.Mark)
 		if err != nil {
 			return err
 		}
@@ -172,18 +172,28 @@ func (t *table) writeMovePlan(dataDir string, plan *move.Plan) {
 }
 
 // switchContexts points the contexts of the moved manager to its new address. If there is none, it adds one with the move's token.
-func (p *program) switchContexts(dataDir string, mark app.MoveMark) (usesToken bool, err error) {
-	all, err := readContexts()
+func (p *program) switchContexts(ctx context.Context, dataDir string, mark app.MoveMark) (usesToken bool, err error) {
+	var current string
+	err = updateContexts(ctx, func(all *contextConfig) (err error) {
+		usesToken, err = all.followMove(dataDir, mark)
+		current = all.Context
+		return err
+	})
 	if err != nil {
 		return false, err
 	}
+	p.notef("context %s is used from now on: %s", current, mark.URL)
+	return usesToken, nil
+}
+
+func (c *contextConfig) followMove(dataDir string, mark app.MoveMark) (usesToken bool, err error) {
 	var names []string
-	for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
-		c := all.Contexts[name]
-		wasHere := c.DataDir == "" && slices.ContainsFunc(mark.OldURLs, func(old string) bool { return sameAddress(c.URL, old) })
-		if c.DataDir == dataDir || wasHere || c.Token == mark.Token {
-			c.URL = mark.URL
-			all.Contexts[name], names, usesToken = c, append(names, name), usesToken || c.Token == mark.Token
+	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
+		m := c.Contexts[name]
+		wasHere := m.DataDir == "" && slices.ContainsFunc(mark.OldURLs, func(old string) bool { return sameAddress(m.URL, old) })
+		if m.DataDir == dataDir || wasHere || m.Token == mark.Token {
+			m.URL = mark.URL
+			c.Contexts[name], names, usesToken = m, append(names, name), usesToken || m.Token == mark.Token
 		}
 	}
 
@@ -193,19 +203,14 @@ func (p *program) switchContexts(dataDir string, mark app.MoveMark) (usesToken b
 			return false, err
 		}
 		name := u.Hostname()
-		if _, taken := all.Contexts[name]; taken {
+		if _, taken := c.Contexts[name]; taken {
 			name = mark.TokenName
 		}
-		all.Contexts[name], names, usesToken = managerContext{URL: mark.URL, Token: mark.Token}, []string{name}, true
+		c.Contexts[name], names, usesToken = managerContext{URL: mark.URL, Token: mark.Token}, []string{name}, true
 	}
-	if !slices.Contains(names, all.Context) {
-		all.Context = names[0]
+	if !slices.Contains(names, c.Context) {
+		c.Context = names[0]
 	}
-
-	if err := all.write(); err != nil {
-		return false, err
-	}
-	p.notef("context %s is used from now on: %s", all.Context, mark.URL)
 	return usesToken, nil
 }
 

@@ -17,7 +17,7 @@ func (p *program) root() *cobra.Command {
 
 "up" leads from nothing to a first cluster, and starts a manager on this computer. "serve" runs one with your own settings,
 "demo" one on a simulated Hetzner. Commands that work on files need no manager. All others find it by --url and --token, by
-TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN, or by the context that "up" or "context add" saved.
+TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN, or by the context that "up", "login" or "context add" saved.
 
 Tables leave out columns that do not fit the terminal. A pipe and -o wide get all columns; -o json and -o yaml print every field.
 Where a text is read, @FILE names a file and - is stdin.
@@ -39,7 +39,7 @@ Exit codes:
   talos-manager demo
 
   # log in to your team's manager
-  talos-manager context add prod --url https://manager.example.com
+  talos-manager login --url https://manager.example.com
   talos-manager cluster list`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -66,13 +66,13 @@ Exit codes:
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.demoCommand()}},
+		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.demoCommand(), p.loginCommand()}},
 		{"look", "Look around:", []*cobra.Command{p.statusCommand(), p.logsCommand(), getCommand(), describeCommand()}},
 		{"servers", "Servers:", []*cobra.Command{p.accountCommand(), p.serverCommand(), p.vswitchCommand(), p.sshKeyCommand()}},
 		{"clusters", "Clusters:", []*cobra.Command{p.clusterCommand(), p.nodeCommand(), p.etcdCommand(), p.gateCommand(), p.configCommand(), p.layerCommand(), p.patchCommand(), p.variableCommand(), p.planCommand(), p.machineConfigCommand(), p.secretsCommand(), p.recipeCommand(), p.schematicCommand(), p.extensionCommand(), p.ruleCommand()}},
 		{"files", "The fleet in files:", []*cobra.Command{p.exportCommand(), p.applyCommand(), p.importCommand()}},
 		{"work", "Operations and events:", []*cobra.Command{p.operationCommand(), p.rolloutCommand(), p.eventCommand(), p.logCommand(), p.mirrorCommand(), p.notifierCommand()}},
-		{"manager", "The manager itself:", []*cobra.Command{p.serveCommand(), p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.addressCommand(), p.contextCommand(), p.tokenCommand(), p.groupCommand(), p.identityCommand(), p.versionCommand()}},
+		{"manager", "The manager itself:", []*cobra.Command{p.serveCommand(), p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.addressCommand(), p.contextCommand(), p.whoamiCommand(), p.logoutCommand(), p.tokenCommand(), p.groupCommand(), p.identityCommand(), p.versionCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {

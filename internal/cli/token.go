@@ -10,38 +10,56 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/access"
 )
 
 func (p *program) tokenCommand() *cobra.Command {
-	return p.newGroupCommand("token", "API tokens", "", p.tokenCreate(), p.tokenList(), p.tokenDelete())
+	return p.newGroupCommand("token", "API tokens", "", p.tokenCreate(), p.tokenList(), p.tokenRenew(), p.tokenUpdate(), p.tokenDelete())
 }
+
+const expiresUsage = "when it expires: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: "
 
 func (p *program) tokenCreate() *cobra.Command {
 	var expires string
+	var role *roleFlags
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an API token; it is shown only once",
-		Long:    "Create an API token. It is shown only now. A program with it can do everything, until it expires or you delete it.",
-		Example: "  talos-manager token create ci > token\n  talos-manager token create visitor --expires 90d", Args: expectArgs("NAME"),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			end, err := parseExpiry(expires, p.now())
+		Long: `Create an API token. It is shown only now. It belongs to you: it never has more rights than you, and ends when you are
+removed.`,
+		Example: `  talos-manager token create prometheus --role reader > token
+  talos-manager token create ci --role operator --cluster staging --expires 90d`,
+		Args: expectArgs("NAME"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
+			n := client.NewToken{Name: args[0]}
+			if n.ExpiresAt, err = parseExpiry(expires, p.now()); err != nil {
+				return err
+			}
+			if n.Roles, err = role.bindings(); err != nil {
+				return err
+			}
+			t, err := c.CreateToken(ctx, n)
 			if err != nil {
 				return err
 			}
-			t, err := c.CreateToken(ctx, client.NewToken{Name: args[0], ExpiresAt: end})
-			if err != nil {
-				return err
-			}
-			until := ""
-			if !t.ExpiresAt.IsZero() {
-				until = ", good until " + t.ExpiresAt.Local().Format(layoutWithZone)
-			}
-			p.notef("token %s%s; it is not shown again:", t.Name, until)
-			return p.show(t, func(out *table) { fmt.Fprintln(out.w, t.Token) })
+			return p.showSecret(t)
 		}),
 	}
-	cmd.Flags().StringVar(&expires, "expires", "", "when it expires: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: never")
+	role = p.addRoleFlags(cmd, "your rights")
+	cmd.Flags().StringVar(&expires, "expires", "", expiresUsage+"never")
 
 	return cmd
+}
+
+func (p *program) showSecret(t client.CreatedToken) error {
+	if len(t.Roles) > 0 { // earlier releases have none
+		p.notef("rights: %s", access.DescribeBindings(t.Roles))
+	}
+	until := ""
+	if !t.ExpiresAt.IsZero() {
+		until = ", good until " + t.ExpiresAt.Local().Format(layoutWithZone)
+	}
+	p.notef("token %s%s; it is not shown again:", t.Name, until)
+	return p.show(t, func(out *table) { fmt.Fprintln(out.w, t.Token) })
 }
 
 // parseExpiry parses a duration from now, or a date, which means the end of that day. An empty text yields the zero time.
@@ -52,33 +70,68 @@ func parseExpiry(text string, now time.Time) (end time.Time, err error) {
 	if day, err := time.ParseInLocation(time.DateOnly, text, time.Local); err == nil {
 		return day.AddDate(0, 0, 1), nil
 	}
-	n, err := strconv.Atoi(text[:len(text)-1])
-	unit := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[text[len(text)-1]]
-	if err != nil || n < 1 || n > 100_000 || unit == 0 {
+	lifetime, ok := parseLifetime(text)
+	if !ok {
 		return end, &usageError{text: fmt.Sprintf("--expires: %q is not a time", text), hint: "write 12h, 90d, 4w or 2027-01-31"}
 	}
-	return now.Add(time.Duration(n) * unit), nil
+	return now.Add(lifetime), nil
+}
+
+// parseLifetime parses a number of hours, days or weeks.
+func parseLifetime(text string) (_ time.Duration, ok bool) {
+	if text == "" {
+		return 0, false
+	}
+	n, err := strconv.Atoi(text[:len(text)-1])
+	unit := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[text[len(text)-1]]
+	return time.Duration(n) * unit, err == nil && n >= 1 && n <= 100_000 && unit != 0
 }
 
 func (p *program) tokenList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the API tokens", Example: "  talos-manager token list", Args: expectArgs(),
+		Long: "List your API tokens. An administrator everywhere sees those of all people.",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Tokens(ctx)
 			if err != nil {
 				return err
 			}
 			p.noteIfEmpty(len(l.Items), "tokens", "talos-manager token create NAME")
+			defer p.noteTokenEnds(l.Items...)
 			return p.show(l, func(t *table) {
 				for i, k := range l.Items {
 					if i == 0 {
-						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS")
+						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
 					}
-					t.row(k.Name, k.Actor, t.age(k.CreatedAt), cmp.Or(t.age(k.UsedAt), "never"), t.formatTimeLeft(k.ExpiresAt))
+					t.row(k.Name, k.Actor, t.age(k.CreatedAt), t.formatLastUse(k), t.formatTimeLeft(k.ExpiresAt), k.Owner, access.DescribeBindings(k.Roles))
 				}
 			})
 		}),
 	}
+}
+
+// noteTokenEnds warns of the secrets that are about to end.
+func (p *program) noteTokenEnds(tokens ...client.Token) {
+	if p.output != "table" || p.watch != nil {
+		return
+	}
+	now := p.now()
+	for _, t := range tokens {
+		if t.Previous != nil {
+			p.notef("the previous secret of %s works for %s more", t.Name, formatDuration(t.Previous.ExpiresAt.Sub(now)))
+		}
+		if t.EndsSoon(now) {
+			p.notef("warning: %s ends in %s; renew it: talos-manager token renew %s", t.Name, formatDuration(t.ExpiresAt.Sub(now)), t.Name)
+		}
+	}
+}
+
+// formatLastUse says when a token was last used, and whether that was with its previous secret.
+func (t *table) formatLastUse(k client.Token) string {
+	if k.Previous != nil && k.Previous.UsedAt.After(k.UsedAt) {
+		return t.age(k.Previous.UsedAt) + " (previous)"
+	}
+	return cmp.Or(t.age(k.UsedAt), "never")
 }
 
 // formatTimeLeft formats the time left until at, or "never" or "expired".
@@ -90,6 +143,65 @@ func (t *table) formatTimeLeft(at time.Time) string {
 		return "expired"
 	}
 	return "in " + formatDuration(at.Sub(t.now))
+}
+
+func (p *program) tokenRenew() *cobra.Command {
+	var overlap, expires string
+	cmd := &cobra.Command{
+		Use: "renew TOKEN", Short: "Give an API token a new secret, without a gap",
+		Long: `Give an API token a new secret, also after its end. During the overlap both secrets work, and "token list" says which was
+used last. If the secret has leaked, give --overlap 0.`,
+		Example: "  talos-manager token renew ci > token\n  talos-manager token renew ci --overlap 0 --expires 30d", Args: expectArgs("TOKEN"),
+		ValidArgsFunction: p.completeArgs(tokenNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			both, ok := parseLifetime(overlap)
+			if !ok && overlap != "0" {
+				return &usageError{text: fmt.Sprintf("--overlap: %q is not a time", overlap), hint: "write 24h, 7d, or 0 to end the previous secret at once"}
+			}
+			end, err := parseExpiry(expires, p.now())
+			if err != nil {
+				return err
+			}
+			t, err := c.RenewToken(ctx, args[0], client.TokenRenewal{OverlapSeconds: int(both.Seconds()), ExpiresAt: end})
+			if err != nil {
+				return err
+			}
+
+			if t.PreviousExpiresAt.IsZero() {
+				p.notef("the previous secret has ended")
+			} else {
+				p.notef("the previous secret works until %s", t.PreviousExpiresAt.Local().Format(layoutWithZone))
+			}
+			return p.showSecret(t)
+		}),
+	}
+	cmd.Flags().StringVar(&overlap, "overlap", "24h", "how long the previous secret still works: 0, 24h, 7d; at most 30d")
+	cmd.Flags().StringVar(&expires, "expires", "", expiresUsage+"it lasts as long as before")
+
+	return cmd
+}
+
+func (p *program) tokenUpdate() *cobra.Command {
+	var change client.TokenChange
+	cmd := &cobra.Command{
+		Use: "update TOKEN --owner PERSON", Short: "Hand an API token over to another person",
+		Long:    "Hand an API token over, so that it does not end when its owner is removed. Its secret and its rights stay.",
+		Example: "  talos-manager token update ci --owner admin", Args: expectArgs("TOKEN"),
+		ValidArgsFunction: p.completeArgs(tokenNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			t, err := c.UpdateToken(ctx, args[0], change)
+			if err != nil {
+				return err
+			}
+			p.notef("token %s belongs to %s", t.Name, t.Owner)
+			p.notef("hint: to change its secret too: talos-manager token renew %s", t.Name)
+			return p.show(t, func(*table) {})
+		}),
+	}
+	cmd.Flags().StringVar(&change.Owner, "owner", "", "name of the new owner")
+	must(cmd.MarkFlagRequired("owner"))
+
+	return cmd
 }
 
 func (p *program) tokenDelete() *cobra.Command {

@@ -107,7 +107,7 @@ func (u *upRun) connect(ctx context.Context) (err error) {
 	if u.client, err = m.login(ctx); err != nil {
 		return err
 	}
-	if err := m.saveContext(); err != nil {
+	if err := m.saveContext(ctx); err != nil {
 		return err
 	}
 	if started {
@@ -141,7 +141,7 @@ func (m *localManager) login(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Token = created.Token
+	m.Token, m.LoginID = created.Token, ""
 	return client.New(client.Options{URL: m.URL, UserAgent: client.CommandAgent, Token: m.Token})
 }
 
@@ -151,19 +151,17 @@ func hasKind(err error, kind client.Kind) bool {
 }
 
 // saveContext lets all other commands find the manager. It changes the current context only if there is none.
-func (m *localManager) saveContext() error {
-	all, err := readContexts()
-	if err != nil {
+func (m *localManager) saveContext(ctx context.Context) error {
+	if all, err := readContexts(); err != nil || all.Context != "" && all.Contexts[m.contextName] == m.managerContext {
 		return err
 	}
-	if m.contextName == "" {
-		m.contextName = firstUsableName("local", func(name string) bool { return all.Contexts[name] == managerContext{} })
-	}
-	if all.Context != "" && all.Contexts[m.contextName] == m.managerContext {
+	return updateContexts(ctx, func(all *contextConfig) error {
+		if m.contextName == "" {
+			m.contextName = firstUsableName("local", func(name string) bool { return all.Contexts[name] == managerContext{} })
+		}
+		all.Context, all.Contexts[m.contextName] = cmp.Or(all.Context, m.contextName), m.managerContext
 		return nil
-	}
-	all.Context, all.Contexts[m.contextName] = cmp.Or(all.Context, m.contextName), m.managerContext
-	return all.write()
+	})
 }
 
 // firstUsableName returns base, or else base-2, base-3 and so on.

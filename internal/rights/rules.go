@@ -223,10 +223,14 @@ var rules = map[string]Rule{
 	"update-notifier": administerAll,
 	"remove-notifier": administerAll,
 
-	// Tokens.
-	"list-tokens":  secretsAll,
-	"create-token": secretsAll,
-	"delete-token": secretsAll,
+	// Tokens. Package access limits each caller to their own tokens and rights.
+	"show-me":               anybody,
+	"list-tokens":           anybody,
+	"create-token":          anybody,
+	"renew-token":           anybody,
+	"delete-token":          anybody,
+	"confirm-command-login": anybody,
+	"update-token":          administerAll,
 
 	// Pages that have no twin in the API.
 	"open-pages":    anybody, // the overview, the settings and error pages show each part only to those who may see it

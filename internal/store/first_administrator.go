@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // Generation is the state of the first administrator's login. Its sessions are signed cookies, which name the generation that
@@ -46,6 +47,9 @@ func (s *Store) DisableFirstAdministrator(ctx context.Context) error {
 		if !ok {
 			return fleet.Errorf(fleet.Refused, "no other administrator with all rights has logged in yet: nobody could manage").
 				WithHint("first make a person administrator with secrets everywhere, and let them log in")
+		}
+		if _, err := t.removeTokensOf(ctx, rights.FirstAdministrator, true); err != nil {
+			return err
 		}
 		return setSetting(ctx, t, generationSetting, string(generationOff))
 	})

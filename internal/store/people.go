@@ -49,12 +49,8 @@ func (s *Store) CreatePerson(ctx context.Context, p Person) (Person, error) {
 }
 
 func (s *Store) insertPerson(ctx context.Context, t *tx, p *Person) error {
-	tokens, err := queryAll(ctx, t, scanText, `SELECT name FROM tokens WHERE name = $1 UNION ALL SELECT name FROM role_tokens WHERE name = $1`, p.Name)
-	if err != nil {
+	if err := t.claimActorName(ctx, p.Name); err != nil {
 		return err
-	}
-	if len(tokens) > 0 { // events could not tell the two apart
-		return nameTakenError("token", p.Name)
 	}
 	s.fillIDAndTime(&p.ID, &p.CreatedAt)
 	t.markChanged("people", p.ID)
@@ -115,10 +111,7 @@ func endAccess(ctx context.Context, t *tx, personID string) (tokens []string, er
 	if err := deleteSessions(ctx, t, personID, ""); err != nil {
 		return nil, err
 	}
-	tokens, err = queryAll(ctx, t, scanText, `DELETE FROM role_tokens WHERE owner_id = $1 RETURNING name`, personID)
-	slices.Sort(tokens)
-	t.markChanged("tokens", "")
-	return tokens, err
+	return t.removeTokensOf(ctx, personID, false)
 }
 
 // keepAdministrator makes a change to p, and refuses it if it leaves nobody with all rights.

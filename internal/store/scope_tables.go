@@ -82,6 +82,7 @@ var tableScopes = map[string]string{
 	"ended_sessions": allRows,
 	"tokens":         allRows,
 	"role_tokens":    allRows,
+	"command_logins": allRows,
 	"people":         allRows,
 }
 

@@ -15,8 +15,6 @@ func (l *lab) seedClusterPages(t testing.TB) []string {
 	t.Helper()
 	big := l.addBigCluster(t)
 	l.drainBudgets(t)
-	_, _, err := l.app.Access.NewToken(t.Context(), "admin", "ci", time.Time{})
-	must(t, err)
 	l.app.Operations.URL = l.server.URL // serves /healthz and /config in tests
 	paths := []string{"/accounts", "/settings", "/settings?ask=now", "/clusters/prod/access", "/clusters/empty/delete"}
 	for _, tab := range []string{

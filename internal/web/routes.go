@@ -82,6 +82,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/accounts":  page.Show("list-accounts", s.settings.LoadAccountsPage),
 		"/notifiers": page.Show("list-notifiers", s.settings.LoadNotifiersPage),
 		"/settings":  page.Show("open-pages", s.settings.LoadSettingsPage),
+		"/tokens":    page.Show("list-tokens", s.settings.LoadTokensPage),
 		"/failed":    page.Show("open-pages", s.LoadFailurePage),
 
 		"/single-sign-on": page.Show("list-groups", s.settings.LoadSignOnPage),
@@ -205,9 +206,13 @@ func (s *site) generalActions() map[string]page.FormRoute {
 		"POST /notifiers/{ref}/test":   page.Do("test-notifier", s.settings.TestNotifier),
 		"POST /notifiers/{ref}/remove": page.Do("remove-notifier", s.settings.RemoveNotifier),
 
-		"GET /settings/fleet.yaml":           page.Do("export-fleet", s.settings.DownloadFleet),
-		"POST /settings/tokens":              page.Do("create-token", s.settings.CreateToken),
-		"POST /settings/tokens/{ref}/revoke": page.Do("delete-token", s.settings.RevokeToken),
+		"GET /settings/fleet.yaml":  page.Do("export-fleet", s.settings.DownloadFleet),
+		"POST /tokens":              page.Do("create-token", s.settings.CreateToken),
+		"POST /tokens/{ref}/renew":  page.Do("renew-token", s.settings.RenewToken),
+		"POST /tokens/{ref}/owner":  page.Do("update-token", s.settings.HandOverToken),
+		"GET /oauth/authorize":      page.Do("confirm-command-login", s.commandLoginPage),
+		"POST /oauth/authorize":     page.Do("confirm-command-login", s.confirmCommandLogin),
+		"POST /tokens/{ref}/revoke": page.Do("delete-token", s.settings.RevokeToken),
 	}
 }
 

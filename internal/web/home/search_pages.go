@@ -12,7 +12,6 @@ import (
 func pageHits() (all []hit) {
 	keywords := map[string]string{
 		"/": "home dashboard", "/servers": "nodes machines", "/configs": "patches variables yaml", "/operations": "runs jobs",
-		"/settings": "API tokens",
 	}
 	for _, s := range page.Sections() {
 		all = append(all, hit{Icon: s.Icon, Title: s.Name, Href: s.Href, Keywords: keywords[s.Href]})
@@ -31,6 +30,7 @@ func pageHits() (all []hit) {
 		{Icon: "account", Title: "Accounts", Detail: "At Hetzner: credentials, budgets", Href: "/accounts", Keywords: "robot cloud ssh key"},
 		{Icon: "event", Title: "Logs", Detail: "Of services and kernels, of all nodes", Href: "/logs"},
 		{Icon: "event", Title: "Alert channels", Detail: "Chat, e-mail, ntfy and webhooks", Href: "/notifiers", Keywords: "notifiers notifications slack mail"},
+		{Icon: "settings", Title: "API tokens", Detail: "For programs, and logins of the command line", Href: "/tokens"},
 		{Icon: "settings", Title: "Single sign-on", Detail: "Groups and their roles", Href: "/single-sign-on", Keywords: "sso oidc openid provider identities"},
 		{Icon: "event", Title: "Registry cache", Detail: "Container images that nodes pull from here", Href: "/mirror", Keywords: "mirror"},
 		{Icon: "event", Title: "Events", Detail: "The audit log: who did what", Href: "/events"},
@@ -48,7 +48,7 @@ func taskHits() []hit {
 		{Icon: "do", Title: "Take over a running cluster", Href: "/clusters/adopt", Keywords: "adopt import"},
 		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Needs: "create-config", Keywords: "new add"},
 		{Icon: "do", Title: "Create a schematic", Href: "/schematics/new", Keywords: "new add extension"},
-		{Icon: "do", Title: "Create an API token", Href: "/settings", Keywords: "new add"},
+		{Icon: "do", Title: "Create an API token", Href: "/tokens#new-token", Keywords: "new add"},
 		{Icon: "do", Title: "Add an account", Href: "/accounts#new-account", Needs: "add-account", Keywords: "new create"},
 		{Icon: "do", Title: "Create a rule", Href: "/rules#new-rule", Needs: "create-rule", Keywords: "new add label taint"},
 		{Icon: "do", Title: "Dark colours", Post: "/theme", Key: "theme", Value: "dark", Keywords: "theme mode colors"},

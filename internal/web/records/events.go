@@ -109,7 +109,7 @@ func eventTargetURL(e fleet.Event) string {
 	case "rule":
 		return "/rules/" + url.PathEscape(e.TargetID)
 	case "token":
-		return "/settings"
+		return "/tokens"
 	case "account":
 		return "/accounts"
 	}

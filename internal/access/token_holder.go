@@ -1,0 +1,78 @@
+package access
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// tokenHolder is a caller who manages tokens.
+type tokenHolder struct {
+	*rights.Caller
+	own    store.Token   // the token of the request; zero if there is none
+	tokens []store.Token // the tokens that the caller may see and revoke
+}
+
+func (a *Access) loadTokenHolder(ctx context.Context) (h tokenHolder, err error) {
+	h.Caller = rights.CallerOf(ctx)
+	all, err := a.store.Tokens(ctx)
+	if err != nil {
+		return h, err
+	}
+	if h.Token != "" {
+		i := slices.IndexFunc(all, func(t store.Token) bool { return t.Name == h.Token && ownerID(t) == h.PersonID })
+		if i < 0 {
+			return h, fleet.Errorf(fleet.Unauthorized, "token %s has just been revoked", h.Token)
+		}
+		h.own = all[i]
+	}
+	h.tokens = slices.DeleteFunc(all, func(t store.Token) bool { return !h.sees(t) })
+	return h, nil
+}
+
+// isProgram reports whether the caller has a token for programs, in contrast to a session or a login on the command line.
+func (h tokenHolder) isProgram() bool { return h.Token != "" && !h.own.Login }
+
+// sees reports whether the caller may see and revoke t. A program does not stand for its owner here: a leaked token of a reader
+// must not revoke the owner's other tokens.
+func (h tokenHolder) sees(t store.Token) bool {
+	switch {
+	case h.Rights.Allows(rights.Level{Role: rights.Administrator}, rights.Everywhere):
+		return true
+	case ownerID(t) != h.PersonID:
+		return false
+	}
+	return !h.isProgram() || t.ID == h.own.ID || t.Actor == h.Token
+}
+
+// checkEnd refuses a token that would outlive the program's own, which would make a temporary access permanent. Tokens with all
+// rights could always do that, and scripts rely on it.
+func (h tokenHolder) checkEnd(t store.Token) error {
+	if !h.isProgram() || h.own.OwnerID == "" || !h.isOutlivedBy(t) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Forbidden, "token %s ends at %s, so it cannot give out a secret that lasts longer", h.Token, formatEnd(h.own.ExpiresAt)).
+		WithHint("choose an earlier end, or ask %s", h.Person)
+}
+
+func (h tokenHolder) isOutlivedBy(t store.Token) bool {
+	return !h.own.ExpiresAt.IsZero() && (t.ExpiresAt.IsZero() || t.ExpiresAt.After(h.own.ExpiresAt))
+}
+
+// describeEnd returns the end of a new secret, for its event.
+func (h tokenHolder) describeEnd(t store.Token) string {
+	text := "no end"
+	if !t.ExpiresAt.IsZero() {
+		text = "until " + formatEnd(t.ExpiresAt)
+	}
+	if h.isProgram() && h.isOutlivedBy(t) {
+		text += ", although " + h.Token + " ends at " + formatEnd(h.own.ExpiresAt)
+	}
+	return text
+}
+
+func formatEnd(at time.Time) string { return at.UTC().Format("2006-01-02 15:04 UTC") }

@@ -1,0 +1,201 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func (p *program) loginCommand() *cobra.Command {
+	var noBrowser bool
+	cmd := &cobra.Command{
+		Use: "login", Short: "Log in to a manager as yourself, in the browser",
+		Long: `Log in to a manager as yourself, and use it from now on. You confirm in the browser, after the manager's usual login. Where no
+browser opens, as over SSH, you open a link on any computer and paste the code that the page shows.
+
+The login is a token that has your rights as they change, and lasts 30 days. Without --url it renews the current context.
+--context names a new one. BROWSER names the program that opens links.`,
+		Example: "  talos-manager login --url https://manager.example.com\n  talos-manager login --no-browser",
+		Args:    expectArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return addCLIHint(p.loginAsPerson(cmd.Context(), noBrowser))
+		},
+	}
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print a link, and ask for the code that its page shows")
+
+	return cmd
+}
+
+func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
+	name, m, err := p.contextToLogIn()
+	if err != nil {
+		return err
+	}
+	c, err := p.connect(client.Options{URL: m.URL})
+	if err != nil {
+		return &usageError{text: "--url: " + err.Error(), hint: hintOf(err)}
+	}
+	if _, err := c.Version(ctx); err != nil && !hasKind(err, client.Unauthorized) { // a browser would explain a wrong address less well
+		return err
+	}
+
+	if m.Token, err = p.authorizeInBrowser(ctx, m.URL, noBrowser); err != nil {
+		return err
+	}
+	me, err := p.whoIs(ctx, m)
+	if err != nil {
+		return err
+	}
+	m.LoginID = me.Token.ID
+	p.notef("logged in as %s until %s", stripControlChars(me.Person), me.Token.ExpiresAt.Local().Format(layoutWithZone))
+	p.notef("rights: %s", stripControlChars(access.DescribeBindings(me.Roles)))
+	if err := p.useContext(ctx, name, m); err != nil {
+		return err
+	}
+	if os.Getenv("TALOS_MANAGER_TOKEN") != "" {
+		p.notef("warning: commands use TALOS_MANAGER_TOKEN instead of this login, until you unset it")
+	}
+	return nil
+}
+
+// contextToLogIn returns the context that login replaces or adds, without a token.
+func (p *program) contextToLogIn() (name string, _ managerContext, err error) {
+	all, err := readContexts()
+	if err != nil {
+		return "", managerContext{}, err
+	}
+	name = cmp.Or(p.context, all.Context)
+	address := p.url
+	if all.Contexts[p.context].URL == "" { // as in newClient, --context wins over the environment
+		address = cmp.Or(address, os.Getenv("TALOS_MANAGER_URL"))
+	}
+	m := managerContext{URL: strings.TrimRight(cmp.Or(address, all.Contexts[name].URL), "/")}
+	if m.URL == "" {
+		return "", m, &usageError{text: "login: which manager?", hint: "name it with --url https://manager.example.com"}
+	}
+	if p.context != "" || sameAddress(all.Contexts[name].URL, m.URL) {
+		return name, m, nil
+	}
+
+	for _, name := range p.contextNames() {
+		if sameAddress(all.Contexts[name].URL, m.URL) {
+			return name, m, nil
+		}
+	}
+	host := "manager"
+	if u, err := url.Parse(m.URL); err == nil {
+		host = u.Hostname()
+	}
+	return firstUsableName(host, func(name string) bool { return all.Contexts[name].URL == "" }), m, nil
+}
+
+// whoIs describes the token of a context.
+func (p *program) whoIs(ctx context.Context, m managerContext) (client.Me, error) {
+	c, err := p.connect(client.Options{URL: m.URL, Token: m.Token})
+	if err != nil {
+		return client.Me{}, err
+	}
+	me, err := c.Me(ctx)
+	if err == nil && me.Token == nil {
+		err = fleet.Errorf(fleet.Unauthorized, "the manager at %s did not get the token", m.URL).WithHint("a proxy must pass the Authorization header on")
+	}
+	return me, err
+}
+
+// revokeLogin revokes the token of a context if login made it. Other tokens may be in use elsewhere.
+func (p *program) revokeLogin(ctx context.Context, m managerContext) error {
+	if m.LoginID == "" {
+		return nil
+	}
+	c, err := p.connect(client.Options{URL: m.URL, Token: m.Token})
+	if err != nil {
+		return err
+	}
+	if err := c.DeleteToken(ctx, m.LoginID); !hasKind(err, client.Unauthorized) { // then it has ended already
+		return err
+	}
+	return nil
+}
+
+func (p *program) logoutCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "logout", Short: "End your login, here and at the manager",
+		Long: `End the login of the current context, here and at the manager. The context keeps its address. A token that "context add"
+saved is only forgotten, because it may be in use elsewhere.`,
+		Example: "  talos-manager logout\n  talos-manager logout --context staging", Args: expectArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return addCLIHint(p.logout(cmd.Context()))
+		},
+	}
+}
+
+func (p *program) logout(ctx context.Context) error {
+	all, err := readContexts()
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(p.context, all.Context)
+	if p.url != "" {
+		if name, _, err = p.contextToLogIn(); err != nil {
+			return err
+		}
+	}
+	m, err := all.find(name)
+	if p.context != "" && err != nil {
+		return err
+	}
+	if m.Token == "" {
+		p.notef("you are not logged in")
+		return nil
+	}
+
+	if err := p.revokeLogin(ctx, m); err != nil {
+		return err
+	}
+	err = updateContexts(ctx, func(all *contextConfig) error {
+		if all.Contexts[name] == m {
+			all.Contexts[name] = managerContext{URL: m.URL, DataDir: m.DataDir}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	p.notef("logged out of %s", m.URL)
+	if m.LoginID == "" {
+		p.notef("its API token is forgotten here, and stays valid until it is revoked")
+	}
+	return nil
+}
+
+func (p *program) whoamiCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "whoami", Short: "Show who you are to the manager, and your rights", Example: "  talos-manager whoami", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			me, err := c.Me(ctx)
+			if err != nil {
+				return err
+			}
+			if me.Token != nil {
+				defer p.noteTokenEnds(*me.Token)
+			}
+			return p.show(me, func(t *table) {
+				t.field("Manager", c.URL())
+				t.field("Person", me.Person)
+				t.field("Rights", access.DescribeBindings(me.Roles))
+				if me.Token != nil {
+					t.field("Token", me.Token.Name)
+					t.field("Ends", t.formatTimeLeft(me.Token.ExpiresAt))
+				}
+			})
+		}),
+	}
+}
