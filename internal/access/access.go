@@ -1,5 +1,5 @@
 // Package access finds the caller of a request, by a password, a web session or an API token, and refuses what package rights does
-// not allow. It also creates tokens and login links, and rate-limits password guesses.
+// not allow. It also keeps people and what they log in with, creates tokens and login links, and rate-limits guesses.
 package access
 
 import (
@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/signon"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -35,11 +36,16 @@ type Access struct {
 	ClientAddress func(*http.Request) string
 	Log           *slog.Logger // may be nil
 	// SignOn is the provider of single sign-on, or nil.
-	SignOn *signon.Provider
+	SignOn    *signon.Provider
+	PublicURL string // the start of invitation links; may be ""
+	// CheapHashes hashes passwords in microseconds. It is only for demos and tests.
+	CheapHashes bool
 
-	sessionKey     []byte // derived from the password, so that changing it ends all sessions
-	cookieName     string // the same on all replicas
-	limiter        guessLimiter
+	sessionKey     []byte        // derived from the password, so that changing it ends all sessions
+	cookieName     string        // the same on all replicas
+	limiter        guessLimiter  // addresses, and names of nobody
+	personLimiter  guessLimiter  // people, and their browsers
+	hashing        chan struct{} // has an element for each running password hash
 	auditThrottle  auditThrottle
 	signOnThrottle auditThrottle
 	loginCode      atomic.Pointer[loginCode] // nil if there is none
@@ -53,7 +59,7 @@ const pbkdf2Iterations = 20_000
 // New returns the access control. If password is empty, one is generated at the first start and stored in file, readable only by
 // its owner. Replicas that share a database share that password.
 func New(ctx context.Context, s *store.Store, password, file string) (*Access, error) {
-	a := &Access{store: s, now: time.Now}
+	a := &Access{store: s, now: time.Now, hashing: make(chan struct{}, maxParallelHashes)}
 	if password == "" {
 		var err error
 		if password, err = a.loadOrCreatePassword(ctx, file); err != nil {
@@ -107,10 +113,9 @@ func (a *Access) checkPassword(r *http.Request, password string) (store.Generati
 	if err != nil {
 		return "", err
 	}
-	source := a.rateLimitKey(r)
-	result := a.limiter.checkGuess(source, a.now(), func() bool { return a.IsPassword(password) })
+	result := a.limiter.checkGuess(a.rateLimitKey(r), a.now(), func() bool { return a.IsPassword(password) })
 	if result != guessCorrect {
-		a.auditWrongPassword(r.Context(), source)
+		a.auditWrongGuess(r, &rights.Caller{PersonID: rights.FirstAdministrator, Person: rights.FirstAdministrator, Login: rights.ByPassword}, "password")
 	}
 	switch result {
 	case guessCorrect:

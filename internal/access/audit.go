@@ -3,10 +3,12 @@ package access
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // A wrong password is recorded as an event, with its address. In a flood only some are recorded, with a count of the rest, so
@@ -26,8 +28,8 @@ type auditThrottle struct {
 	suppressed int
 }
 
-// recordFailure counts a wrong password and returns the text of its audit event, or "" if the event is suppressed.
-func (t *auditThrottle) recordFailure(source string, now time.Time) string {
+// recordFailure counts a wrong guess and returns the text of its audit event, or "" if the event is suppressed.
+func (t *auditThrottle) recordFailure(what, source string, now time.Time) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.lastEvent == nil {
@@ -43,7 +45,7 @@ func (t *auditThrottle) recordFailure(source string, now time.Time) string {
 		clear(t.lastEvent)
 	}
 	t.lastEvent[source], t.tokens = now, t.tokens-1
-	text := "a wrong password came from " + source
+	text := "a wrong " + what + " came from " + source
 	if t.suppressed > 0 {
 		text += fmt.Sprintf("; %d more since the last event like this", t.suppressed)
 	}
@@ -51,13 +53,16 @@ func (t *auditThrottle) recordFailure(source string, now time.Time) string {
 	return text
 }
 
-// auditWrongPassword records a failed login. A failure to record it does not affect the response.
-func (a *Access) auditWrongPassword(ctx context.Context, source string) {
-	text := a.auditThrottle.recordFailure(source, a.now())
+// auditWrongGuess records a failed login of somebody who claims to be a caller. what is "password" or "code for anna". A failure
+// to record it does not affect the response.
+func (a *Access) auditWrongGuess(r *http.Request, claimed *rights.Caller, what string) {
+	source := a.rateLimitKey(r)
+	text := a.auditThrottle.recordFailure(what, source, a.now())
 	if text == "" {
 		return
 	}
-	_, err := a.store.AddEvent(context.WithoutCancel(ctx), fleet.Event{At: a.now(), Actor: "talos-manager", Verb: "login.refused", Subject: "login", Text: text})
+	a.describeRequest(claimed, r)
+	_, err := a.store.AddEvent(rights.WithCaller(context.WithoutCancel(r.Context()), claimed), fleet.Event{At: a.now(), Actor: "talos-manager", Verb: "login.refused", Subject: "login", Text: text})
 	if a.Log != nil {
 		a.Log.Warn("wrong password", "source", source, "recorded", err == nil)
 	}

@@ -13,7 +13,7 @@ var firstAdministratorPerson = store.Person{ID: rights.FirstAdministrator, Name:
 // DisableFirstAdministrator ends the first administrator's sessions, and refuses its password and login links from now on. Its
 // tokens keep working. Only the manager's host can switch it on again.
 func (a *Access) DisableFirstAdministrator(ctx context.Context) error {
-	if err := checkCovers(ctx, rights.All()); err != nil {
+	if err := CheckCovers(ctx, rights.All()); err != nil {
 		return err
 	}
 	if err := a.store.DisableFirstAdministrator(ctx); err != nil {

@@ -3,10 +3,12 @@ package access
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -26,6 +28,62 @@ func CheckPersonName(name string) error {
 		return fleet.Errorf(fleet.Invalid, "person %s would look like somebody else in the events", name).WithHint("choose another name")
 	}
 	return nil
+}
+
+// UpdatePerson gives a person roles. Each replaces the role in its cluster, or the role everywhere; client.NoRole takes it away.
+func (a *Access) UpdatePerson(ctx context.Context, ref string, u client.PersonUpdate) (client.Person, error) {
+	p, err := a.managedPerson(ctx, ref)
+	if err != nil {
+		return client.Person{}, err
+	}
+	if len(u.Roles) == 0 || len(u.Roles) > maxBindings {
+		return client.Person{}, fleet.Errorf(fleet.Invalid, "a change needs 1 to %d roles, and has %d", maxBindings, len(u.Roles))
+	}
+	names, err := a.store.ClusterNames(ctx)
+	if err != nil {
+		return client.Person{}, err
+	}
+	before := NameBindings(p.Roles, names)
+	roles, err := a.replaceRoles(ctx, p.Name, before, u.Roles)
+	if err != nil {
+		return client.Person{}, err
+	}
+	if err := CheckCovers(ctx, roles); err != nil {
+		return client.Person{}, err
+	}
+
+	if err := a.store.SetPersonRoles(ctx, p, roles); err != nil {
+		return client.Person{}, err
+	}
+	text := fmt.Sprintf("%s is now %s (before: %s)", p.Name, DescribeBindings(NameBindings(roles, names)), DescribeBindings(before))
+	if err := a.record(ctx, "person.update", p, text); err != nil {
+		return client.Person{}, err
+	}
+	return a.Person(ctx, p.ID)
+}
+
+// replaceRoles returns a person's bindings after the changes.
+func (a *Access) replaceRoles(ctx context.Context, person string, bindings, changes []client.RoleBinding) (rights.Set, error) {
+	for _, change := range changes {
+		where := "everywhere"
+		if change.Cluster != "" {
+			cluster, err := a.store.Cluster(ctx, change.Cluster)
+			if err != nil {
+				return nil, err
+			}
+			change.Cluster, where = cluster.Name, "in "+cluster.Name
+		}
+		others := slices.DeleteFunc(slices.Clone(bindings), func(b client.RoleBinding) bool { return b.Cluster == change.Cluster })
+		switch {
+		case change.Role != client.NoRole:
+			others = append(others, change)
+		case len(others) == len(bindings): // success would suggest that the person is out of that cluster
+			return nil, fleet.Errorf(fleet.Invalid, "%s was given no role %s, but: %s", person, where, DescribeBindings(bindings)).
+				WithHint("take a role away where it was given")
+		}
+		bindings = others
+	}
+	return a.ResolveBindings(ctx, bindings)
 }
 
 // RemovePerson deletes a person, and ends their sessions and tokens. It returns the person and the names of the tokens.
@@ -66,17 +124,20 @@ func (a *Access) managedPerson(ctx context.Context, ref string) (store.Person, e
 	if err != nil {
 		return p, err
 	}
-	return p, checkCovers(ctx, p.Rights())
+	return p, CheckCovers(ctx, p.Rights())
 }
 
-// checkCovers returns a fleet.Forbidden error unless the caller has every right of a set.
-func checkCovers(ctx context.Context, set rights.Set) error {
-	for _, b := range set {
-		if err := rights.Check(ctx, b.Level, b.ClusterID); err != nil {
-			return err
-		}
-	}
-	return nil
+// MayChange reports whether the caller has every right of a person, or of the first administrator. Pages use it to decide what
+// they offer.
+func (a *Access) MayChange(ctx context.Context, ref string) bool {
+	p, err := a.findPerson(ctx, ref)
+	return err == nil && rights.CallerOf(ctx).Rights.Covers(p.Rights())
+}
+
+// isCaller reports whether the request comes from this person, or from a token of theirs.
+func isCaller(ctx context.Context, personID string) bool {
+	c := rights.CallerOf(ctx)
+	return c != nil && c.PersonID == personID
 }
 
 // record writes the event of a change to a person.

@@ -165,7 +165,7 @@ func nameCandidates(account signon.Identity) []string {
 func (a *Access) refuseSignOn(r *http.Request, account signon.Identity, err error) error {
 	who := fmt.Sprintf(" of %q (sub %q)", account.Name, account.Subject)
 	if account.Subject == "" {
-		if a.signOnThrottle.recordFailure(a.rateLimitKey(r), a.now()) == "" {
+		if a.signOnThrottle.recordFailure("login", a.rateLimitKey(r), a.now()) == "" {
 			return err
 		}
 		who = ""

@@ -85,6 +85,7 @@ func (a *api) routes(h huma.API) {
 	a.mirrorRoutes(h)
 	a.notifierRoutes(h)
 	a.signOnRoutes(h)
+	a.personRoutes(h)
 	a.sealKeyRoutes(h)
 	a.tokenRoutes(h)
 }

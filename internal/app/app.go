@@ -53,7 +53,7 @@ type Options struct {
 	// Dial opens all connections to servers and external APIs. Nil means the system's network.
 	Dial         func(ctx context.Context, network, addr string) (net.Conn, error)
 	UserSSHPort  int  // see operation.Env
-	QuickSecrets bool // see manage.Manager
+	QuickSecrets bool // see manage.Manager; also makes the hashes of passwords cheap
 	// ListenLogs, if set, opens the listener for node logs instead of the address in the settings.
 	ListenLogs func() (net.Listener, error)
 	// Engine overrides the engine's defaults.
@@ -200,7 +200,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	if a.Mirror, a.runMirrorCache, err = a.newMirror(o); err != nil {
 		return err
 	}
-	a.Access.Log = o.Log
+	a.Access.Log, a.Access.PublicURL, a.Access.CheapHashes = o.Log, a.Settings.URL, o.QuickSecrets
 	a.Access.SignOn = a.newSignOn(o)
 	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
 	a.Handler = a.newHandler(o, factory)

@@ -24,6 +24,9 @@ type Backup struct {
 	KeyLocation string `json:"key"`
 	// Recipient is the public key that the whole backup is encrypted to, if any.
 	Recipient string `json:"recipient,omitempty"`
+	// People and Tokens have access after a restore. Some may have been removed since the backup was made.
+	People []string `json:"people,omitempty"`
+	Tokens []string `json:"tokens,omitempty"`
 }
 
 // backupNameLayout is a time layout, so backup names sort by age.
@@ -41,25 +44,30 @@ const encryptedSuffix = ".age"
 
 // CreateBackup backs up the configured database to file, whether or not a manager is running on it.
 func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) {
-	if err := checkDatabaseIsHere(s); err != nil {
-		return Backup{}, err
-	}
-	if s.DatabaseURL == "" {
-		if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err != nil {
-			return Backup{}, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).
-				WithHint("name the folder that `talos-manager serve` uses: --data-dir, or DATABASE_URL for Postgres")
-		}
-	}
-	box, err := requireSealKey(s)
-	if err != nil {
-		return Backup{}, err
-	}
-	from, err := store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, SkipMigrations: true})
+	from, err := openBesideManager(ctx, s)
 	if err != nil {
 		return Backup{}, err
 	}
 	defer from.Close()
 	return writeBackup(ctx, s, from, file)
+}
+
+// openBesideManager opens the configured database, which must exist. A manager of any release may be running on it.
+func openBesideManager(ctx context.Context, s Settings) (*store.Store, error) {
+	if err := checkDatabaseIsHere(s); err != nil {
+		return nil, err
+	}
+	if s.DatabaseURL == "" {
+		if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err != nil {
+			return nil, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).
+				WithHint("name the folder that `talos-manager serve` uses: --data-dir, or DATABASE_URL for Postgres")
+		}
+	}
+	box, err := requireSealKey(s)
+	if err != nil {
+		return nil, err
+	}
+	return store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, SkipMigrations: true})
 }
 
 // checkDatabaseIsHere refuses the data directory of a manager that has moved to a server. A move that still copies passes,
@@ -168,6 +176,9 @@ func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error)
 	}
 	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
 		if b.Summary, err = from.CheckIntegrity(ctx); err != nil {
+			return err
+		}
+		if b.People, b.Tokens, err = listAccess(ctx, from); err != nil {
 			return err
 		}
 		box, err := requireSealKey(s)

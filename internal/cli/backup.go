@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -108,6 +109,12 @@ func (t *table) writeBackupSummary(b app.Backup, command string) {
 	t.field("configs", fmt.Sprint(b.Configs))
 	if b.Recipient != "" {
 		t.field("encrypted for", b.Recipient)
+	}
+	if command == "restore" {
+		t.field("people", strings.Join(b.People, ", "))
+		t.field("tokens", strings.Join(b.Tokens, ", "))
+		t.field("access", "as when the backup was made: take away again what was taken since")
+		t.field("ended", "all sessions, logins and invitations")
 	}
 	switch {
 	case command == "create":

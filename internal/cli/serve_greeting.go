@@ -18,6 +18,9 @@ func (p *program) greet(ctx context.Context, a *app.App, url string) {
 	} else {
 		fmt.Fprintf(p.out, "Data: %s\n", describeDataLocation(a.Settings))
 	}
+	if a.Access.FirstAdministratorDisabled(ctx) {
+		return
+	}
 	if file := a.Access.PasswordFile; file != "" {
 		fmt.Fprintf(p.out, "Password: in the file %s\n", file)
 	}

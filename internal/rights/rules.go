@@ -223,6 +223,19 @@ var rules = map[string]Rule{
 	"update-notifier": administerAll,
 	"remove-notifier": administerAll,
 
+	// People. Package access also refuses to give, or to change a person who has, a right that the caller lacks.
+	"list-people":      administerAll,
+	"show-person":      administerAll,
+	"add-person":       administerAll,
+	"update-person":    administerAll,
+	"reset-person":     administerAll,
+	"remove-person":    administerAll,
+	"disable-admin":    secretsAll,
+	"list-sessions":    anybody, // one's own; administrators everywhere also those of others
+	"end-session":      anybody,
+	"end-sessions":     anybody,
+	"change-own-login": anybody, // only on the page, and never by a token
+
 	// Tokens. Package access limits each caller to their own tokens and rights.
 	"show-me":               anybody,
 	"list-tokens":           anybody,

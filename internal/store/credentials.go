@@ -69,13 +69,17 @@ func (s *Store) ChangeCredentials(ctx context.Context, p Person, change func(*Cr
 	return s.write(ctx, "change the login of "+p.Name, func(t *tx) error { return s.changeCredentials(ctx, t, p, change) })
 }
 
-// ResetCredentials is like ChangeCredentials. It also ends the person's sessions, and forgets that they have logged in.
+// ResetCredentials is like ChangeCredentials. It also ends the person's sessions and logins on the command line, and forgets
+// that they have logged in.
 func (s *Store) ResetCredentials(ctx context.Context, p Person, change func(*Credentials) error) error {
 	return s.write(ctx, "reset the login of "+p.Name, func(t *tx) error {
 		if _, err := t.update(ctx, "people", p.ID, columns{{"login_at", 0}}); err != nil {
 			return err
 		}
 		if err := s.changeCredentials(ctx, t, p, change); err != nil {
+			return err
+		}
+		if _, err := t.removeTokensOf(ctx, p.ID, true); err != nil {
 			return err
 		}
 		return deleteSessions(ctx, t, p.ID, "")

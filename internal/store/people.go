@@ -68,13 +68,17 @@ func (s *Store) People(ctx context.Context) ([]Person, error) {
 	return all, s.wrapError("list people", err)
 }
 
-// SetPersonRoles replaces a person's roles. The error is fleet.Refused if no administrator would be left.
+// SetPersonRoles replaces a person's roles. The error is fleet.Conflict if they are no longer p.Roles, and fleet.Refused if no
+// administrator would be left.
 func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) error {
 	return s.write(ctx, "change person "+p.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, p, func() error {
-			n, err := t.update(ctx, "people", p.ID, columns{{"roles", jsonAdapter{&roles}}})
+			n, err := rowsAffected(t.ExecContext(ctx, `UPDATE people SET roles = $3 WHERE id = $1 AND roles = $2`, p.ID, mustJSON(p.Roles), mustJSON(roles)))
+			if err == nil && n == 0 {
+				return fleet.Errorf(fleet.Conflict, "somebody else has just changed or removed %s", p.Name).WithHint("try again")
+			}
 			t.markChanged("people", p.ID)
-			return requireRow(n, err, "person", p.Name)
+			return err
 		})
 	})
 }

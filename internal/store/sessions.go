@@ -101,9 +101,13 @@ func deleteSessions(ctx context.Context, t *tx, personID, keep string) error {
 	return err
 }
 
-// endAllLogins ends every session and invitation. A backup has some that were ended or used after it was made.
+// endAllLogins ends every session, login on the command line, and invitation. A backup has some that were ended or used after
+// it was made.
 func endAllLogins(ctx context.Context, t *tx) error {
-	for _, statement := range []string{`DELETE FROM sessions`, `UPDATE credentials SET invitation = '', invited_until = 0`} {
+	for _, statement := range []string{
+		`DELETE FROM sessions`, `DELETE FROM command_logins`, `DELETE FROM role_tokens WHERE login`,
+		`UPDATE credentials SET invitation = '', invited_until = 0`,
+	} {
 		if _, err := t.ExecContext(ctx, statement); err != nil {
 			return err
 		}

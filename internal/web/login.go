@@ -2,10 +2,13 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -17,8 +20,12 @@ type loginData struct {
 	Next         string // where to go after login
 	Problem      string
 	Hint         string
+	Name         string      // of the last attempt, or of the invited person
+	AskName      bool        // false while admin is the only one
 	PasswordFile string      // "" if the operator set the password
 	SignOn       page.Option // the link to single sign-on
+	Invitation   string      // its code
+	MinLength    int         // of a new password
 }
 
 func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
@@ -28,25 +35,92 @@ func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 
-	d, status := loginData{Next: page.SafeRedirectURL(r.URL.Query().Get("next"))}, http.StatusOK
-	if flash := strings.SplitN(page.TakeFlash(w, r), "\n", 3); len(flash) == 3 { // left by a rejected login
+	d, status := takeLoginProblem(w, r)
+	d.PasswordFile, d.AskName, d.SignOn = s.Access.PasswordFile, s.Access.HasPeople(r.Context()), s.signOnLink(r, d.Next)
+	return s.renderLogin(w, r, status, "Log in", loginForm(d, s.Assets))
+}
+
+// takeLoginProblem returns what a rejected form has left, and the status of the page.
+func takeLoginProblem(w http.ResponseWriter, r *http.Request) (d loginData, status int) {
+	d.Next = page.SafeRedirectURL(r.URL.Query().Get("next"))
+	if flash := strings.SplitN(page.TakeFlash(w, r), "\n", 4); len(flash) == 4 {
 		if code, err := strconv.Atoi(flash[0]); err == nil && code >= 400 && code < 600 {
-			status, d.Problem, d.Hint = code, flash[1], flash[2]
+			d.Problem, d.Hint, d.Name = flash[1], flash[2], flash[3]
+			return d, code
 		}
 	}
-	return s.renderLogin(w, r, status, d)
+	return d, http.StatusOK
 }
 
-func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
-	d.PasswordFile = s.Access.PasswordFile
-	d.SignOn = s.signOnLink(r, d.Next)
-	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
-	return page.WriteHTML(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
+func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, title string, form templ.Component) error {
+	f := page.FrameData{Title: title, Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
+	return page.WriteHTML(r.Context(), w, status, page.Frame(f, form))
 }
 
-// login starts a session.
+// login checks a password.
 func (s *site) login(w http.ResponseWriter, r *http.Request) error {
-	finishLogin(w, r, page.SafeRedirectURL(r.PostFormValue("next")), s.Access.Login(w, r, r.PostFormValue("password")))
+	needsCode, err := s.Access.LoginPerson(w, r, r.PostFormValue("username"), r.PostFormValue("password"))
+	next := page.SafeRedirectURL(r.PostFormValue("next"))
+	if needsCode {
+		next = codePageURL(next)
+	}
+	finishLogin(w, r, next, err)
+	return nil
+}
+
+func codePageURL(next string) string { return "/login/code?" + url.Values{"next": {next}}.Encode() }
+
+func (s *site) codePage(w http.ResponseWriter, r *http.Request) error {
+	if !s.Access.AwaitsCode(r) { // the login page shows the problem, if there is one
+		http.Redirect(w, r, "/login?"+url.Values{"next": {page.SafeRedirectURL(r.URL.Query().Get("next"))}}.Encode(), http.StatusSeeOther)
+		return nil
+	}
+	d, status := takeLoginProblem(w, r)
+	return s.renderLogin(w, r, status, "Log in", codeForm(d, s.Assets))
+}
+
+// loginWithCode checks the second factor.
+func (s *site) loginWithCode(w http.ResponseWriter, r *http.Request) error {
+	next := page.SafeRedirectURL(r.PostFormValue("next"))
+	if err := s.Access.LoginSecondFactor(w, r, r.PostFormValue("code")); err != nil {
+		setLoginProblem(w, r, err)
+		next = codePageURL(next)
+	}
+	http.Redirect(w, r, next, http.StatusSeeOther)
+	return nil
+}
+
+// invitationPage does not use the code up, so a chat that previews the link does no harm.
+func (s *site) invitationPage(w http.ResponseWriter, r *http.Request) error {
+	w.Header().Set("Cache-Control", "no-store")
+	code := r.URL.Query().Get("code")
+	name, hasFactor, err := s.Access.Invited(r.Context(), code)
+	if err != nil {
+		finishLogin(w, r, "/", err)
+		return nil
+	}
+	d, status := takeLoginProblem(w, r)
+	d.Name, d.Invitation, d.MinLength = name, code, access.MinPasswordLength(hasFactor)
+	return s.renderLogin(w, r, status, "Choose a password", invitationForm(d, s.Assets))
+}
+
+func (s *site) acceptInvitation(w http.ResponseWriter, r *http.Request) error {
+	code, next := r.PostFormValue("code"), "/profile"
+	password, err := page.ReadNewPassword(r)
+	needsCode := false
+	if err == nil {
+		needsCode, err = s.Access.AcceptInvitation(w, r, code, password)
+	}
+	switch {
+	case err != nil:
+		setLoginProblem(w, r, err)
+		next = access.InvitationPath + "?" + url.Values{"code": {code}}.Encode()
+	case needsCode:
+		next = codePageURL("/")
+	default:
+		page.SetFlash(w, r, "Your password is set. Now protect it with a second factor")
+	}
+	http.Redirect(w, r, next, http.StatusSeeOther)
 	return nil
 }
 
@@ -60,10 +134,11 @@ func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error)
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
 
-// setLoginProblem leaves err for the login page.
+// setLoginProblem leaves err for the next page of the login.
 func setLoginProblem(w http.ResponseWriter, r *http.Request, err error) {
-	n := page.ErrorNotice(err)
-	page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, page.Capitalize(n.Hint)}, "\n"))
+	n, status := page.ErrorNotice(err), httpd.StatusForKind(fleet.KindOf(err))
+	oneLine := strings.NewReplacer("\n", " ").Replace
+	page.SetFlash(w, r, fmt.Sprintf("%d\n%s\n%s\n%.64s", status, oneLine(n.Text), oneLine(page.Capitalize(n.Hint)), r.PostFormValue("username")))
 }
 
 // logout ends the session.

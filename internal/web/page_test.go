@@ -247,7 +247,7 @@ func (p *parsedPage) checkNothingInline(t testing.TB) {
 			if a.Key == "style" || strings.HasPrefix(a.Key, "on") {
 				t.Errorf("%s: <%s> has %s inline", p.path, n.Data, a.Key)
 			}
-			outside := strings.Contains(a.Val, "//") && (a.Key == "src" || a.Key == "href" || a.Key == "action" || a.Key == "formaction")
+			outside := strings.Contains(a.Val, "//") && !strings.HasPrefix(a.Val, "data:image/png;") && (a.Key == "src" || a.Key == "href" || a.Key == "action" || a.Key == "formaction")
 			if outside || strings.HasPrefix(strings.ToLower(a.Val), "javascript:") {
 				t.Errorf("%s: <%s %s=%q> leads elsewhere", p.path, n.Data, a.Key, a.Val)
 			}

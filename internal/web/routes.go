@@ -85,6 +85,10 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/tokens":    page.Show("list-tokens", s.settings.LoadTokensPage),
 		"/failed":    page.Show("open-pages", s.LoadFailurePage),
 
+		"/people":       page.Show("list-people", s.settings.LoadPeoplePage),
+		"/people/{ref}": page.Show("show-person", s.settings.LoadPersonPage),
+		"/profile":      page.Show("list-sessions", s.settings.LoadProfilePage),
+
 		"/single-sign-on": page.Show("list-groups", s.settings.LoadSignOnPage),
 
 		"/servers":                page.Show("list-servers", s.servers.LoadServersPage),
@@ -200,6 +204,16 @@ func (s *site) generalActions() map[string]page.FormRoute {
 		"POST /single-sign-on/groups":                   page.Do("set-group", s.settings.SetGroup),
 		"POST /single-sign-on/groups/remove":            page.Do("remove-group", s.settings.RemoveGroup),
 		"POST /single-sign-on/identities/{ref}/unblock": page.Do("unblock-identity", s.settings.UnblockIdentity),
+		"POST /people":                    page.Do("add-person", s.settings.AddPerson),
+		"POST /people/admin/disable":      page.Do("disable-admin", s.settings.DisableAdmin),
+		"POST /people/{ref}/roles":        page.Do("update-person", s.settings.UpdatePerson),
+		"POST /people/{ref}/reset":        page.Do("reset-person", s.settings.ResetPerson),
+		"POST /people/{ref}/remove":       page.Do("remove-person", s.settings.RemovePerson),
+		"POST /people/{ref}/sessions/end": page.Do("show-person", s.settings.EndPersonSessions),
+		"POST /profile/password":          page.Do("change-own-login", s.settings.ChangePassword),
+		"POST /profile/factor":            page.Do("change-own-login", s.settings.AddFactor),
+		"POST /profile/factor/remove":     page.Do("change-own-login", s.settings.RemoveFactor),
+		"POST /profile/sessions/end":      page.Do("end-session", s.settings.EndOwnSession),
 
 		"POST /notifiers":              page.Do("add-notifier", s.settings.AddNotifier),
 		"POST /notifiers/{ref}/update": page.Do("update-notifier", s.settings.UpdateNotifier),
@@ -368,5 +382,10 @@ func (s *site) publicRoutes() map[string]page.Handler {
 		"GET " + access.SignOnPath:         s.beginSignOn,
 		"GET " + access.SignOnCallbackPath: s.finishSignOn,
 		"POST " + access.SignOnLogoutPath:  s.logoutByProvider,
+
+		"GET /login/code":               s.codePage,
+		"POST /login/code":              s.loginWithCode,
+		"GET " + access.InvitationPath:  s.invitationPage,
+		"POST " + access.InvitationPath: s.acceptInvitation,
 	}
 }

@@ -28,6 +28,8 @@ func pageHits() (all []hit) {
 		{Icon: "cluster", Title: "Rules", Detail: "Labels and taints of nodes", Href: "/rules"},
 		{Icon: "config", Title: "Update old patches", Detail: "Rewrite them for a newer Talos version", Href: "/modernise"},
 		{Icon: "account", Title: "Accounts", Detail: "At Hetzner: credentials, budgets", Href: "/accounts", Keywords: "robot cloud ssh key"},
+		{Icon: "person", Title: "People", Detail: "Who may log in, and their roles", Href: "/people", Keywords: "users invite rights"},
+		{Icon: "person", Title: "Your login", Detail: "Password, second factor, sessions", Href: "/profile", Keywords: "profile totp 2fa"},
 		{Icon: "event", Title: "Logs", Detail: "Of services and kernels, of all nodes", Href: "/logs"},
 		{Icon: "event", Title: "Alert channels", Detail: "Chat, e-mail, ntfy and webhooks", Href: "/notifiers", Keywords: "notifiers notifications slack mail"},
 		{Icon: "settings", Title: "API tokens", Detail: "For programs, and logins of the command line", Href: "/tokens"},

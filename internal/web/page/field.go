@@ -18,6 +18,7 @@ type Field struct {
 	Hint              string
 	Placeholder       string
 	InputType         string // "" means text
+	Autocomplete      string // "" means off, or new-password for a password
 	Required          bool
 	Options           []Option
 }
@@ -37,6 +38,9 @@ func (f Field) inputType() string {
 }
 
 func (f Field) autocomplete() string {
+	if f.Autocomplete != "" {
+		return f.Autocomplete
+	}
 	if f.InputType == "password" {
 		return "new-password"
 	}

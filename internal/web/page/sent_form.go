@@ -299,7 +299,7 @@ func (s *Site) redirectToFailure(w http.ResponseWriter, r *http.Request, f Failu
 
 type RowErrorsKey struct{}
 
-// CreatedToken is a new API token. Its text is shown only once.
+// CreatedToken is a new API token, invitation link or list of recovery codes. Its text is shown only for a few minutes.
 type CreatedToken struct {
 	Name string `json:"Name"`
 	Text string `json:"Text"`

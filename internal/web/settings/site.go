@@ -1,4 +1,4 @@
-// Package settings serves the pages of accounts, notifiers, API tokens and the program's settings.
+// Package settings serves the pages of accounts, notifiers, people, API tokens and the program's settings.
 package settings
 
 import "github.com/talos-manager/talos-manager/internal/web/records"

@@ -1,0 +1,131 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+)
+
+// Person is a user who logs in by their own name, or the first administrator, "admin".
+type Person struct {
+	ID           string        `json:"id"`
+	Name         string        `json:"name"`
+	Roles        []RoleBinding `json:"roles" doc:"given by an administrator"`
+	GroupRoles   []RoleBinding `json:"groupRoles,omitempty" doc:"given to the person's groups at the provider of single sign-on"`
+	Login        PersonLogin   `json:"login" doc:"password, password and code, invited, invitation expired or single sign-on; for admin also: switched off"`
+	CreatedAt    time.Time     `json:"createdAt,omitzero"`
+	LoginAt      time.Time     `json:"loginAt,omitzero" doc:"the last login; absent: none since the person was added or reset"`
+	InvitedUntil time.Time     `json:"invitedUntil,omitzero"`
+	Tokens       []string      `json:"tokens,omitempty" doc:"names of the API tokens that end with the person"`
+}
+
+// AllRoles returns the roles that were given to the person and to their groups. They add up.
+func (p Person) AllRoles() []RoleBinding { return slices.Concat(p.Roles, p.GroupRoles) }
+
+// PersonLogin is how a person logs in, or why they cannot.
+type PersonLogin string
+
+const (
+	LoginPassword          PersonLogin = "password"
+	LoginPasswordAndCode   PersonLogin = "password and code"
+	LoginInvited           PersonLogin = "invited"
+	LoginInvitationExpired PersonLogin = "invitation expired"
+	LoginSingleSignOn      PersonLogin = "single sign-on"
+	LoginSwitchedOff       PersonLogin = "switched off"
+)
+
+// NewPerson is the request to add a person.
+type NewPerson struct {
+	Name  string        `json:"name" doc:"a-z, 0-9 and . _ + @ -"`
+	Roles []RoleBinding `json:"roles,omitempty"`
+}
+
+// NoRole, as the role of a binding in a PersonUpdate, takes the role away.
+const NoRole = "none"
+
+// PersonUpdate is the request to change a person's roles.
+type PersonUpdate struct {
+	Roles []RoleBinding `json:"roles" minItems:"1" doc:"each replaces the role in its cluster, or the role everywhere; the role none takes it away. Other roles stay"`
+}
+
+// PersonReset is the request to delete a person's password.
+type PersonReset struct {
+	SecondFactor bool `json:"secondFactor,omitempty" doc:"also delete the second factor"`
+}
+
+// Invitation lets a person choose their password. It works once.
+type Invitation struct {
+	Person    Person    `json:"person"`
+	Link      string    `json:"link" doc:"shown only now; only a path if the manager has no public address"`
+	ExpiresAt time.Time `json:"expiresAt"`
+}
+
+// RemovedPerson is what ended with a person.
+type RemovedPerson struct {
+	ID     string   `json:"id"`
+	Name   string   `json:"name"`
+	Tokens []string `json:"tokens,omitempty" doc:"names of the API tokens that ended"`
+}
+
+// Session is a person's login in one browser.
+type Session struct {
+	ID        string    `json:"id"`
+	Person    string    `json:"person"`
+	Login     string    `json:"login" doc:"password or single sign-on"`
+	Address   string    `json:"address" doc:"at the login"`
+	Browser   string    `json:"browser"`
+	StartedAt time.Time `json:"startedAt"`
+	SeenAt    time.Time `json:"seenAt" doc:"to the minute"`
+}
+
+// People lists the people.
+func (c *Client) People(ctx context.Context) (l List[Person], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/people"), nil, nil, &l)
+}
+
+// Person returns a person by ID or name.
+func (c *Client) Person(ctx context.Context, ref string) (p Person, err error) {
+	return p, c.call(ctx, http.MethodGet, apiPath("/people/%s", ref), nil, nil, &p)
+}
+
+// AddPerson adds a person, and returns their invitation.
+func (c *Client) AddPerson(ctx context.Context, n NewPerson) (i Invitation, err error) {
+	return i, c.call(ctx, http.MethodPost, apiPath("/people"), nil, n, &i)
+}
+
+// UpdatePerson changes a person's roles.
+func (c *Client) UpdatePerson(ctx context.Context, ref string, u PersonUpdate) (p Person, err error) {
+	return p, c.call(ctx, http.MethodPatch, apiPath("/people/%s", ref), nil, u, &p)
+}
+
+// ResetPerson deletes a person's password, ends their sessions, and returns a new invitation.
+func (c *Client) ResetPerson(ctx context.Context, ref string, r PersonReset) (i Invitation, err error) {
+	return i, c.call(ctx, http.MethodPost, apiPath("/people/%s/reset", ref), nil, r, &i)
+}
+
+// RemovePerson deletes a person, and ends their sessions and tokens.
+func (c *Client) RemovePerson(ctx context.Context, ref string) (r RemovedPerson, err error) {
+	return r, c.call(ctx, http.MethodDelete, apiPath("/people/%s", ref), nil, nil, &r)
+}
+
+// DisableAdmin switches off the first administrator and the manager's own password. Only the manager's host can undo it.
+func (c *Client) DisableAdmin(ctx context.Context) error {
+	return c.call(ctx, http.MethodPost, apiPath("/people/admin/disable"), nil, nil, nil)
+}
+
+// Sessions lists the sessions of a person. With an empty person it lists all that the caller may see.
+func (c *Client) Sessions(ctx context.Context, person string) (l List[Session], err error) {
+	return l, c.call(ctx, http.MethodGet, apiPath("/sessions"), url.Values(queryParams{}.add("person", person)), nil, &l)
+}
+
+// EndSession ends one session.
+func (c *Client) EndSession(ctx context.Context, id string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("/sessions/%s", id), nil, nil, nil)
+}
+
+// EndSessions ends all sessions of a person.
+func (c *Client) EndSessions(ctx context.Context, person string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("/people/%s/sessions", person), nil, nil, nil)
+}

@@ -1,0 +1,232 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/app"
+)
+
+func (p *program) personCommand() *cobra.Command {
+	return p.newGroupCommand("person", "People who log in, and their roles", "",
+		p.personAdd(), p.personList(), p.personShow(), p.personUpdate(), p.personReset(), p.personRemove(), p.personDisableAdmin(), p.personEnableAdmin())
+}
+
+func personNames(ctx context.Context, c *client.Client) ([]string, error) {
+	l, err := c.People(ctx)
+	return mapSlice(l.Items, func(v client.Person) string { return v.Name }), err
+}
+
+func (p *program) personAdd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "add NAME", Aliases: []string{"create"}, Short: "Add a person, and print their invitation",
+		Long:    "Add a person, and print a link with which they choose their password. It works once, within three days. NAME can be an e-mail address.",
+		Example: "  talos-manager person add anna --role reader\n  talos-manager person add ben@example.com --role operator --cluster staging", Args: expectArgs("NAME"),
+	}
+	flags := p.addRoleFlags(cmd, "no role yet")
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		roles, err := flags.bindings()
+		if err != nil {
+			return err
+		}
+		i, err := c.AddPerson(ctx, client.NewPerson{Name: args[0], Roles: roles})
+		if err != nil {
+			return err
+		}
+		p.notef("added %s: %s", i.Person.Name, access.DescribeBindings(i.Person.Roles))
+		return p.showInvitation(c, i)
+	})
+	return cmd
+}
+
+func (p *program) showInvitation(c *client.Client, i client.Invitation) error {
+	if strings.HasPrefix(i.Link, "/") {
+		i.Link = strings.TrimSuffix(c.URL(), "/") + i.Link
+	}
+	p.notef("send them this link; it works once, until %s:", i.ExpiresAt.Local().Format(layoutWithZone))
+	return p.show(i, func(t *table) { fmt.Fprintln(t.w, i.Link) })
+}
+
+func (p *program) personList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the people", Example: "  talos-manager person list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			l, err := c.People(ctx)
+			if err != nil {
+				return err
+			}
+			return p.show(l, func(t *table) {
+				t.row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
+				for _, person := range l.Items {
+					t.row(person.Name, string(person.Login), t.age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
+				}
+			})
+		}),
+	}
+}
+
+func (p *program) personShow() *cobra.Command {
+	return &cobra.Command{
+		Use: "show PERSON", Short: "Show a person's roles, login and tokens", Example: "  talos-manager person show anna", Args: expectArgs("PERSON"),
+		ValidArgsFunction: p.completeArgs(personNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			person, err := c.Person(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return p.show(person, func(t *table) { t.writePerson(person) })
+		}),
+	}
+}
+
+func (t *table) writePerson(person client.Person) {
+	t.field("name", person.Name)
+	t.field("roles", access.DescribeBindings(person.Roles))
+	if len(person.GroupRoles) > 0 {
+		t.field("by groups", access.DescribeBindings(person.GroupRoles))
+	}
+	t.field("login", string(person.Login))
+	if person.Login == client.LoginInvited {
+		t.field("link ends", t.formatTimeLeft(person.InvitedUntil))
+	}
+	t.field("last login", t.ago(person.LoginAt))
+	t.field("tokens", strings.Join(person.Tokens, ", "))
+}
+
+func (p *program) personUpdate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "update PERSON", Short: "Give a person a role, or take one away",
+		Long: `Set a person's role everywhere, or with --cluster their role in some clusters. Their other roles stay, and all add up. The role
+"none" takes a role away. The change counts at once, also for their sessions and tokens.`,
+		Example: "  talos-manager person update anna --role operator --cluster staging\n  talos-manager person update anna --role none --cluster staging",
+		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+	}
+	flags := p.addRoleFlags(cmd, "")
+	cmd.Flags().Lookup("role").Usage = "reader, operator, administrator or none"
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		roles, err := flags.bindings()
+		if err != nil {
+			return err
+		}
+		if roles == nil {
+			return &usageError{text: "person update: which role?", hint: "write --role reader, --role operator, --role administrator or --role none"}
+		}
+		person, err := c.UpdatePerson(ctx, args[0], client.PersonUpdate{Roles: roles})
+		if err != nil {
+			return err
+		}
+		return p.show(person, func(t *table) { t.writePerson(person) })
+	})
+	return cmd
+}
+
+func (p *program) personReset() *cobra.Command {
+	var reset client.PersonReset
+	cmd := &cobra.Command{
+		Use: "reset PERSON", Short: "Delete a person's password, and print a new invitation",
+		Long:    "Delete a person's password, log them out, and print a link with which they choose a new one. Their tokens for programs stay.",
+		Example: "  talos-manager person reset anna\n  talos-manager person reset anna --second-factor",
+		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			i, err := c.ResetPerson(ctx, args[0], reset)
+			if err != nil {
+				return err
+			}
+			p.notef("%s is logged out, and has no password", i.Person.Name)
+			if len(i.Person.Tokens) > 0 {
+				p.notef("these tokens still work: %s", strings.Join(i.Person.Tokens, ", "))
+			}
+			return p.showInvitation(c, i)
+		}),
+	}
+	cmd.Flags().BoolVar(&reset.SecondFactor, "second-factor", false, "also delete the second factor and the recovery codes")
+	return cmd
+}
+
+func (p *program) personRemove() *cobra.Command {
+	var confirmed bool
+	cmd := &cobra.Command{
+		Use: "remove PERSON", Aliases: []string{"rm", "delete"}, Short: "Remove a person, with their sessions and tokens",
+		Example: "  talos-manager person remove anna", Args: expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			person, err := c.Person(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			loss := "person " + person.Name
+			if len(person.Tokens) > 0 {
+				loss += " with the tokens " + strings.Join(person.Tokens, ", ")
+			}
+			if err := p.confirmLoss(ctx, confirmed, loss, func(typed string) error { return checkTypedName(typed, person.Name) }); err != nil {
+				return err
+			}
+
+			removed, err := c.RemovePerson(ctx, person.ID)
+			if err != nil {
+				return err
+			}
+			return p.show(removed, func(t *table) {
+				t.field("removed", removed.Name)
+				t.field("ended tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
+			})
+		}),
+	}
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (p *program) personDisableAdmin() *cobra.Command {
+	return &cobra.Command{
+		Use: "disable-admin", Short: "Switch off admin and the manager's own password",
+		Long: `Switch off the first administrator: its password, sessions and login links. Its tokens keep working. Another administrator with
+secrets everywhere must have logged in before. Only "person enable-admin", on the manager's host, undoes this.`,
+		Example: "  talos-manager person disable-admin", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			if err := c.DisableAdmin(ctx); err != nil {
+				return err
+			}
+			p.notef("admin is switched off; its tokens keep working")
+			return nil
+		}),
+	}
+}
+
+func (p *program) personEnableAdmin() *cobra.Command {
+	var config string
+	cmd := &cobra.Command{
+		Use: "enable-admin", Short: "Switch admin on again, from the manager's host",
+		Long: `Switch the first administrator on again. This is the way back in when nobody can log in. It needs no login, because it writes to the
+database: run it where the manager runs, with the same settings. The manager can keep running.`,
+		Example: "  talos-manager person enable-admin --data-dir /var/lib/talos-manager\n  kubectl exec deploy/talos-manager -- /talos-manager person enable-admin",
+		Args:    expectArgs(),
+	}
+	addSettingFlags(cmd, &config, "data-dir", "database-url", "db-adapter", "seal-key", "seal-key-file", "seal-key-command")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		settings, err := app.Read(givenSettingFlags(cmd.Flags()), os.Getenv, config)
+		if err != nil {
+			return err
+		}
+		if settings.DatabaseURL == "" {
+			settings.DataDir = p.existingDataDir(settings)
+		}
+		wasOff, err := app.EnableFirstAdministrator(cmd.Context(), settings)
+		if err != nil {
+			return err
+		}
+		if wasOff {
+			p.notef("admin is switched on")
+		} else {
+			p.notef("admin was not switched off")
+		}
+		p.notef("its password is BASIC_AUTH_PASSWORD, or in the data folder's file \"password\"")
+		return nil
+	}
+	return cmd
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+func (p *program) sessionCommand() *cobra.Command {
+	return p.newGroupCommand("session", "Logins of people in their browsers", "", p.sessionList(), p.sessionEnd())
+}
+
+func (p *program) sessionList() *cobra.Command {
+	var person string
+	cmd := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List your sessions; for administrators, those of all people",
+		Long:    "List your sessions. Administrators see those of all people. The sessions of admin are not stored, so they cannot be listed.",
+		Example: "  talos-manager session list\n  talos-manager session list --person anna", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			l, err := c.Sessions(ctx, person)
+			if err != nil {
+				return err
+			}
+			p.noteIfEmpty(len(l.Items), "sessions", "those of admin are never listed")
+			return p.show(l, func(t *table) {
+				for i, s := range l.Items {
+					if i == 0 {
+						t.row("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
+					}
+					t.row(s.ID, s.Person, s.Browser, s.Address, t.age(s.StartedAt), t.age(s.SeenAt))
+				}
+			})
+		}),
+	}
+	cmd.Flags().StringVar(&person, "person", "", "only the sessions of this person")
+	p.completeFlag(cmd, "person", personNames)
+	return cmd
+}
+
+func (p *program) sessionEnd() *cobra.Command {
+	var person string
+	cmd := &cobra.Command{
+		Use: "end [ID]", Short: "End a session, or all of a person",
+		Example: "  talos-manager session end 3f2a9c01b7de\n  talos-manager session end --person anna", Args: expectArgs("[ID]"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if (person == "") == (len(args) == 0) {
+				return &usageError{text: "session end: which sessions?", hint: "give either an ID, or --person NAME"}
+			}
+			if person != "" {
+				if err := c.EndSessions(ctx, person); err != nil {
+					return err
+				}
+				p.notef("all sessions of %s ended", person)
+				return nil
+			}
+			if err := c.EndSession(ctx, args[0]); err != nil {
+				return err
+			}
+			p.notef("session %s ended", args[0])
+			return nil
+		}),
+	}
+	cmd.Flags().StringVar(&person, "person", "", "end all sessions of this person, or of admin")
+	p.completeFlag(cmd, "person", personNames)
+	return cmd
+}

@@ -1,0 +1,16 @@
+package page
+
+import (
+	"net/http"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// ReadNewPassword returns the password in the inputs of NewPasswordFields.
+func ReadNewPassword(r *http.Request) (string, error) {
+	password := r.PostFormValue("new-password")
+	if password != r.PostFormValue("repeated-password") {
+		return "", fleet.Errorf(fleet.Invalid, "the two new passwords differ").WithHint("type the same one into both fields")
+	}
+	return password, nil
+}
