@@ -22,16 +22,20 @@ type Access struct {
 // NewAccess is the request for GiveAccess: the API, holder, roles and lifetime of a talosconfig or kubeconfig.
 type NewAccess struct {
 	Opens     string   `json:"opens" enum:"talos,kubernetes"`
-	For       string   `json:"for,omitempty" doc:"who uses it. For kubernetes, this is the user name, and roles in the cluster define its permissions"`
+	For       string   `json:"for,omitempty" doc:"who uses it. For kubernetes, this is the user name"`
 	As        []string `json:"as,omitempty" doc:"Talos roles, such as os:reader (default: os:admin), or Kubernetes groups"`
 	Lasts     string   `json:"lasts,omitempty" doc:"how long it is valid, such as 12h or 30d; a year by default"`
 	Endpoints []string `json:"endpoints,omitempty" doc:"endpoints of a talosconfig; the control planes by default"`
 	Nodes     []string `json:"nodes,omitempty" doc:"default nodes of talosctl; a control plane by default"`
+
+	Rights    string `json:"rights,omitempty" enum:"view,edit,admin" doc:"what a kubeconfig may do; the manager makes the binding"`
+	Namespace string `json:"namespace,omitempty" doc:"where the rights apply; the whole cluster by default. edit needs one"`
 }
 
 // GivenAccess holds a newly issued talosconfig or kubeconfig.
 type GivenAccess struct {
 	Config string `json:"config" doc:"talosconfig or kubeconfig, YAML"`
+	File   string `json:"file,omitempty" doc:"a name for the file, such as prod-anna.yaml"`
 }
 
 // Accesses lists the talosconfigs and kubeconfigs issued for a cluster, newest first.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl, sops. Without Debian and
-# root, it lists what to install.
+# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl, unzip, sops. Without
+# Debian and root, it lists what to install.
 set -euo pipefail
 
 missing=()
@@ -12,6 +12,7 @@ command -v chromium-headless-shell >/dev/null || missing+=(chromium-headless-she
 command -v npm >/dev/null || missing+=(npm)
 command -v jq >/dev/null || missing+=(jq)
 command -v age >/dev/null || missing+=(age)
+command -v unzip >/dev/null || missing+=(unzip)
 command -v kubectl >/dev/null || missing+=(kubernetes-client)
 
 # Debian has no sops. Without micromamba, its tests are skipped with a message, and fail in CI.

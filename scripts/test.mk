@@ -39,6 +39,7 @@ machine-parts: packages
 	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
 
 tools: machine-parts compile
+	bash scripts/clients.sh
 	cd tools/web && npm ci --silent --no-audit --no-fund
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do bash tools/$$tool/build.sh || exit; done
 

@@ -57,6 +57,7 @@ func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 	t.Run("Talos streams", g.testTalosStreams)
 	t.Run("Talos health", g.testTalosHealth)
 	t.Run("Talos roles", g.testTalosRoles)
+	t.Run("own access", g.testOwnAccess)
 	t.Run("Talos refuses", g.testTalosRejections)
 	t.Run("rescue and maintenance", g.testRescueAndMaintenance)
 	t.Run("in and out of the rescue system", g.testRescueSSH)

@@ -15,6 +15,8 @@ import (
 func (a *api) accessRoutes(h huma.API) {
 	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List who has a talosconfig or kubeconfig of a cluster", a.listAccess)
 	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.issueAccess)
+	addRoute(a, h, "issue-certificate", "POST /clusters/{ref}/certificates", "Sign a public key for 30 minutes, with the caller's rights in a cluster", a.issueCertificate)
+	addRoute(a, h, "list-remaining-access", "GET /remaining-access", "List the access to clusters that does not end with a person or token", a.listRemainingAccess)
 }
 
 func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[client.Access]], error) {
@@ -38,8 +40,30 @@ func (a *api) issueAccess(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	config, err := a.Manager.IssueGrant(ctx, access.Actor(ctx), in.Ref, manage.GrantRequest{
+	c, err := a.store.Cluster(ctx, in.Ref)
+	if err != nil {
+		return nil, err
+	}
+	config, err := a.Manager.IssueGrant(ctx, access.Actor(ctx), c.ID, manage.GrantRequest{
 		API: fleet.API(b.Opens), Holder: b.For, Roles: b.As, Lifetime: lifetime, Endpoints: b.Endpoints, Nodes: b.Nodes,
+		Rights: fleet.KubernetesRights{Role: b.Rights, Namespace: b.Namespace},
 	})
-	return respond(client.GivenAccess{Config: string(config)}, err)
+	return respond(client.GivenAccess{Config: string(config), File: manage.GrantFileName(c.Name, fleet.API(b.Opens), b.For)}, err)
+}
+
+func (a *api) issueCertificate(ctx context.Context, in *struct {
+	ByRef
+	Body client.NewCertificate
+},
+) (*body[client.Certificate], error) {
+	return respond(a.Manager.IssueCertificate(ctx, in.Ref, in.Body))
+}
+
+func (a *api) listRemainingAccess(ctx context.Context, in *struct {
+	Cluster string `query:"cluster" doc:"name or id"`
+	Person  string `query:"person" doc:"name; also of a person who was removed"`
+},
+) (*body[client.List[client.RemainingAccess]], error) {
+	all, err := a.Manager.RemainingAccess(ctx, client.RemainingAccessFilter{Cluster: in.Cluster, Person: in.Person})
+	return respond(client.List[client.RemainingAccess]{Items: append([]client.RemainingAccess{}, all...)}, err)
 }

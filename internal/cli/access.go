@@ -19,8 +19,8 @@ import (
 func (p *program) clusterAccess() *cobra.Command {
 	return p.newGroupCommand("access", "Issued talosconfigs and kubeconfigs, and when they expire",
 		`The talosconfigs and kubeconfigs issued for a cluster. Each works until it expires. You cannot revoke one, only all,
-with a CA rotation ("cluster rotate-ca"). So issue them for a short time, with few rights.`,
-		p.accessList(), p.accessInfo(), p.accessRenew())
+with a CA rotation ("cluster rotate-ca"). People need no such file: see "cluster kubeconfig --login" and "talosctl".`,
+		p.accessList(), p.accessRemaining(), p.accessInfo(), p.accessRenew())
 }
 
 func (p *program) accessList() *cobra.Command {
@@ -210,15 +210,19 @@ func (c credentialContext) isAdmin() bool {
 // findClusterContext finds a cluster's context by the name that talos-manager and talosctl give it.
 func findClusterContext(all []machineconfig.ContextIdentity, cluster string) (credentialContext, error) {
 	var names []string
+	var unusable error // a file can have a context from --login besides one with a certificate
 	for _, identity := range all {
 		names = append(names, identity.Context)
 		if _, suffix, _ := strings.Cut(identity.Context, "@"); identity.Context != cluster && suffix != cluster {
 			continue
 		}
-		if identity.UnknownReason != "" {
-			return credentialContext{}, fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", identity.Context, identity.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
+		if identity.UnknownReason == "" {
+			return credentialContext(identity), nil
 		}
-		return credentialContext(identity), nil
+		unusable = fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", identity.Context, identity.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
+	}
+	if unusable != nil {
+		return credentialContext{}, unusable
 	}
 	return credentialContext{}, fleet.Errorf(fleet.NotFound, "it has no context of cluster %s", cluster).WithHint("it has %s", strings.Join(names, ", "))
 }

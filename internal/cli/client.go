@@ -15,16 +15,28 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// newClient returns a client for the manager named by the flags, the environment or the context file. A token from the file is
-// only sent to the address that it was created for.
 func (p *program) newClient() (*client.Client, error) {
+	o, err := p.clientOptions()
+	if err != nil {
+		return nil, err
+	}
+	c, err := p.connect(o)
+	if err != nil {
+		return nil, &usageError{text: err.Error(), hint: hintOf(err)}
+	}
+	return c, nil
+}
+
+// clientOptions returns the manager named by the flags, the environment or the context file. A token from the file is only sent
+// to the address that it was created for.
+func (p *program) clientOptions() (client.Options, error) {
 	o := client.Options{URL: cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), Token: cmp.Or(p.token, os.Getenv("TALOS_MANAGER_TOKEN"))}
 	explicitURL := o.URL != "" && (p.context == "" || p.url != "")
 	if !explicitURL || o.Token == "" {
 		c, err := p.currentContext()
 		switch {
 		case !explicitURL && err != nil:
-			return nil, err
+			return o, err
 		case !explicitURL:
 			o.URL = c.URL
 			if p.token == "" && (o.Token == "" || p.context != "") {
@@ -34,11 +46,7 @@ func (p *program) newClient() (*client.Client, error) {
 			o.Token = c.Token
 		}
 	}
-	c, err := p.connect(o)
-	if err != nil {
-		return nil, &usageError{text: err.Error(), hint: hintOf(err)}
-	}
-	return c, nil
+	return o, nil
 }
 
 // connect returns a client that tells the manager that its requests come from a command.

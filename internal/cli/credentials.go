@@ -53,16 +53,35 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 }
 
 func (p *program) clusterKubeconfig() *cobra.Command {
-	return p.credentialsCommand(credentialKind{
-		name: "kubeconfig", short: "Fetch an admin kubeconfig",
-		long:  "Fetch an admin kubeconfig from a control plane of the cluster.",
-		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig },
+	var login bool
+	cmd := p.credentialsCommand(credentialKind{
+		name: "kubeconfig", short: "Fetch a kubeconfig",
+		long: `With --login, fetch a kubeconfig without secrets: kubectl gets certificates of 30 minutes from the manager, with the rights of
+your role. Every role may have one.
+
+With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubeconfig from a control plane.`,
+		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) {
+			if login {
+				return func(ctx context.Context, cluster string) ([]byte, error) { return p.loginKubeconfig(ctx, c, cluster) }
+			}
+			return c.Kubeconfig
+		},
 		merge: mergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
-			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from Kubernetes roles, instead of for an administrator")
+			f.BoolVar(&login, "login", false, "use your login to the manager, instead of a certificate that lasts")
+			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from --rights or your own bindings")
+			f.StringVar(&n.Rights, "rights", "", "what the user may do: view, edit or admin; the manager makes the binding")
+			f.StringVar(&n.Namespace, "namespace", "", "where --rights apply (default the whole cluster); edit needs one")
 			f.StringSliceVar(&n.As, "group", nil, "groups of the user that --user names")
 		},
 	})
+	cmd.Example = "  talos-manager cluster kubeconfig prod --login --merge\n" + cmd.Example +
+		"\n  talos-manager cluster kubeconfig prod --user anna --rights edit --namespace shop --lasts 30d -f prod-anna.yaml"
+	completeFlagValues(cmd, "rights", fleet.KubernetesRoles()...)
+	for _, flag := range []string{"user", "rights", "namespace", "group", "lasts"} {
+		cmd.MarkFlagsMutuallyExclusive("login", flag)
+	}
+	return cmd
 }
 
 // credentialsCommand returns the command that issues a talosconfig or kubeconfig.
@@ -94,7 +113,7 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 				text, err = kind.issue(ctx, c, args[0], request)
 			}
 			if err != nil {
-				return err
+				return kind.addOwnRoleHint(err, args[0])
 			}
 			if kind.api == "kubernetes" {
 				p.warnIfEndpointDown(ctx, c, args[0])
@@ -123,6 +142,18 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 	return cmd
 }
 
+// addOwnRoleHint shows the way that every role has to somebody who may not have a file that lasts.
+func (k credentialKind) addOwnRoleHint(err error, cluster string) error {
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Forbidden {
+		way := fleet.Command("cluster kubeconfig", cluster, "--login", "--merge")
+		if k.api == "talos" {
+			way = fleet.Command("talosctl", cluster, "--", "version")
+		}
+		e.Hint = "use your own role: " + way.Command + ". Or " + e.Hint
+	}
+	return err
+}
+
 // warnIfEndpointDown warns if the kubeconfig's endpoint did not respond at the manager's last check.
 func (p *program) warnIfEndpointDown(ctx context.Context, c *client.Client, ref string) {
 	cluster, err := c.Cluster(ctx, ref)
@@ -143,7 +174,7 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 		return k.fetch(c)(ctx, cluster)
 	}
 	if k.api == "kubernetes" && request.For == "" {
-		return nil, &usageError{text: "--group and --lasts need --user: a control plane issues the admin kubeconfig", hint: "name the user with --user"}
+		return nil, &usageError{text: "--rights, --group and --lasts need --user: a control plane issues the admin kubeconfig", hint: "name the user with --user"}
 	}
 	issued, err := c.GiveAccess(ctx, cluster, request)
 	return []byte(issued.Config), err

@@ -50,7 +50,7 @@ func TestCommandsOfHintsExist(t *testing.T) {
 					c := known(where, noun, verb)
 					for _, word := range words[1:] {
 						flag, _, _ := strings.Cut(word, "=")
-						if name, is := strings.CutPrefix(flag, "--"); is && c != nil && c.Flags().Lookup(name) == nil {
+						if name, is := strings.CutPrefix(flag, "--"); is && name != "" && c != nil && c.Flags().Lookup(name) == nil {
 							t.Errorf("%s: %s has no flag --%s", where, words[0], name)
 						}
 					}

@@ -19,7 +19,7 @@ import (
 
 // otherLists are the lists that are not named "list".
 var otherLists = []string{
-	"account budgets", "etcd alarms", "etcd members", "etcd snapshots", "layer drafts", "layer revisions", "node certificates", "node containers",
+	"account budgets", "cluster access remaining", "etcd alarms", "etcd members", "etcd snapshots", "layer drafts", "layer revisions", "node certificates", "node containers",
 	"node disks", "node network", "node services", "node system", "schematic extensions", "schematic overlays", "status",
 }
 

@@ -14,6 +14,8 @@ type Grant struct {
 	IssuedBy string   `json:"by"`  // the user who downloaded it
 	Roles    []string `json:"as"`  // Talos roles or Kubernetes groups
 
+	// Person is the person behind IssuedBy, which may be a token. It is "" if issued before this was recorded.
+	Person      string `json:"person,omitempty"`
 	Certificate string `json:"certificate,omitempty"` // SHA-256 of the client certificate, hex; "" if issued before this was recorded
 }
 
@@ -25,6 +27,14 @@ const (
 	TalosAPI      API = "talos"
 	KubernetesAPI API = "kubernetes"
 )
+
+// Title returns "Talos" or "Kubernetes".
+func (a API) Title() string {
+	if a == TalosAPI {
+		return "Talos"
+	}
+	return "Kubernetes"
+}
 
 // GrantRenewalWindow is how long before its expiry a grant should be replaced.
 const GrantRenewalWindow = 14 * 24 * time.Hour

@@ -1,5 +1,5 @@
 // Package kube is a client for the Kubernetes API of one cluster. It lists nodes and why they are not Ready, sets labels and
-// taints, cordons, drains and deletes nodes, and approves kubelet serving certificates.
+// taints, cordons, drains and deletes nodes, and approves kubelet serving certificates. It binds the groups of the manager's roles.
 //
 // It rejects a kubeconfig that runs a program, reads files or trusts any server. It removes only the labels and taints that it
 // is asked about, and never changes those owned by Talos (annotations talos.dev/owned-…), because Talos would change them

@@ -105,6 +105,18 @@ func issueKubeconfig(cluster *fleet.Cluster, user string, groups []string, ttl t
 	return clientcmd.Write(*c)
 }
 
+// WithNamespace returns the kubeconfig with the default namespace of every context set.
+func WithNamespace(kubeconfig []byte, namespace string) ([]byte, error) {
+	c, err := clientcmd.Load(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	for _, context := range c.Contexts {
+		context.Namespace = namespace
+	}
+	return clientcmd.Write(*c)
+}
+
 // ContextIdentity describes the client identity in one context of a talosconfig or kubeconfig.
 type ContextIdentity struct {
 	API           fleet.API `json:"opens"`
@@ -146,10 +158,13 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 		if cluster := c.Clusters[entry.Cluster]; cluster != nil {
 			identity.Endpoints = []string{cluster.Server}
 		}
-		if user := c.AuthInfos[entry.AuthInfo]; user != nil {
-			identity.setFromCertificate(user.ClientCertificateData)
-		} else {
+		switch user := c.AuthInfos[entry.AuthInfo]; {
+		case user == nil:
 			identity.UnknownReason = "it has no user"
+		case user.Exec != nil && len(user.ClientCertificateData) == 0:
+			identity.UnknownReason = "a command logs it in"
+		default:
+			identity.setFromCertificate(user.ClientCertificateData)
 		}
 		all = append(all, identity)
 	}

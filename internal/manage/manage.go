@@ -35,12 +35,15 @@ type Manager struct {
 	// RunsConfiguredTalos probes whether a server runs as a node of any cluster. If nil, none does.
 	RunsConfiguredTalos func(ctx context.Context, s fleet.Server) bool
 	SendTestMessage     func(ctx context.Context, n fleet.Notifier) error
+	// BindRights gives rights to their group in a cluster's Kubernetes.
+	BindRights func(ctx context.Context, clusterID string, r fleet.KubernetesRights) error
 	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
 	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.
 	QuickSecrets bool
 
-	factoryFailure failureCache
+	factoryFailure    failureCache
+	certificateLimits certificateLimits
 }
 
 // Drivers creates provider drivers for accounts.

@@ -12,6 +12,8 @@ import (
 
 const KubeletPort = "10250"
 
+const kubernetesService = "the Kubernetes API"
+
 // servedCertificate describes a certificate that nodes present. Talos renews each long before it expires, or at the next boot.
 type servedCertificate struct {
 	port             string
@@ -27,7 +29,7 @@ func servedCertificates() []servedCertificate {
 	}
 	return []servedCertificate{
 		{"50000", false, 6 * time.Hour, "Talos", talosHint},
-		{APIPort, true, 30 * 24 * time.Hour, "the Kubernetes API", talosHint},
+		{APIPort, true, 30 * 24 * time.Hour, kubernetesService, talosHint},
 		{KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ NodeReport) fleet.Advice {
 			return fleet.Advicef("Talos renews it at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
 		}},

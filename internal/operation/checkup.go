@@ -45,6 +45,7 @@ func (r *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all [
 	}
 	report.Kubernetes.csrsUnchecked = !checked
 	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, unapproved)
+	all = append(all, r.clockFaults(ctx, cluster, report)...)
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}

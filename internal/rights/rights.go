@@ -64,6 +64,10 @@ func (l Level) Includes(other Level) bool {
 	return l.Role.Includes(other.Role) && (l.Secrets || !other.Secrets)
 }
 
+// ReachesKeys reports whether l is enough to copy the keys of a cluster's CAs. Machine configs contain them, and an administrator
+// can publish a patch that sends them anywhere.
+func (l Level) ReachesKeys() bool { return l.Secrets || l.Role.Includes(Administrator) }
+
 // String returns "operator" or "operator with secrets".
 func (l Level) String() string {
 	if l.Secrets {

@@ -119,6 +119,8 @@ var rules = map[string]Rule{
 	"list-backups":             read,
 	"list-drills":              read,
 	"list-access":              read,
+	"list-remaining-access":    read,
+	"issue-certificate":        read, // its rights are the caller's
 	"forfeit-etcd":             operate,
 	"disarm-etcd":              operate,
 	"test-gates":               operate,

@@ -51,6 +51,9 @@ func (s *Store) DisableFirstAdministrator(ctx context.Context) error {
 		if _, err := t.removeTokensOf(ctx, rights.FirstAdministrator, true); err != nil {
 			return err
 		}
+		if err := s.noteLostRights(ctx, t, HeldRights{Holder: rights.FirstAdministrator, Roles: rights.All()}, nil); err != nil {
+			return err
+		}
 		return setSetting(ctx, t, generationSetting, string(generationOff))
 	})
 }

@@ -54,7 +54,7 @@ func (s *Store) SetGroup(ctx context.Context, g Group, old rights.Set) error {
 			if err != nil {
 				return err
 			}
-			return copyToPeople(ctx, t, slices.DeleteFunc(all, func(i SignOnIdentity) bool { return !slices.Contains(i.Groups, g.Name) })...)
+			return s.copyToPeople(ctx, t, slices.DeleteFunc(all, func(i SignOnIdentity) bool { return !slices.Contains(i.Groups, g.Name) })...)
 		})
 	})
 }
@@ -76,13 +76,16 @@ func replaceGroup(ctx context.Context, t *tx, g Group, old rights.Set) error {
 }
 
 // copyToPeople updates Person.GroupRoles and Person.ConfirmBy.
-func copyToPeople(ctx context.Context, t *tx, identities ...SignOnIdentity) error {
+func (s *Store) copyToPeople(ctx context.Context, t *tx, identities ...SignOnIdentity) error {
 	groups, err := selectGroups(ctx, t)
 	if err != nil {
 		return err
 	}
 	for _, i := range identities {
 		roles := RolesOfGroups(groups, i.Groups...)
+		if err := s.notePersonChange(ctx, t, i.PersonID, func(p *Person) { p.GroupRoles = roles }); err != nil {
+			return err
+		}
 		if _, err := t.update(ctx, "people", i.PersonID, columns{{"group_roles", jsonAdapter{&roles}}, {"confirm_by", timeAdapter{&i.ConfirmBy}}}); err != nil {
 			return err
 		}

@@ -79,7 +79,7 @@ func (s *Store) CreateIdentity(ctx context.Context, i SignOnIdentity) (SignOnIde
 		if err := t.insert(ctx, "identities", s.identityColumns(&i)); err != nil {
 			return wrapNameTaken(err, "person", i.Name)
 		}
-		return copyToPeople(ctx, t, i)
+		return s.copyToPeople(ctx, t, i)
 	})
 	return i, err
 }
@@ -101,7 +101,7 @@ func (s *Store) ChangeIdentity(ctx context.Context, id string, change func(*Sign
 		if _, err := t.update(ctx, "identities", id, s.identityColumns(&i)[1:]); err != nil {
 			return err
 		}
-		return copyToPeople(ctx, t, i)
+		return s.copyToPeople(ctx, t, i)
 	})
 	return i, err
 }

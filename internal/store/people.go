@@ -73,6 +73,9 @@ func (s *Store) People(ctx context.Context) ([]Person, error) {
 func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) error {
 	return s.write(ctx, "change person "+p.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, p, func() error {
+			if err := s.notePersonChange(ctx, t, p.ID, func(p *Person) { p.Roles = roles }); err != nil {
+				return err
+			}
 			n, err := rowsAffected(t.ExecContext(ctx, `UPDATE people SET roles = $3 WHERE id = $1 AND roles = $2`, p.ID, mustJSON(p.Roles), mustJSON(roles)))
 			if err == nil && n == 0 {
 				return fleet.Errorf(fleet.Conflict, "somebody else has just changed or removed %s", p.Name).WithHint("try again")
@@ -92,6 +95,9 @@ func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, er
 				return err
 			}
 			if err := blockIdentity(ctx, t, p.ID); err != nil {
+				return err
+			}
+			if err := s.notePersonChange(ctx, t, p.ID, func(p *Person) { *p = Person{} }); err != nil {
 				return err
 			}
 			n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM people WHERE id = $1`, p.ID))

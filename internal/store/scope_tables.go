@@ -83,6 +83,7 @@ var tableScopes = map[string]string{
 	"tokens":         allRows,
 	"role_tokens":    allRows,
 	"command_logins": allRows,
+	"former_rights":  allRows,
 	"people":         allRows,
 }
 

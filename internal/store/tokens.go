@@ -203,7 +203,11 @@ func (s *Store) ChangeToken(ctx context.Context, ref string, change func(*Token)
 		if token, err = s.takeToken(ctx, t, ref); err != nil { // a new owner can move it to the other table
 			return err
 		}
+		before := token.heldRights()
 		if err := change(&token); err != nil {
+			return err
+		}
+		if err := s.noteLostRights(ctx, t, before, token.heldRights().Roles); err != nil {
 			return err
 		}
 		return t.insertToken(ctx, token)
@@ -214,8 +218,11 @@ func (s *Store) ChangeToken(ctx context.Context, ref string, change func(*Token)
 // RemoveToken revokes the token with this ID or name.
 func (s *Store) RemoveToken(ctx context.Context, ref string) error {
 	return s.write(ctx, "remove token "+ref, func(t *tx) error {
-		_, err := s.takeToken(ctx, t, ref)
-		return err
+		token, err := s.takeToken(ctx, t, ref)
+		if err != nil {
+			return err
+		}
+		return s.noteLostRights(ctx, t, token.heldRights(), nil)
 	})
 }
 

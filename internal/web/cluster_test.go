@@ -2,8 +2,10 @@ package web_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/csv"
 	"fmt"
+	"io"
 	"mime/multipart"
 	"net/http"
 	"net/url"
@@ -14,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -302,6 +305,40 @@ func TestGrantedAccessIsListed(t *testing.T) {
 	if err != nil || len(events) != 2 {
 		t.Errorf("%d events, %v", len(events), err)
 	}
+}
+
+func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	at := "/clusters/" + l.addBigCluster(t).ID
+	download := func(path string, form url.Values, name string) string {
+		r, err := l.browser.PostForm(l.server.URL+at+path, form)
+		must(t, err)
+		defer r.Body.Close()
+		text, err := io.ReadAll(r.Body)
+		if err != nil || !strings.Contains(r.Header.Get("Content-Disposition"), `"`+name+`"`) {
+			t.Errorf("%s: %s %v: %v", path, r.Status, r.Header, err)
+		}
+		return string(text)
+	}
+	if text := download("/login/kubeconfig", nil, "big-login.yaml"); !strings.Contains(text, "- "+l.server.URL+"\n") || strings.Contains(text, "client-key") {
+		t.Errorf("the kubeconfig does not lead to this manager, or has a key:\n%s", text)
+	}
+
+	var bound fleet.KubernetesRights
+	l.app.Manager.BindRights = func(_ context.Context, _ string, r fleet.KubernetesRights) error { bound = r; return nil } // this cluster does not run
+	text := download("/kubeconfig", url.Values{"user": {`Anna "B"`}, "rights": {"edit"}, "namespace": {"shop"}}, "big-anna-b.yaml")
+	if bound != (fleet.KubernetesRights{Role: "edit", Namespace: "shop"}) || !strings.Contains(text, "namespace: shop") {
+		t.Errorf("it bound %+v for:\n%s", bound, text)
+	}
+	r, err := l.browser.PostForm(l.server.URL+at+"/kubeconfig", url.Values{"form": {"kubeconfig"}, "user": {"anna"}, "rights": {"edit"}})
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "need a namespace")
+
+	bob, err := l.store.CreatePerson(t.Context(), store.Person{Name: "bob", Roles: rights.All()})
+	must(t, err)
+	_, err = l.store.RemovePerson(t.Context(), bob)
+	must(t, err)
+	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
 }
 
 func TestBudgetsAreShownWithWhatIsLeft(t *testing.T) {

@@ -307,6 +307,7 @@ func (s *site) clusterActions() map[string]page.FormRoute {
 		"POST /clusters/{ref}/gates/{name}/remove": page.Do("remove-gate", s.clusters.RemoveGate),
 		"POST /clusters/{ref}/policy":              page.Do("set-policy", s.clusters.SetPolicy),
 		"POST /clusters/{ref}/secrets":             page.Do("replace-cluster-secrets", s.clusters.ReplaceSecrets),
+		"POST /clusters/{ref}/login/kubeconfig":    page.Do("issue-certificate", s.clusters.DownloadLoginKubeconfig),
 		"POST /clusters/{ref}/talosconfig":         page.Do("give-access", s.clusters.DownloadTalosconfig),
 		"POST /clusters/{ref}/kubeconfig":          page.Do("give-access", s.clusters.DownloadKubeconfig),
 		"POST /clusters/{ref}/delete":              page.Do("delete-cluster", s.clusters.DeleteCluster),

@@ -159,7 +159,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 	options := req.Options.(verb.RotateCAOptions)
 	var apiNames []string
 	for _, api := range options.APIs() {
-		apiNames = append(apiNames, strings.ToUpper(string(api[:1]))+string(api[1:]))
+		apiNames = append(apiNames, api.Title())
 	}
 	grants, err := o.Store.Grants(ctx, req.Cluster.ID)
 	if err != nil {
@@ -175,7 +175,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 	q.Text = fmt.Sprintf("%s Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: %d that the manager has handed out, and all others. "+
 		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
 	if slices.Contains(options.APIs(), fleet.KubernetesAPI) {
-		q.Text += " The API servers and the kubelets restart three times."
+		q.Text += " Kubeconfigs from --login need the new CA too: fetch them again. " + rotationLimits + " The API servers and the kubelets restart three times."
 		switch options.Restart {
 		case "all":
 			q.Text += " All pods of Deployments, DaemonSets and StatefulSets restart."
@@ -185,6 +185,10 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 	}
 	return q, nil
 }
+
+// rotationLimits names the access that does not depend on a CA.
+const rotationLimits = "The rotation does not end what somebody has left in the cluster: service account tokens, bindings, pods. " +
+	"Watches and exec sessions end only as each API server restarts."
 
 // newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
 func newCredentialsCommands(req operation.Request) string {
@@ -345,5 +349,8 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	run.Log(ctx, "the old CAs are no longer trusted. Files from the manager that no longer work: %d. For new ones: %s", expired, newCredentialsCommands(req))
+	if rotatesKubernetes(req) {
+		run.Log(ctx, "%s", rotationLimits)
+	}
 	return nil
 }

@@ -8,12 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -89,6 +92,14 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 			t.Fatal(err)
 		}
 		talosconfig, kubeconfig := fetchCredentials(t, l)
+		checkClockWarning(t, l, before)
+		anna, err := l.Store.CreatePerson(t.Context(), store.Person{Name: "anna", Roles: rights.All()})
+		if err == nil {
+			_, err = l.Store.RemovePerson(t.Context(), anna)
+		}
+		if remaining, _ := l.Manager.RemainingAccess(t.Context(), client.RemainingAccessFilter{Person: "anna"}); err != nil || len(remaining) != 2 {
+			t.Errorf("anna leaves %+v, want keys and a file: %v", remaining, err)
+		}
 		f, err := l.Ops.DryRun(t.Context(), verb.RotateCA.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: 1 that") {
 			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
@@ -96,12 +107,18 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true}`)
 		checkRebootDuringRotation(t, l, op)
+		checkCertificatesWork(t, l, "while the nodes learn the new CAs")
 		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "restart pods that remember the old one" })
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos == nil || ofKubernetes == nil {
 			t.Errorf("old files work longer than the question says: %v, %v", ofTalos, ofKubernetes)
 		}
+		checkCertificatesWork(t, l, "when the new CAs issue")
 		op = l.WaitSuccess(t, op.ID)
-		l.WantLog(t, op, "existing client configs stop working now", "that no longer work: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
+		checkCertificatesWork(t, l, "after the rotation")
+		if remaining, err := l.Manager.RemainingAccess(t.Context(), client.RemainingAccessFilter{Person: "anna"}); err != nil || len(remaining) > 0 {
+			t.Errorf("anna still has %+v: %v", remaining, err)
+		}
+		l.WantLog(t, op, "existing client configs stop working now", "that no longer work: 1.", "service account tokens", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
 		for _, name := range []string{"control-plane-1", "control-plane-3"} {
 			if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, name); ofTalos == nil || ofKubernetes == nil {
 				t.Errorf("%s still opens for old files: %v, %v", name, ofTalos, ofKubernetes)

@@ -66,9 +66,14 @@ func (s *apiServer) trusts(cert *x509.Certificate, intermediates []*x509.Certifi
 	return true
 }
 
-// authorize allows masters everything, nodes the requests of a kubelet, and everyone the self-reviews.
+// authorize allows masters everything, nodes the requests of a kubelet, everyone the self-reviews, and what RBAC allows.
 func (s *apiServer) authorize(q *request) error {
 	if q.review != nil || q.user.isAllowed(q.verb, q.res, q.subresource, q.namespace, q.name) {
+		return nil
+	}
+	if s.isBound(q.user, authorizationv1.ResourceAttributes{
+		Verb: q.verb, Group: q.res.version.Group, Resource: q.res.plural, Subresource: q.subresource, Namespace: q.namespace, Name: q.name,
+	}) {
 		return nil
 	}
 	scope := "at the cluster scope"
@@ -146,7 +151,7 @@ func reviewSelfSubject(_ *apiServer, q *request, data []byte) (any, error) {
 	return &review, nil
 }
 
-func reviewSelfAccess(_ *apiServer, q *request, data []byte) (any, error) {
+func reviewSelfAccess(s *apiServer, q *request, data []byte) (any, error) {
 	var review authorizationv1.SelfSubjectAccessReview
 	if err := decodeJSON(data, &review); err != nil {
 		return nil, err
@@ -159,6 +164,7 @@ func reviewSelfAccess(_ *apiServer, q *request, data []byte) (any, error) {
 				review.Status.Allowed = q.user.isAllowed(a.Verb, res, a.Subresource, a.Namespace, a.Name)
 			}
 		}
+		review.Status.Allowed = review.Status.Allowed || s.isBound(q.user, *a)
 	}
 	return &review, nil
 }

@@ -8,9 +8,9 @@
 //	comes back:     the same Node object turns Ready, and Talos removes its own cordon
 //
 // It runs no containers: pods only report that they run. Its only admission plugins are NamespaceLifecycle and NodeRestriction
-// for nodes. It has no custom resources. It stores RBAC objects but ignores them: system:masters may do everything, nodes may do
-// what kubelets do, and others nothing. Server-side apply merges without tracking field owners. Responses are JSON even if the
-// client prefers protobuf. It imports none of the manager's code.
+// for nodes. It has no custom resources. system:masters may do everything, nodes what kubelets do, and others what RBAC allows
+// them, with the built-in roles view, edit, admin and cluster-admin. Server-side apply merges without tracking field owners.
+// Responses are JSON even if the client prefers protobuf. It imports none of the manager's code.
 package kubeapi
 
 import (
@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -30,6 +31,8 @@ type Kubernetes struct {
 
 	mu       sync.Mutex
 	clusters map[string]*cluster
+
+	clockOffsets sync.Map // by node
 }
 
 var _ world.Kubernetes = (*Kubernetes)(nil)
@@ -54,7 +57,7 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 // does. It closes l and returns when no request is in flight.
 func (k *Kubernetes) ServeAPI(ctx context.Context, clusterName string, l net.Listener, conf world.APIServer) {
 	c := k.getOrCreateCluster(clusterName)
-	s := &apiServer{cluster: c, conf: conf}
+	s := &apiServer{cluster: c, conf: conf, clockOffsets: &k.clockOffsets}
 	c.addServer(s)
 	defer c.removeServer(s)
 
@@ -74,6 +77,9 @@ func (k *Kubernetes) ServeAPI(ctx context.Context, clusterName string, l net.Lis
 	wg.Wait()
 	s.inflight.Wait()
 }
+
+// SetClockOffset makes the API server on a node report a time that is d ahead. It affects only the Date header.
+func (k *Kubernetes) SetClockOffset(node string, d time.Duration) { k.clockOffsets.Store(node, d) }
 
 // DeleteCluster discards the state of a cluster. Watches end with 410 Gone, as after wiping etcd.
 func (k *Kubernetes) DeleteCluster(clusterName string) { k.getOrCreateCluster(clusterName).wipe() }

@@ -53,6 +53,11 @@ var (
 	attachments    = &resource{version: storagev1.SchemeGroupVersion, plural: "volumeattachments", kind: "VolumeAttachment", subresources: "status", newObject: func() object { return &storagev1.VolumeAttachment{} }}
 	endpointSlices = &resource{version: discoveryv1.SchemeGroupVersion, plural: "endpointslices", kind: "EndpointSlice", namespaced: true, hasGeneration: true, newObject: func() object { return &discoveryv1.EndpointSlice{} }}
 	budgets        = &resource{version: policyv1.SchemeGroupVersion, plural: "poddisruptionbudgets", kind: "PodDisruptionBudget", namespaced: true, shortNames: []string{"pdb"}, subresources: "status", hasGeneration: true, newObject: func() object { return &policyv1.PodDisruptionBudget{} }}
+
+	clusterRoleBindings = &resource{version: rbacv1.SchemeGroupVersion, plural: "clusterrolebindings", kind: "ClusterRoleBinding", newObject: func() object { return &rbacv1.ClusterRoleBinding{} }}
+	clusterRoles        = &resource{version: rbacv1.SchemeGroupVersion, plural: "clusterroles", kind: "ClusterRole", newObject: func() object { return &rbacv1.ClusterRole{} }}
+	roleBindings        = &resource{version: rbacv1.SchemeGroupVersion, plural: "rolebindings", kind: "RoleBinding", namespaced: true, newObject: func() object { return &rbacv1.RoleBinding{} }}
+	roles               = &resource{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, newObject: func() object { return &rbacv1.Role{} }}
 )
 
 // resources lists every resource, in discovery order.
@@ -61,10 +66,7 @@ var resources = []*resource{
 	daemonsets, deployments, replicasets,
 	{version: appsv1.SchemeGroupVersion, plural: "statefulsets", kind: "StatefulSet", namespaced: true, shortNames: []string{"sts"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.StatefulSet{} }},
 	csrs, leases, endpointSlices, budgets, attachments,
-	{version: rbacv1.SchemeGroupVersion, plural: "clusterrolebindings", kind: "ClusterRoleBinding", newObject: func() object { return &rbacv1.ClusterRoleBinding{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "clusterroles", kind: "ClusterRole", newObject: func() object { return &rbacv1.ClusterRole{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "rolebindings", kind: "RoleBinding", namespaced: true, newObject: func() object { return &rbacv1.RoleBinding{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, newObject: func() object { return &rbacv1.Role{} }},
+	clusterRoleBindings, clusterRoles, roleBindings, roles,
 }
 
 // findResource returns a resource, or nil if the API does not have it.

@@ -23,6 +23,8 @@ type apiServer struct {
 	conf     world.APIServer
 	inflight sync.WaitGroup
 	verified sync.Map // until when a client certificate is valid, by its bytes
+
+	clockOffsets *sync.Map // of Kubernetes
 }
 
 func (s *apiServer) hasQuorum() bool { return s.conf.HasQuorum == nil || s.conf.HasQuorum() }
@@ -32,6 +34,9 @@ func (s *apiServer) hasQuorum() bool { return s.conf.HasQuorum == nil || s.conf.
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.inflight.Add(1)
 	defer s.inflight.Done()
+	if offset, ok := s.clockOffsets.Load(s.conf.Node); ok {
+		w.Header().Set("Date", time.Now().Add(offset.(time.Duration)).UTC().Format(http.TimeFormat))
+	}
 	user, ok := s.authenticate(r)
 	if !ok {
 		writeError(w, apierrors.NewUnauthorized("Unauthorized"))

@@ -3,13 +3,16 @@ package clusters
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -19,13 +22,17 @@ type accessData struct {
 	ID, Name, Endpoint string
 	Bootstrapped       bool
 	TalosEndpoints     []string // addresses of the control planes
+
+	ManagerURL                 string // as the viewer reaches it
+	KubernetesGroup, TalosRole string // of the viewer
 }
 
-// grantList is who has downloaded a talosconfig or a kubeconfig.
+// grantList is who has downloaded a talosconfig or a kubeconfig, and who may know the keys of the CAs.
 type grantList struct {
-	Grants    []fleet.Grant
-	Downloads []fleet.Event // from releases that recorded no grants
-	Actions   []page.Action
+	KeyHolders []client.RemainingAccess
+	Grants     []fleet.Grant
+	Downloads  []fleet.Event // from releases that recorded no grants
+	Actions    []page.Action
 }
 
 // LoadAccessPage loads the tab with a cluster's talosconfigs, kubeconfigs and secrets.
@@ -37,6 +44,9 @@ func (s *Site) LoadAccessPage(r *http.Request) (page.View, error) {
 	}
 	c := f.Cluster
 	d := accessData{ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Bootstrapped: f.header.Bootstrapped}
+	level := rights.CallerOf(ctx).Rights.In(c.ID)
+	d.KubernetesGroup, d.TalosRole = manage.ClusterRole(fleet.KubernetesAPI, level), manage.ClusterRole(fleet.TalosAPI, level)
+	d.ManagerURL = managerURL(r)
 	controlPlanes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Role: fleet.ControlPlane, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return page.View{}, err
@@ -62,11 +72,25 @@ func (s *Site) LoadAccessPage(r *http.Request) (page.View, error) {
 	return v, nil
 }
 
+// managerURL returns the address at which the sender of r reaches the manager. Servers may know it by another one.
+func managerURL(r *http.Request) string {
+	if access.IsHTTPS(r) {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
 func (s *Site) loadGrants(ctx context.Context, f frame) (list grantList, err error) {
 	list.Actions = f.header.Actions
 	if list.Grants, err = s.Store.Grants(ctx, f.Cluster.ID); err != nil {
 		return list, err
 	}
+	remaining, err := s.Manager.RemainingAccess(ctx, client.RemainingAccessFilter{Cluster: f.Cluster.ID})
+	if err != nil {
+		return list, err
+	}
+	list.KeyHolders = slices.DeleteFunc(remaining, func(a client.RemainingAccess) bool { return a.Through != client.ThroughKeys })
+
 	events, err := s.Store.Events(ctx, store.EventFilter{Subject: "cluster", TargetID: f.Cluster.ID, Verb: "cluster.", Limit: 200})
 	for _, e := range events {
 		if n := len(list.Grants); n > 0 && !e.At.Before(list.Grants[n-1].At) {
@@ -82,13 +106,29 @@ func (s *Site) loadGrants(ctx context.Context, f frame) (list grantList, err err
 func accessCommands(name string) []page.Command {
 	path := "/api/v1/clusters/" + name
 	return []page.Command{
+		{Label: "Use kubectl with your own role", CLI: "cluster kubeconfig " + name + " --login --merge"},
 		{Label: "Create an admin talosconfig", CLI: "cluster talosconfig " + name + " -f talosconfig", API: "GET " + path + "/talosconfig"},
 		{Label: "Create a read-only talosconfig for a month", CLI: "cluster talosconfig " + name + " --role os:reader --lasts 30d -f talosconfig", API: "POST " + path + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
 		{Label: "Fetch an admin kubeconfig", CLI: "cluster kubeconfig " + name + " -f kubeconfig", API: "GET " + path + "/kubeconfig"},
 		{Label: "List who has access", CLI: "cluster access list " + name, API: "GET " + path + "/access"},
+		{Label: "List what may stay open", CLI: "cluster access remaining " + name, API: "GET /api/v1/remaining-access?cluster=" + name},
 		{Label: "Replace its secrets, before it runs", CLI: "cluster replace-secrets " + name + " --secrets @secrets.yaml", API: "PUT " + path + `/secrets {"secrets": "…"}`},
 		{Label: "Create a bundle from the machine config of a control plane", CLI: "secrets generate --from-controlplane-config controlplane.yaml -o secrets.yaml"},
 	}
+}
+
+// DownloadLoginKubeconfig sends a kubeconfig without secrets.
+func (s *Site) DownloadLoginKubeconfig(w http.ResponseWriter, r *http.Request) error {
+	c, err := s.loadCluster(r)
+	if err != nil {
+		return err
+	}
+	config, err := manage.LoginKubeconfig(&c, managerURL(r))
+	if err != nil {
+		return err
+	}
+	page.ServeDownload(w, "text/yaml; charset=utf-8", c.Name+"-login.yaml", config)
+	return nil
 }
 
 // DownloadTalosconfig issues a talosconfig. It is a POST, because it is audited and no browser may prefetch it.
@@ -110,7 +150,7 @@ func (s *Site) DownloadTalosconfig(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccessPage, err)
 	}
-	page.ServeDownload(w, "text/yaml; charset=utf-8", c.Name+"-talosconfig.yaml", config)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", manage.GrantFileName(c.Name, fleet.TalosAPI, grant.Holder), config)
 	return nil
 }
 
@@ -124,7 +164,7 @@ func (s *Site) DownloadKubeconfig(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccessPage, err)
 	}
-	page.ServeDownload(w, "text/yaml; charset=utf-8", c.Name+"-kubeconfig.yaml", config)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", manage.GrantFileName(c.Name, fleet.KubernetesAPI, r.PostFormValue("user")), config)
 	return nil
 }
 
@@ -143,7 +183,10 @@ func (s *Site) issueKubeconfig(r *http.Request, c fleet.Cluster) ([]byte, error)
 		return nil, err
 	}
 	groups := strings.FieldsFunc(r.PostFormValue("groups"), isListSeparator)
-	return s.Manager.IssueGrant(ctx, access.Actor(ctx), c.ID, manage.GrantRequest{API: fleet.KubernetesAPI, Holder: user, Roles: groups, Lifetime: lifetime})
+	return s.Manager.IssueGrant(ctx, access.Actor(ctx), c.ID, manage.GrantRequest{
+		API: fleet.KubernetesAPI, Holder: user, Roles: groups, Lifetime: lifetime,
+		Rights: fleet.KubernetesRights{Role: r.PostFormValue("rights"), Namespace: strings.TrimSpace(r.PostFormValue("namespace"))},
+	})
 }
 
 // parseLifetime parses a number of days. It returns 0, which means the default of a year, for "".
@@ -161,6 +204,17 @@ func parseLifetime(days string) (time.Duration, error) {
 func talosRoleOptions() []page.Option {
 	return page.BuildOptions(nil, manage.TalosRoles(), func(role string) page.Option { return page.Option{Value: role, Name: role} })
 }
+
+func kubernetesRightsOptions() []page.Option {
+	return []page.Option{
+		{Value: "view", Name: "View: see everything but secrets"},
+		{Value: "edit", Name: "Edit: change workloads and secrets"},
+		{Value: "admin", Name: "Admin: also give rights to others"},
+		{Value: "", Name: "None: I make the binding myself"},
+	}
+}
+
+func holderOf(a client.RemainingAccess) string { return a.Holder }
 
 func describeExpiry(g fleet.Grant) string {
 	day, left := g.ExpiresAt.UTC().Format(time.DateOnly), time.Until(g.ExpiresAt)

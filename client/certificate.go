@@ -1,0 +1,64 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// NewCertificate is the request for IssueCertificate.
+type NewCertificate struct {
+	Opens     string `json:"opens" enum:"talos,kubernetes"`
+	PublicKey string `json:"publicKey" maxLength:"4096" doc:"ECDSA, Ed25519 or RSA; PEM of the type PUBLIC KEY"`
+}
+
+// Certificate is a client certificate of 30 minutes, with all else that a talosconfig or kubeconfig needs but the private key.
+type Certificate struct {
+	Cluster     string    `json:"cluster" doc:"its name"`
+	Certificate string    `json:"certificate" doc:"PEM"`
+	User        string    `json:"user" doc:"its common name"`
+	As          string    `json:"as" doc:"the role of Talos, or the group of Kubernetes"`
+	At          time.Time `json:"at" doc:"when it was signed, by the manager's clock"`
+	Until       time.Time `json:"until"`
+
+	Authorities string   `json:"authorities" doc:"the CAs of the API, PEM; two during a rotation"`
+	Endpoints   []string `json:"endpoints" doc:"the URL of Kubernetes, or the addresses of the control planes"`
+	Nodes       []string `json:"nodes,omitempty" doc:"default nodes of talosctl"`
+	Warnings    []string `json:"warnings,omitempty" doc:"why the cluster may refuse it, such as a wrong clock"`
+}
+
+// IssueCertificate has the manager sign a public key, with the caller's rights in the cluster. The call is recorded in the audit
+// log.
+func (c *Client) IssueCertificate(ctx context.Context, cluster string, n NewCertificate) (cert Certificate, err error) {
+	return cert, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/certificates", cluster), nil, n, &cert)
+}
+
+// Values of RemainingAccess.Through.
+const (
+	ThroughKeys = "keys"
+	ThroughFile = "file"
+)
+
+// RemainingAccess is access to a cluster that does not end when its holder is removed. A CA rotation ends it.
+type RemainingAccess struct {
+	Cluster string    `json:"cluster"`
+	Holder  string    `json:"holder"`
+	Through string    `json:"through" enum:"keys,file" doc:"keys of the CAs that the holder could have copied, or a talosconfig or kubeconfig"`
+	Opens   []string  `json:"opens" doc:"talos, kubernetes, or both"`
+	As      string    `json:"as" doc:"keys: the holder's role in the manager; file: its roles or groups"`
+	Left    time.Time `json:"left,omitzero" doc:"keys: when the holder lost the role"`
+	Until   time.Time `json:"until" doc:"when the file or the CA expires"`
+}
+
+// RemainingAccessFilter selects remaining access. Zero fields match everything.
+type RemainingAccessFilter struct {
+	Cluster string
+	Person  string // by name; also after the person is removed
+}
+
+// RemainingAccess lists the access to clusters that does not end with a person or token.
+func (c *Client) RemainingAccess(ctx context.Context, f RemainingAccessFilter) (l List[RemainingAccess], err error) {
+	query := queryParams{}.add("cluster", f.Cluster).add("person", f.Person)
+	return l, c.call(ctx, http.MethodGet, "/api/v1/remaining-access", url.Values(query), nil, &l)
+}

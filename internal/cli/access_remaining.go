@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func (p *program) accessRemaining() *cobra.Command {
+	var filter client.RemainingAccessFilter
+	cmd := &cobra.Command{
+		Use: "remaining [CLUSTER]", Short: "List the access that does not end when somebody is removed",
+		Long: `List the access to clusters that does not end when a person or token is removed: files that last, and the keys of the CAs, which
+administrators and people who read secrets could copy. A CA rotation ("cluster rotate-ca") ends both. It does not end what
+somebody has left in a cluster: service account tokens, bindings, pods.`,
+		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --person anna",
+		Args:    expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if len(args) > 0 {
+				filter.Cluster = args[0]
+			}
+			l, err := c.RemainingAccess(ctx, filter)
+			if err != nil {
+				return err
+			}
+			p.noteIfEmpty(len(l.Items), "access that lasts longer than 30 minutes", "")
+			if err := p.show(l, func(t *table) { writeRemainingAccess(t, l.Items) }); err != nil || p.output != "table" {
+				return err
+			}
+			if filter.Person == "" { // nothing has to end for those who are still here
+				l.Items = slices.DeleteFunc(l.Items, func(a client.RemainingAccess) bool { return a.Left.IsZero() })
+			}
+			p.suggestRotation(l.Items)
+			return nil
+		}),
+	}
+	cmd.Flags().StringVar(&filter.Person, "person", "", "only of this person, who may have been removed")
+	return cmd
+}
+
+func writeRemainingAccess(t *table, all []client.RemainingAccess) {
+	for i, a := range all {
+		if i == 0 {
+			t.row("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
+		}
+		through := "a file: " + a.As
+		switch {
+		case !a.Left.IsZero():
+			through = "keys: was " + a.As + " until " + a.Left.Local().Format(time.DateOnly)
+		case a.Through == client.ThroughKeys:
+			through = "keys: is " + a.As
+		}
+		opens := strings.Join(a.Opens, ", ")
+		if len(a.Opens) > 1 {
+			opens = "both"
+		}
+		t.row(a.Cluster, a.Holder, opens, a.Until.Local().Format(time.DateOnly), through)
+	}
+}
+
+// suggestRotation prints the command that ends the access, for each cluster.
+func (p *program) suggestRotation(all []client.RemainingAccess) {
+	for _, cluster := range slices.Compact(mapSlice(all, func(a client.RemainingAccess) string { return a.Cluster })) {
+		p.notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
+	}
+}

@@ -1,0 +1,218 @@
+package cli
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/filelock"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/wait"
+)
+
+const (
+	// certificateMargin is how long before its end a certificate is no longer handed to a client.
+	certificateMargin = time.Minute
+	// shortReuse is how long a certificate is reused when the next one may differ, or the manager was just away.
+	shortReuse = time.Minute
+
+	certificateTimeout = 15 * time.Second
+	renewalTimeout     = 3 * time.Second // while the cached certificate still works
+)
+
+// keyPair is a private key with its certificate. Its times are by this computer's clock, which may differ from the manager's.
+type keyPair struct {
+	client.Certificate
+	Key string `json:"key"`
+
+	FetchedAt   time.Time `json:"fetchedAt"`
+	RenewAt     time.Time `json:"renewAt"`
+	UsableUntil time.Time `json:"usableUntil"`
+}
+
+func (k keyPair) isUsable(now time.Time) bool {
+	return !now.Before(k.FetchedAt) && now.Before(k.UsableUntil) // after the clock was set back, its age is unknown
+}
+
+func (k keyPair) isFresh(now time.Time) bool { return k.isUsable(now) && now.Before(k.RenewAt) }
+
+// certificateRequest names a certificate. Each distinct request has its own file in the cache.
+type certificateRequest struct {
+	manager client.Options
+	cluster string
+	api     fleet.API
+	cas     []byte // of the kubeconfig, so that a new kubeconfig never gets a certificate from before a CA rotation
+
+	reuse time.Duration
+}
+
+// cacheFile returns the request's file, and creates its folder.
+func (r certificateRequest) cacheFile() (string, error) {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir = filepath.Join(dir, "talos-manager", "certificates")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q", r.manager.URL, r.manager.Token, r.cluster, r.api, r.cas))
+	return filepath.Join(dir, fmt.Sprintf("%x", sum[:16])), os.MkdirAll(dir, 0o700)
+}
+
+// certificate returns a key pair from the cache or the manager, and prints the manager's warnings.
+func (p *program) certificate(ctx context.Context, r certificateRequest) (keyPair, error) {
+	pair, err := p.cachedCertificate(ctx, r)
+	if err != nil {
+		return pair, fmt.Errorf("no certificate for cluster %s: %w", r.cluster, p.addCertificateHint(err))
+	}
+	for _, warning := range pair.Warnings {
+		p.notef("warning: %s", stripControlChars(warning))
+	}
+	return pair, nil
+}
+
+func (p *program) addCertificateHint(err error) error {
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind == client.Unavailable {
+		e.Hint = `until it is back, use an admin talosconfig that was kept for emergencies; "talosctl kubeconfig" makes a kubeconfig from it`
+		return err
+	}
+	return p.addTokenSourceHint(addCLIHint(err))
+}
+
+// cachedCertificate renews under a lock, so that many kubectl at once get one certificate.
+func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (keyPair, error) {
+	file, err := r.cacheFile()
+	cached := readKeyPair(file)
+	if cached.isFresh(p.now()) {
+		return cached, nil
+	}
+	timeout := certificateTimeout
+	if cached.isUsable(p.now()) {
+		timeout = renewalTimeout
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &client.Error{
+		Kind: client.Unavailable, Message: fmt.Sprintf("the manager at %s did not answer within %s", r.manager.URL, timeout),
+	})
+	defer cancel()
+
+	var lock *os.File
+	if err == nil {
+		lock, err = os.OpenFile(file+".lock", os.O_RDWR|os.O_CREATE, 0o600)
+	}
+	if err != nil { // a home folder may be read-only
+		return p.fetchCertificate(ctx, r)
+	}
+	defer lock.Close()
+	_ = wait.Until(ctx, "another command to fetch the certificate", 10*time.Millisecond, func(context.Context) (bool, error) {
+		return filelock.TryLock(lock), nil // after a timeout, the renewal reports it
+	})
+
+	if cached = readKeyPair(file); cached.isFresh(p.now()) {
+		return cached, nil
+	}
+	return p.renewCertificate(ctx, r, file, cached)
+}
+
+// renewCertificate replaces the cached key pair. It keeps the old one while the manager is away, but not after a refusal.
+func (p *program) renewCertificate(ctx context.Context, r certificateRequest, file string, cached keyPair) (keyPair, error) {
+	pair, err := p.fetchCertificate(ctx, r)
+	switch {
+	case err == nil:
+		pruneCertificates(filepath.Dir(file))
+	case isRefusal(err) || !cached.isUsable(p.now()):
+		os.Remove(file)
+		os.Remove(file + talosconfigSuffix)
+		return pair, err
+	default:
+		p.notef("warning: %s", stripControlChars(err.Error()))
+		p.notef("warning: without it, your access to %s ends in %s", r.cluster, fleet.FormatDuration(cached.UsableUntil.Sub(p.now())))
+		pair = cached
+		pair.RenewAt = p.now().Add(shortReuse)
+	}
+
+	text, err := json.Marshal(pair)
+	if err == nil {
+		err = replaceFile(file, text)
+	}
+	if err != nil {
+		p.notef("warning: the certificate is not cached: %v", err)
+	}
+	return pair, nil
+}
+
+func isRefusal(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && slices.Contains([]client.Kind{client.Unauthorized, client.Forbidden, client.NotFound}, e.Kind)
+}
+
+// fetchCertificate generates a key, and has the manager sign its public part.
+func (p *program) fetchCertificate(ctx context.Context, r certificateRequest) (keyPair, error) {
+	// Go would pass the token on to another port or a subdomain.
+	r.manager.HTTP = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c, err := p.connect(r.manager)
+	if err != nil {
+		return keyPair{}, err
+	}
+	private, public, err := generateKey()
+	if err != nil {
+		return keyPair{}, err
+	}
+
+	now := p.now()
+	cert, err := c.IssueCertificate(ctx, r.cluster, client.NewCertificate{Opens: string(r.api), PublicKey: public})
+	if err != nil {
+		return keyPair{}, err
+	}
+	if off := now.Sub(cert.At).Abs(); off > fleet.MaxClockSkew {
+		p.notef("warning: the clocks of this computer and the manager differ by %s", fleet.FormatDuration(off.Round(time.Minute)))
+	}
+
+	if isRotating := len(fleet.CertificateFingerprints([]byte(cert.Authorities))) > 1; isRotating || len(cert.Warnings) > 0 {
+		r.reuse = shortReuse
+	}
+	return keyPair{Certificate: cert, Key: private, FetchedAt: now, RenewAt: now.Add(r.reuse), UsableUntil: now.Add(cert.Until.Sub(cert.At) - certificateMargin)}, nil
+}
+
+// generateKey returns both parts of a new key in PEM.
+func generateKey() (private, public string, err error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return "", "", err
+	}
+	privateDER, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		return "", "", err
+	}
+	publicDER, err := x509.MarshalPKIXPublicKey(key.Public())
+	return string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: privateDER})), string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})), err
+}
+
+// readKeyPair returns the zero value, which is not usable, for a file that is missing or damaged.
+func readKeyPair(file string) (k keyPair) {
+	text, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(text, &k) != nil {
+		return keyPair{}
+	}
+	return k
+}
+
+// pruneCertificates deletes the files of earlier logins. It ignores errors, because their certificates have ended.
+func pruneCertificates(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > 24*time.Hour {
+			os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}

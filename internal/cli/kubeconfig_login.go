@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	clientauth "k8s.io/client-go/pkg/apis/clientauthentication/v1"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+// kubectlReuse leaves five of a certificate's 30 minutes for the manager to be away.
+const kubectlReuse = 25 * time.Minute
+
+// loginKubeconfig returns a kubeconfig without secrets. It fetches a certificate, which proves that the kubeconfig will get one.
+func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster string) ([]byte, error) {
+	_, public, err := generateKey()
+	if err != nil {
+		return nil, err
+	}
+	cert, err := c.IssueCertificate(ctx, cluster, client.NewCertificate{Opens: string(fleet.KubernetesAPI), PublicKey: public})
+	if err != nil {
+		return nil, err
+	}
+
+	p.notef("kubectl will act as %s, for as long as you have that role", cert.As)
+	if p.token != "" {
+		p.notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
+	}
+	return machineconfig.LoginKubeconfig{
+		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities), Program: programPath(), ManagerURL: c.URL(), Context: p.context,
+	}.Bytes()
+}
+
+// programPath returns a full path, because programs started from a desktop have a short PATH. It prefers a link on the PATH to its
+// target, which a package manager moves at each upgrade.
+func programPath() string {
+	own, err := os.Executable()
+	if err != nil {
+		return "talos-manager"
+	}
+	link, err := exec.LookPath("talos-manager")
+	if err != nil {
+		return own
+	}
+	a, _ := os.Stat(own)
+	b, _ := os.Stat(link)
+	if filepath.IsAbs(link) && os.SameFile(a, b) {
+		return link
+	}
+	return own
+}
+
+func (p *program) clusterCredential() *cobra.Command {
+	return &cobra.Command{
+		Use: "credential CLUSTER --url URL", Short: "Print a certificate of 30 minutes for kubectl", Hidden: true,
+		Long: `Print a key and its certificate in the format of client-go's exec protocol. A kubeconfig from "cluster kubeconfig --login" runs
+this command. It never asks anything.`,
+		Example: "  talos-manager cluster credential prod --url https://manager.example.com", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p.agent = client.KubeconfigAgent
+			manager, err := p.ownLogin()
+			if err != nil {
+				return err
+			}
+			apiVersion, cas := readExecInfo()
+			pair, err := p.certificate(cmd.Context(), certificateRequest{manager: manager, cluster: args[0], api: fleet.KubernetesAPI, cas: cas, reuse: kubectlReuse})
+			if err != nil {
+				return err
+			}
+
+			if lacksCA(cas, []byte(pair.Authorities)) {
+				p.notef("warning: cluster %s has a new CA, which this kubeconfig lacks", args[0])
+				p.notef("hint: %s", fleet.Command("cluster kubeconfig", args[0], "--login", "--merge"))
+			}
+			return json.NewEncoder(p.out).Encode(clientauth.ExecCredential{
+				TypeMeta: metav1.TypeMeta{Kind: "ExecCredential", APIVersion: apiVersion},
+				Status:   &clientauth.ExecCredentialStatus{ExpirationTimestamp: &metav1.Time{Time: pair.UsableUntil}, ClientCertificateData: pair.Certificate.Certificate, ClientKeyData: pair.Key},
+			})
+		},
+	}
+}
+
+// readExecInfo returns the version of the protocol that the client speaks, and the CAs of its kubeconfig if it tells them. The
+// versions v1 and v1beta1 have the same fields.
+func readExecInfo() (apiVersion string, cas []byte) {
+	var info clientauth.ExecCredential
+	if json.Unmarshal([]byte(os.Getenv("KUBERNETES_EXEC_INFO")), &info) == nil && info.Spec.Cluster != nil {
+		cas = info.Spec.Cluster.CertificateAuthorityData
+	}
+	return cmp.Or(info.APIVersion, clientauth.SchemeGroupVersion.String()), cas
+}
+
+func lacksCA(have, want []byte) bool {
+	known := fleet.CertificateFingerprints(have)
+	return len(known) > 0 && slices.ContainsFunc(fleet.CertificateFingerprints(want), func(ca string) bool { return !slices.Contains(known, ca) })
+}
+
+// ownLogin returns the manager of --url with a token that belongs to it. A kubeconfig supplies that flag, and may be another
+// manager's. So unlike other commands, it sends TALOS_MANAGER_TOKEN only to the manager that the token is used for without the flag.
+func (p *program) ownLogin() (client.Options, error) {
+	if p.url == "" {
+		return client.Options{}, &usageError{text: "cluster credential: --url is missing", hint: "a kubeconfig from cluster kubeconfig --login has it"}
+	}
+	all, err := readContexts()
+	usual := cmp.Or(os.Getenv("TALOS_MANAGER_URL"), all.Contexts[all.Context].URL)
+
+	var logins []managerContext
+	if named, ok := all.Contexts[p.context]; ok {
+		logins = append(logins, named)
+	}
+	logins = append(logins, managerContext{URL: usual, Token: os.Getenv("TALOS_MANAGER_TOKEN")}, all.Contexts[all.Context])
+	for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
+		logins = append(logins, all.Contexts[name])
+	}
+	for _, login := range logins {
+		if login.Token != "" && sameAddress(login.URL, p.url) {
+			return client.Options{URL: p.url, Token: login.Token}, nil
+		}
+	}
+
+	if err != nil {
+		return client.Options{}, err
+	}
+	return client.Options{}, fleet.Errorf(fleet.Unauthorized, "you are not logged in to the manager at %s", p.url).
+		WithHint("log in: talos-manager login --url %s; or set TALOS_MANAGER_URL to that address, and TALOS_MANAGER_TOKEN", p.url)
+}

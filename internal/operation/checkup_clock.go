@@ -1,0 +1,63 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// clockWarning leaves some of fleet.MaxClockSkew, beyond which new certificates are refused.
+const clockWarning = 3 * time.Minute
+
+// clockFaults reports control planes whose clock differs from the manager's, because clients say only "Unauthorized" then. It
+// skips those whose API certificateFaults could not reach, and marks them as unchecked in the report.
+func (r *Runner) clockFaults(ctx context.Context, cluster fleet.Cluster, report ClusterReport) []fleet.Fault {
+	found := make([][]fleet.Fault, len(report.Nodes))
+	ForEachParallel(len(report.Nodes), func(i int) {
+		n := &report.Nodes[i]
+		if n.Server.Assignment.Role != fleet.ControlPlane || n.Problem != "" {
+			return
+		}
+		offset, known := r.clockOffset(ctx, cluster, *n)
+		switch {
+		case !known:
+			n.unchecked = append(n.unchecked, fleet.FaultClock)
+		case offset.Abs() > clockWarning:
+			found[i] = []fleet.Fault{clockFault(n.Server, offset)}
+		}
+	})
+	return slices.Concat(found...)
+}
+
+func (r *Runner) clockOffset(ctx context.Context, cluster fleet.Cluster, n NodeReport) (offset time.Duration, known bool) {
+	if cluster.BootstrappedAt.IsZero() || slices.Contains(n.unchecked, fleet.FaultCertificate+" "+kubernetesService) {
+		return 0, false
+	}
+	k, err := r.kubernetesAt(ctx, cluster, "https://"+net.JoinHostPort(n.Server.Address(), APIPort))
+	if err != nil {
+		return 0, false
+	}
+	defer k.Close()
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+		offset, err = k.ClockOffset(ctx)
+		return err
+	})
+	return offset, err == nil
+}
+
+func clockFault(s fleet.Server, offset time.Duration) fleet.Fault {
+	effect := "ahead of the manager's: certificates end there too early"
+	if offset < 0 {
+		effect = fmt.Sprintf("behind the manager's: from %s on, it refuses new certificates", fleet.FormatDuration(fleet.MaxClockSkew))
+	}
+	return fleet.Fault{
+		ServerID: s.ID, Node: s.Hostname(), Check: fleet.FaultClock,
+		Reason: fmt.Sprintf("its clock is %s %s", fleet.FormatDuration(offset.Abs().Round(time.Minute)), effect),
+		Hint:   fleet.Advicef("check the manager's clock, and whether the node reaches its time server: %s", fleet.ExternalCommand("talosctl -n %s time", s.Address())),
+	}
+}
