@@ -328,14 +328,31 @@ func TestALoginOnTheCommandLineStandsForItsPerson(t *testing.T) {
 	l.wantRefused(secret, "log in again: talos-manager login")
 }
 
-func TestSwitchingAdminOffEndsItsLoginsOnTheCommandLine(t *testing.T) {
+func TestLoginsOnTheCommandLineEndWithSessionsAndOtherTokensStay(t *testing.T) {
 	l := newTokenLab(t)
-	login, token := l.loginCommand("admin"), l.create(l.inSession("admin"), client.NewToken{Name: "ci", Roles: client.BindRole("reader", false)})
-	_, err := l.store.CreatePerson(t.Context(), store.Person{Name: "carla", Roles: rights.All(), LoginAt: noon})
+	anna, err := l.store.Person(t.Context(), "anna")
 	l.check(err)
-	l.check(l.store.DisableFirstAdministrator(t.Context()))
-	l.wantRefused(login, "unknown token")
-	l.wantRights(token, "admin: reader everywhere")
+	_, err = l.store.CreatePerson(t.Context(), store.Person{Name: "carla", Roles: rights.All(), LoginAt: noon})
+	l.check(err)
+	for _, c := range []struct {
+		token, person string
+		end           func(context.Context) error
+	}{
+		{"sessions-of-anna", "anna", func(ctx context.Context) error { return l.store.RemoveSessions(ctx, anna, "") }},
+		{"sessions-of-admin", "admin", l.store.EndSignedSessions},
+		{"admin-off", "admin", l.store.DisableFirstAdministrator},
+	} {
+		login := l.loginCommand(c.person)
+		token := l.create(l.inSession(c.person), client.NewToken{Name: c.token, Roles: client.BindRole("reader", false)})
+		code, err := l.confirmLogin(l.inSession(c.person), "verifier")
+		l.check(err)
+
+		l.check(c.end(t.Context()))
+		l.wantRefused(login, "unknown token")
+		_, err = l.finishLogin(code, "verifier")
+		l.wantError(err, fleet.Unauthorized, "the code is wrong")
+		l.wantRights(token, c.person+": reader everywhere")
+	}
 }
 
 func TestTheCodeOfALoginWorksOnceAndOnlyForItsCommand(t *testing.T) {

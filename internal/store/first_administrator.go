@@ -72,6 +72,9 @@ func endSignedSessions(ctx context.Context, t *tx) error {
 	if g, err := lockFirstAdministrator(ctx, t); err != nil || g.Disabled() {
 		return err
 	}
+	if _, err := t.removeTokensOf(ctx, rights.FirstAdministrator, true); err != nil {
+		return err
+	}
 	return setSetting(ctx, t, generationSetting, fleet.NewID())
 }
 

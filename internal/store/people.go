@@ -118,10 +118,10 @@ func (s *Store) EndAccess(ctx context.Context, p Person) (tokens []string, err e
 }
 
 func endAccess(ctx context.Context, t *tx, personID string) (tokens []string, err error) {
-	if err := deleteSessions(ctx, t, personID, ""); err != nil {
+	if tokens, err = t.removeTokensOf(ctx, personID, false); err != nil {
 		return nil, err
 	}
-	return t.removeTokensOf(ctx, personID, false)
+	return tokens, deleteSessions(ctx, t, personID, "")
 }
 
 // keepAdministrator makes a change to p, and refuses it if it leaves nobody with all rights.

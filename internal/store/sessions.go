@@ -95,7 +95,11 @@ func (s *Store) RemoveSessions(ctx context.Context, p Person, keep string) error
 	return s.write(ctx, "end the sessions of "+p.Name, func(t *tx) error { return deleteSessions(ctx, t, p.ID, keep) })
 }
 
+// deleteSessions also ends the person's logins on the command line, which a stolen session could have confirmed.
 func deleteSessions(ctx context.Context, t *tx, personID, keep string) error {
+	if _, err := t.removeTokensOf(ctx, personID, true); err != nil {
+		return err
+	}
 	_, err := t.ExecContext(ctx, `DELETE FROM sessions WHERE person_id = $1 AND hash <> $2`, personID, keep)
 	t.markChanged("sessions", personID)
 	return err
