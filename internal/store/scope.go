@@ -124,6 +124,7 @@ func (r *scopedReader) lookup(shape queryShape) scopedQuery {
 
 var (
 	wordPattern       = regexp.MustCompile(`"?\w+"?`)
+	inScopePattern    = regexp.MustCompile(`(\w+\.)?\bcluster_id IN \$scope`)
 	wholeTablePattern = regexp.MustCompile(`"(\w+)"`)
 )
 
@@ -138,7 +139,7 @@ func rewriteQuery(shape queryShape, postgres bool) scopedQuery {
 			panic("add the table " + table + " to tableScopes in internal/store/scope_tables.go")
 		}
 		if isTable && condition != allRows {
-			shadows = append(shadows, fmt.Sprintf(`%s AS NOT MATERIALIZED (SELECT * FROM "%[1]s" WHERE %s)`, table, condition))
+			shadows = append(shadows, fmt.Sprintf(`%s AS NOT MATERIALIZED (SELECT * FROM "%[1]s" own WHERE %s)`, table, condition))
 		}
 	}
 	if len(shadows) == 0 {
@@ -146,6 +147,10 @@ func rewriteQuery(shape queryShape, postgres bool) scopedQuery {
 	}
 
 	text := strings.Join(shadows, ", ") + " " + shape.text
+	if !postgres {
+		// SQLite has no statistics here. It would take a cluster for ten rows, and read all its servers to find one by name.
+		text = inScopePattern.ReplaceAllString(text, "likelihood($0, 0.05)")
+	}
 	return scopedQuery{
 		text:     "WITH " + unshadowQuoted(strings.ReplaceAll(text, "$scope", scopeList(shape)), postgres),
 		filtered: strings.Contains(text, "$scope"),

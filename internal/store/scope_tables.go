@@ -6,17 +6,18 @@ import (
 	"sync"
 )
 
-// Conditions of tableScopes. $scope stands for the list of the clusters' IDs.
+// Conditions of tableScopes. $scope stands for the list of the clusters' IDs, and own is the row in question.
 const (
 	allRows = "TRUE"
 	noRows  = "FALSE"
 
 	inScope = `cluster_id IN $scope`
 
-	serversInScope    = `SELECT id FROM "servers" WHERE cluster_id IN $scope`
-	configsInScope    = `SELECT config_id FROM "clusters" WHERE id IN $scope UNION ALL SELECT config_id FROM "servers" WHERE cluster_id IN $scope`
-	schematicsInScope = `SELECT schematic_id FROM "clusters" WHERE id IN $scope UNION ALL SELECT schematic_id FROM "servers" WHERE cluster_id IN $scope`
-	vswitchesInScope  = `SELECT vswitch_id FROM "clusters" WHERE id IN $scope UNION ALL SELECT vswitch_id FROM "servers" WHERE cluster_id IN $scope`
+	serversInScope = `SELECT id FROM "servers" WHERE cluster_id IN $scope`
+	configsInScope = `SELECT config_id FROM "clusters" WHERE id IN $scope
+		UNION ALL SELECT config_id FROM "servers" WHERE cluster_id IN $scope AND config_id IS NOT NULL`
+	schematicsInScope = `SELECT schematic_id FROM "clusters" WHERE id IN $scope
+		UNION ALL SELECT schematic_id FROM "servers" WHERE cluster_id IN $scope AND schematic_id IS NOT NULL`
 
 	inScopeOrFleetWide = `(cluster_id IS NULL OR cluster_id IN $scope)`
 	ofServerInScope    = `EXISTS (SELECT 1 FROM "servers" owner WHERE owner.id = server_id AND owner.cluster_id IN $scope)`
@@ -33,10 +34,11 @@ var tableScopes = map[string]string{
 	"clusters": `id IN $scope`,
 
 	// What the clusters use. An account has other servers too, but its driver and its name are needed for these.
-	"accounts":   `id IN (SELECT account_id FROM "servers" WHERE cluster_id IN $scope)`,
+	"accounts":   `EXISTS (SELECT 1 FROM "servers" s WHERE s.account_id = own.id AND s.cluster_id IN $scope)`,
 	"configs":    `id IN (` + configsInScope + `)`,
 	"schematics": `id IN (` + schematicsInScope + `)`,
-	"vswitches":  `id IN (` + vswitchesInScope + `)`,
+	"vswitches": `(id IN (SELECT vswitch_id FROM "clusters" WHERE id IN $scope)
+		OR EXISTS (SELECT 1 FROM "servers" s WHERE s.vswitch_id = own.id AND s.cluster_id IN $scope))`,
 	"extensions": `id IN (SELECT extension_id FROM "extension_uses" WHERE cluster_id IN $scope)`,
 
 	// What applies to the clusters, also if it applies to all.
@@ -80,6 +82,9 @@ var tableScopes = map[string]string{
 	"ssh_keys":       allRows,
 	"own_secrets":    allRows,
 	"ended_sessions": allRows,
+	"sessions":       allRows,
+	"credentials":    allRows,
+	"guesses":        allRows,
 	"tokens":         allRows,
 	"role_tokens":    allRows,
 	"command_logins": allRows,

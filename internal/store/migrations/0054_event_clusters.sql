@@ -11,3 +11,8 @@ UPDATE events SET cluster_id = COALESCE((
         WHERE server_id = servers.id AND operations.cluster_id NOT IN ('', servers.cluster_id) AND operations.updated_at >= events.at)), '')
 WHERE subject = 'server';
 CREATE INDEX events_cluster ON events (cluster_id, at, id);
+-- A request that is limited to some clusters sees what their servers use. These find that without reading every server.
+CREATE INDEX servers_used_accounts ON servers (account_id, cluster_id) WHERE cluster_id IS NOT NULL;
+CREATE INDEX servers_used_vswitches ON servers (vswitch_id, cluster_id) WHERE vswitch_id IS NOT NULL;
+CREATE INDEX servers_used_configs ON servers (cluster_id, config_id) WHERE config_id IS NOT NULL;
+CREATE INDEX servers_used_schematics ON servers (cluster_id, schematic_id) WHERE schematic_id IS NOT NULL;
