@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -289,6 +290,25 @@ func TestARefreshTellsARefusalFromSilenceAndKeepsTheToken(t *testing.T) {
 	if id, err := bare.provider().Refresh(t.Context(), "1", "old"); err != nil || id.RefreshToken != "old" || !slices.Equal(id.Groups, []string{"ops"}) {
 		t.Errorf("without an ID token: %+v, %v", id, err)
 	}
+}
+
+// silence is a provider that accepts requests and never answers.
+type silence struct{}
+
+func (silence) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestASilentProviderCostsOneTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		id, err := signon.New(signon.Config{Issuer: issuer, Transport: silence{}}).Refresh(t.Context(), "1", "old")
+		wantError(t, err, fleet.Unavailable, "does not answer")
+		if waited := time.Since(start); waited != signon.Timeout || id.RefreshToken != "old" {
+			t.Errorf("waited %s, and keeps %q", waited, id.RefreshToken)
+		}
+	})
 }
 
 func TestOnlyALogoutTokenLogsOut(t *testing.T) {
