@@ -17,7 +17,7 @@ type Group struct {
 // GroupChange is the request for SetGroup.
 type GroupChange struct {
 	Name  string        `json:"name" doc:"exactly as the provider sends it"`
-	Roles []RoleBinding `json:"roles" doc:"each replaces the group's role in its cluster, or its role everywhere. Other roles stay"`
+	Roles []RoleBinding `json:"roles" doc:"each replaces the group's role in its cluster, or its role everywhere; the role none takes it away. Other roles stay"`
 }
 
 // Identity is a person's account at the provider of single sign-on.

@@ -18,7 +18,7 @@ import (
 var sharedDemos = [][]string{
 	{"alerts", "extensions", "install-manager", "other-providers", "running", "logs", "registry-cache", "backup-and-recovery"},
 	{"rest-api", "security", "machine-configs"},
-	{"installing", "take-over", "storage-and-network"},
+	{"single-sign-on", "installing", "take-over", "storage-and-network"},
 	{"upgrades", "nodes"},
 }
 

@@ -51,21 +51,22 @@ func (a *Access) SetGroup(ctx context.Context, change client.GroupChange) (clien
 	if err := signon.CheckGroup(change.Name); err != nil {
 		return client.Group{}, fleet.Errorf(fleet.Invalid, "%w", err)
 	}
-	roles, err := a.ResolveBindings(ctx, change.Roles)
-	if err != nil {
-		return client.Group{}, err
-	}
-	if len(roles) == 0 {
-		return client.Group{}, fleet.Errorf(fleet.Invalid, "group %s needs a role", change.Name).WithHint("to take its roles away, remove it")
+	if len(change.Roles) == 0 || len(change.Roles) > maxBindings {
+		return client.Group{}, fleet.Errorf(fleet.Invalid, "a change needs 1 to %d roles, and has %d", maxBindings, len(change.Roles))
 	}
 	old, err := a.groupRoles(ctx, change.Name)
 	if err != nil {
 		return client.Group{}, err
 	}
-	isReplaced := func(b rights.Binding) bool {
-		return slices.ContainsFunc(roles, func(r rights.Binding) bool { return r.ClusterID == b.ClusterID })
+	clusters, err := a.store.ClusterNames(ctx)
+	if err != nil {
+		return client.Group{}, err
 	}
-	roles = append(slices.DeleteFunc(slices.Clone(old), isReplaced), roles...)
+
+	roles, err := a.replaceRoles(ctx, "group "+change.Name, NameBindings(old, clusters), change.Roles)
+	if err != nil {
+		return client.Group{}, err
+	}
 	if err := a.replaceGroup(ctx, "group.set", store.Group{Name: change.Name, Roles: roles}, old); err != nil {
 		return client.Group{}, err
 	}
@@ -74,7 +75,7 @@ func (a *Access) SetGroup(ctx context.Context, change client.GroupChange) (clien
 	if i := slices.IndexFunc(groups, func(g client.Group) bool { return g.Name == change.Name }); i >= 0 {
 		return groups[i], nil
 	}
-	return client.Group{Name: change.Name}, err
+	return client.Group{Name: change.Name, Roles: []client.RoleBinding{}}, err
 }
 
 // RemoveGroup takes all roles from a group. Its members keep those of their other groups, and those given by hand.
@@ -106,7 +107,7 @@ func (a *Access) replaceGroup(ctx context.Context, verb string, g store.Group, o
 	if err := a.store.SetGroup(ctx, g, old); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("group %s now gives %s; before: %s", g.Name, g.Roles.Describe(clusters), old.Describe(clusters))
+	text := fmt.Sprintf("group %s now gives %s; before: %s", g.Name, DescribeBindings(NameBindings(g.Roles, clusters)), DescribeBindings(NameBindings(old, clusters)))
 	return a.store.Audit(ctx, cmp.Or(Actor(ctx), "talos-manager"), verb, "group", g.Name, text)
 }
 

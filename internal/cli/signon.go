@@ -24,7 +24,8 @@ func (p *program) groupSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME --role ROLE", Short: "Give a role to the members of a group",
 		Long: `Give a role to the members of a group. It replaces the group's role in those clusters, or its role everywhere; other roles
-stay. It counts at once. Write the name exactly as the provider sends it. You cannot give more than you have.`,
+stay. The role none takes one away. It counts at once. Write the name exactly as the provider sends it. You cannot give more
+than you have.`,
 		Example: `  talos-manager group set developers --role reader
   talos-manager group set developers --role operator --cluster staging
   talos-manager group set /platform --role administrator --secrets`,
