@@ -49,6 +49,8 @@ type Operation struct {
 	UpdatedAt  time.Time `json:"updatedAt"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 
+	Approval *PendingApproval `json:"approval,omitempty" doc:"set while it asks for a second person's yes; not in lists"`
+
 	DeliveryNote string `json:"deliveryNote,omitempty" doc:"only in the response that starts an install, if its machine config is pushed: one sentence on what that means for safety"`
 }
 

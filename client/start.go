@@ -17,6 +17,7 @@ type OperationPreview struct {
 	Finds    string       `json:"finds,omitempty" doc:"the current situation, if there is nothing to confirm"`
 	Question string       `json:"question,omitempty" doc:"the question that it asks before it begins, unless it is started with yes"`
 	Answer   string       `json:"answer,omitempty" doc:"the answer that confirms it"`
+	Approval string       `json:"approval,omitempty" doc:"set if it would wait for a second person's yes: who can give it"`
 	Texts    []TextChange `json:"texts,omitempty" doc:"texts of the settings that it changes first, without their secrets"`
 	Problems []Problem    `json:"problems,omitempty" doc:"reasons why it would be refused"`
 }

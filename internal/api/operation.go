@@ -214,6 +214,9 @@ func toCause(c fleet.Cause) *client.Cause {
 func (a *api) toOperationDetails(ctx context.Context, o fleet.Operation, n names) (out client.Operation, err error) {
 	out = toOperation(o, n)
 	out.Skippable = a.Operations.SkipConsequence(o)
+	if out.Approval, err = a.pendingApproval(ctx, o); err != nil {
+		return out, err
+	}
 	if out.Nodes, err = a.rolloutNodes(ctx, o); err != nil || !verb.ByKind(o.Kind).IsRollout() {
 		return out, err
 	}

@@ -66,6 +66,7 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
+		Approval: result.Approval,
 	}
 	if result.Question.Text == "" {
 		out.Finds = result.Question.Title

@@ -42,6 +42,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/telemetry"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -179,6 +180,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
+	ops.OnAlone, a.Manager.WithApproval = a.Reconciler.NotifySoon, ops.WithApproval
 	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
 	a.Manager.RunsConfiguredTalos = func(ctx context.Context, s fleet.Server) bool { return a.Operations.ProbeTalos(ctx, s).Configured }
 	a.RestoreTests = restoretest.NewRunner(a.Manager, filepath.Join(a.Settings.DataDir, "restore-test"))
@@ -202,6 +204,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log, a.Access.PublicURL, a.Access.CheapHashes = o.Log, a.Settings.URL, o.QuickSecrets
+	ops.PeopleWith = a.Access.PeopleWith
 	a.Access.SignOn = a.newSignOn(o)
 	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
 	a.Handler = a.newHandler(o, factory)
@@ -211,6 +214,11 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 func (a *App) newEngine(o Options) (*workflow.Engine, error) {
 	eo := o.Engine
 	eo.Log, eo.OnEnd = o.Log, a.telemetry.RecordOperation
+	eo.OnAsk = func(op fleet.Operation) {
+		if verb.AwaitsApproval(op) {
+			a.Reconciler.NotifySoon()
+		}
+	}
 	if db := a.Store.SQLite(); db != nil {
 		eo.SingleReplica = true
 		return workflow.NewEngine(riversqlite.New(db), a.Store, a.Operations.Kinds(), eo)

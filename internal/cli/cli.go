@@ -57,11 +57,13 @@ type program struct {
 	args          []string        // the command line as given
 	interrupted   <-chan struct{} // closed by Ctrl-C
 	cmd           *cobra.Command
-	sensitiveArgs []string                  // inline texts, which may be secret
-	chosenServers map[string]string         // IDs that the user chose for ambiguous names
-	sharedAnswers []string                  // answers that the user gave for all servers, such as "smallest"
-	stdinTaken    bool                      // by a text
-	abandonedLine <-chan readResult[string] // the read of a prompt that was withdrawn
+	sensitiveArgs []string          // inline texts, which may be secret
+	chosenServers map[string]string // IDs that the user chose for ambiguous names
+	sharedAnswers []string          // answers that the user gave for all servers, such as "smallest"
+
+	announcedApprovals []string                  // operations, with their question, that the user knows to wait for a second person
+	stdinTaken         bool                      // by a text
+	abandonedLine      <-chan readResult[string] // the read of a prompt that was withdrawn
 
 	agent string // replaces client.CommandAgent; set it before newClient
 

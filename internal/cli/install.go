@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // waitFlags holds the flags of commands that start operations.
@@ -199,6 +200,9 @@ func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watc
 	if !w.wait {
 		if p.output == "table" {
 			defer p.notef("follow it: talos-manager operation logs %s --follow", ops[0].ID)
+			if ops[0].Step == verb.ApprovalStep && ops[0].State == client.Pending && ops[0].afterSeq == 0 {
+				defer p.notef("%s", approvalHint(ops[0].ID))
+			}
 		}
 		return p.showWatched(ops, w.single)
 	}

@@ -154,6 +154,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"lists":      cmdCheckLists,
 		"tries":      cmdBeginTrial,
 		"volume":     cmdVolume,
+		"admin":      cmdAddAdministrator,
 		"railsdb":    cmdWriteRailsFile,
 	}
 }

@@ -375,11 +375,18 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 	if o.State != client.Asking {
 		return "", &client.Error{Kind: client.Conflict, Message: "operation " + id + " asks nothing: it is " + o.State}
 	}
+	if o.Approval != nil && o.Approval.Own {
+		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " asked for this, and is the same person as you: a second one has to say yes", Hint: approvalHint(id)}
+	}
 	if !p.isInteractive() {
 		return "", &usageError{text: "operation approve: --answer is missing; the question is: " + o.Question, hint: "talos-manager operation approve " + id + " --answer …"}
 	}
 
-	answer, err := p.prompt(ctx, o.Question+"\nanswer: ")
+	text := o.Question
+	if o.Approval != nil {
+		text = wrapText(text, maxTextWidth)
+	}
+	answer, err := p.prompt(ctx, text+"\nanswer: ")
 	if err != nil {
 		return "", err
 	}

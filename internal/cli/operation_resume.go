@@ -43,18 +43,27 @@ same reason. If one is refused, the others continue. No operation starts twice.`
 
 func (p *program) operationApprove() *cobra.Command {
 	var w waitFlags
-	var alike bool
-	var answer string
+	var alike, alone bool
+	var answer, reason string
 	cmd := &cobra.Command{
 		Use: "approve OPERATION...", Short: "Answer the questions of operations",
 		Long: `Answer the question of an operation. Without --answer, the command shows the question and asks for the answer.
 
 Two answers work for several operations, because no data is lost: "smallest" installs each server on its smallest disk, if that
-is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.`,
-		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --alike --answer smallest",
-		Args:    expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs(client.Asking), true),
+is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.
+
+If an operation waits for a second person, the one who started it cannot answer, not with a token either. Who is alone goes on
+with --alone and --reason: all others are told at once.`,
+		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --alike --answer smallest\n" +
+			"  talos-manager operation approve ID --alone --reason 'the disk is failing, Ben does not answer'",
+		Args: expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs(client.Asking), true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if len(args) > 1 || alike {
+			switch {
+			case alone && (alike || answer != ""), !alone && reason != "":
+				return &usageError{text: "operation approve: --alone goes with --reason, and with neither --answer nor --alike", hint: "leave out the others"}
+			case alone:
+				return p.continueAlone(ctx, c, args, reason, w)
+			case len(args) > 1 || alike:
 				if answer == "" {
 					return p.missingAnswerError(ctx, c, args[0])
 				}
@@ -77,6 +86,8 @@ is blank; "hide" hides old systems on other disks. To delete data, give the seri
 	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the question says which ones are possible")
 	p.completeFromOperation(cmd, "answer", acceptedAnswers)
 	cmd.Flags().BoolVar(&alike, "alike", false, "also all others with the same question")
+	cmd.Flags().BoolVar(&alone, "alone", false, "go on without the second person; needs --reason")
+	cmd.Flags().StringVar(&reason, "reason", "", "with --alone: why it cannot wait; all others read it")
 	w.addFlags(cmd)
 	return cmd
 }

@@ -250,7 +250,7 @@ func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb
 		if !p.isInteractive() {
 			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", preview.Question).WithHint("add --yes if you want that")
 		}
-		typed, err := p.prompt(ctx, wrapText(preview.Question, maxTextWidth)+"\nType its name to continue: ")
+		typed, err := p.prompt(ctx, wrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), maxTextWidth)+"\nType its name to continue: ")
 		if err != nil {
 			return err
 		}
@@ -287,6 +287,7 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 			t.block("what is lost", wrapText(preview.Takes, maxTextWidth-2))
 			t.block("it finds", wrapText(preview.Finds, maxTextWidth-2))
 			t.block("it asks", wrapText(preview.Question, maxTextWidth-2))
+			t.block("approval", wrapText(preview.Approval, maxTextWidth-2))
 			for _, text := range preview.Texts {
 				t.block(text.Name+", now", stripControlChars(text.Was))
 				t.block(text.Name+", then", cmp.Or(stripControlChars(text.Is), "nothing is left of it"))

@@ -29,7 +29,7 @@ type followFunc func(ctx context.Context, onEvent func(client.Event)) error
 // followAndAsk follows the operations with these IDs to their end, and has the user settle what they need on the way.
 func (p *program) followAndAsk(ctx context.Context, c *client.Client, ids []string, follow followFunc) error {
 	for {
-		blockers, err := followUntilBlocked(ctx, c, ids, follow)
+		blockers, err := p.followUntilBlocked(ctx, c, ids, follow)
 		if len(blockers) == 0 {
 			return err
 		}
@@ -45,6 +45,10 @@ func (p *program) askAboutBlockers(ctx context.Context, c *client.Client, blocke
 		return errors.Join(mapSlice(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
 	}
 	for _, o := range blockers {
+		if awaitsApproval(o) {
+			p.announceApproval(o)
+			continue
+		}
 		if o.Asked != nil && slices.Contains(p.sharedAnswers, o.Asked.Shared) {
 			if err := sendAnswer(ctx, c, o, o.Asked.Shared); err != nil {
 				return err
@@ -67,7 +71,7 @@ func (p *program) askAboutBlockers(ctx context.Context, c *client.Client, blocke
 }
 
 // followUntilBlocked calls follow, and interrupts it to return the operations that need a person.
-func followUntilBlocked(ctx context.Context, c *client.Client, ids []string, follow followFunc) (blockers []client.Operation, err error) {
+func (p *program) followUntilBlocked(ctx context.Context, c *client.Client, ids []string, follow followFunc) (blockers []client.Operation, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	check := make(chan struct{}, 1)
 	var checker sync.WaitGroup
@@ -81,6 +85,7 @@ func followUntilBlocked(ctx context.Context, c *client.Client, ids []string, fol
 			case <-tick:
 			}
 			blockers, _ = listBlockers(ctx, c, ids) // follow reports an outage
+			blockers = slices.DeleteFunc(blockers, p.isAnnounced)
 			tick = time.After(personPollInterval)
 		}
 		cancel()
@@ -134,6 +139,10 @@ func newNeedsPersonError(o client.Operation, followed []string, why string) erro
 	if o.State != client.Asking {
 		e.text = fmt.Sprintf("%s %s is paused, and %s", o.Kind, o.Subject(), why)
 		e.hint = "talos-manager rollout resume " + o.ID
+	}
+	if awaitsApproval(o) {
+		e.text = fmt.Sprintf("%s %s waits for a second person\n%s", o.Kind, o.Subject(), wrapText(o.Question, maxTextWidth))
+		e.hint = approvalHint(o.ID)
 	}
 	e.hint += "\nthen follow it: " + followCommand(followed)
 	return e

@@ -94,13 +94,13 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 
 	ids := operationIDsOf(installs)
 	for {
-		blockers, err := followUntilBlocked(ctx, u.client, ids, func(ctx context.Context, onEvent func(client.Event)) error {
+		blockers, err := u.followUntilBlocked(ctx, u.client, ids, func(ctx context.Context, onEvent func(client.Event)) error {
 			return u.followUntil(ctx, view, installs, blocksOthers, onEvent)
 		})
 		if len(blockers) == 0 {
 			return cmp.Or(err, u.joinFailures(installs))
 		}
-		others := slices.DeleteFunc(blockers, func(o client.Operation) bool { return slices.Contains(ids, o.ID) })
+		others := slices.DeleteFunc(blockers, func(o client.Operation) bool { return slices.Contains(ids, o.ID) && !awaitsApproval(o) })
 		if err = u.answerQuestions(ctx, installs); err == nil {
 			err = u.askAboutBlockers(ctx, u.client, others, ids)
 		}

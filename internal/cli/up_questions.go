@@ -83,7 +83,7 @@ func (u *upRun) answerQuestions(ctx context.Context, installs []watchedOperation
 		if err != nil {
 			return err
 		}
-		if o.State != client.Asking {
+		if o.State != client.Asking || awaitsApproval(o) {
 			continue
 		}
 		if o.Asked == nil { // from an earlier release

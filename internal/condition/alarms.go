@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // An alarm is the key of one problem, such as a node that is down. It stays the same when the problem moves to another cause, so
@@ -61,7 +62,7 @@ func (c *Cause) raiseStop(op fleet.Operation) {
 	if op.State == fleet.Asking { // a question after an answer is a new question
 		key = fmt.Sprint(key, "/", op.UpdatedAt.UnixMicro())
 	}
-	c.raise(key, false)
+	c.raise(key, verb.AwaitsApproval(op)) // somebody waits for the reader, perhaps at night
 }
 
 // MayHide reports whether c is an outage that may have absorbed the earlier cause with this ID, or keeps it from being checked.

@@ -64,6 +64,7 @@ const (
 	KindCancelled    Kind = "cancelled"
 	KindStopped      Kind = "stopped"
 	KindQuestion     Kind = "question"
+	KindAlone        Kind = "alone" // somebody went on without a second person
 	KindProviderAway Kind = "provider-away"
 	KindAccount      Kind = "account"
 	KindOther        Kind = "other"

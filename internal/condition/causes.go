@@ -23,6 +23,7 @@ type Snapshot struct {
 	Active   []fleet.Operation           // may be empty if nothing is wrong
 	Latest   map[string]*fleet.Operation // the newest operation of each of Servers
 	ShutDown map[string]bool             // IDs of the operations in Latest that switch their server off
+	Alone    []AloneRun
 }
 
 // OffSince returns since when each node that is known to be off has been down, by server ID. The states of servers lag behind it.
@@ -72,6 +73,9 @@ func Causes(s Snapshot) []Cause {
 		all = append(all, byCluster[c.ID].causes()...)
 	}
 	all = append(all, s.operationCauses(explained)...)
+	for _, run := range s.Alone {
+		all = append(all, s.aloneCause(run))
+	}
 	for _, a := range s.Accounts {
 		all = append(all, accountCause(a))
 	}

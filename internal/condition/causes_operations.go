@@ -60,6 +60,10 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	if first.State == fleet.Asking {
 		c.Kind, c.Code, c.Fact, c.Since, c.Meaning = KindQuestion, Asks, subject+" has been waiting for an answer", c.Began, first.Question.Title
 		c.Remedies = []Remedy{showOperation(first.ID, pick(len(ops), "Answer", "Answer "+pronoun(len(ops))))}
+		if verb.AwaitsApproval(first) {
+			c.Impact, c.Fact = "waits for a second person", subject+" has been waiting for a yes"
+			c.Remedies = []Remedy{showOperation(first.ID, "See what is asked")}
+		}
 		return c
 	}
 

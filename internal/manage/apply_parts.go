@@ -145,6 +145,9 @@ func (a *applier) prune(ctx context.Context, doc documentID, id string) error {
 		delete(a.after.servers, id)
 		remove("server.remove", "server", (*store.Edit).RemoveServer)
 	case kindCluster:
+		if err := a.m.checkNoApprovalRequired(ctx, id, "deleting it"); err != nil {
+			return err
+		}
 		delete(a.after.Clusters, id)
 		remove("cluster.delete", "cluster", (*store.Edit).RemoveCluster)
 	case kindConfig:

@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -21,7 +22,24 @@ import (
 //
 // Clearing the cluster of a node frees the server for a new install. The machine, its Node object and etcd are not touched, so
 // removing a control plane of a running cluster requires Force.
-func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.AssignmentChange) (assigned fleet.Server, err error) {
+func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.AssignmentChange) (fleet.Server, error) {
+	assigned, err := m.assign(ctx, actor, ref, change, false)
+	if !errors.Is(err, errNeedsApproval) {
+		return assigned, err
+	}
+	s, err := m.Store.Server(ctx, ref)
+	if err != nil {
+		return s, err
+	}
+	loss := "From then on, one person can stop it and wipe its disks."
+	err = m.withApproval(ctx, actor, s.Assignment.ClusterID, "assign-server", describeRelease(s), loss, func(ctx context.Context) (err error) {
+		assigned, err = m.assign(ctx, actor, s.ID, change, true)
+		return err
+	})
+	return assigned, err
+}
+
+func (m *Manager) assign(ctx context.Context, actor, ref string, change client.AssignmentChange, approved bool) (assigned fleet.Server, err error) {
 	if err := m.checkAssignmentBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return assigned, err
 	}
@@ -48,6 +66,11 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		}
 		if err := m.checkControlPlaneRemoval(ctx, s, to.After.Assignment, change.Force); err != nil {
 			return nil, err
+		}
+		if !approved {
+			if err := m.checkStaysUnderApproval(ctx, s, to.After.Assignment); err != nil {
+				return nil, err
+			}
 		}
 		previous := t.Records().Layer(fleet.ScopeServer, s.ID)
 		return &patches.PendingWrite{Action: "assign server " + s.Name, Write: func(e *store.Edit) (err error) {

@@ -17,6 +17,7 @@ const (
 	changeWindow         = 30 * time.Minute
 	maxChangesPerCause   = 4
 	maxCausesWithChanges = 10 // each costs a query
+	aloneShownFor        = 24 * time.Hour
 )
 
 // LoadCauses returns the causes of a cluster, or of the whole fleet if clusterID is "", the worst first. It reads only records,
@@ -24,6 +25,9 @@ const (
 func LoadCauses(ctx context.Context, s *store.Store, clusterID string) ([]condition.Cause, error) {
 	snapshot, err := loadSnapshot(ctx, s, clusterID)
 	if err != nil {
+		return nil, err
+	}
+	if snapshot.Alone, err = loadAloneRuns(ctx, s, clusterID, snapshot.Now); err != nil {
 		return nil, err
 	}
 	all := condition.Causes(snapshot)
@@ -76,6 +80,21 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 	}
 	out.ShutDown, err = findShutdowns(ctx, s, out.Latest)
 	return out, err
+}
+
+// loadAloneRuns returns where people have gone on without a second one lately.
+func loadAloneRuns(ctx context.Context, s *store.Store, clusterID string, now time.Time) (runs []condition.AloneRun, err error) {
+	events, err := s.AloneEvents(ctx, now.Add(-aloneShownFor))
+	for _, e := range events {
+		op, err := s.Operation(ctx, e.TargetID)
+		if err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return nil, err
+		}
+		if clusterID == "" || op.ClusterID == clusterID {
+			runs = append(runs, condition.AloneRun{Event: e, ClusterID: op.ClusterID})
+		}
+	}
+	return runs, err
 }
 
 // loadAffectedServers returns the servers that need attention or that the snapshot's faults and operations name, by ID.

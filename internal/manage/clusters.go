@@ -168,10 +168,13 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
 			WithHint("take them out first: %s. Without the cluster's secrets you cannot log in to its nodes", fleet.UnassignCommand(servers[0].Ref()))
 	}
-	if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {
-		return err
-	}
-	return m.Store.Audit(ctx, actor, "cluster.delete", "cluster", c.ID, "deleted "+c.Name)
+	loss := "Its secrets, patches and stored snapshots are deleted."
+	return m.withApproval(ctx, actor, c.ID, "delete-cluster", "deleting cluster "+c.Name, loss, func(ctx context.Context) error {
+		if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {
+			return err
+		}
+		return m.Store.Audit(ctx, actor, "cluster.delete", "cluster", c.ID, "deleted "+c.Name)
+	})
 }
 
 // IssueAdminTalosconfig issues an admin talosconfig with the cluster's control planes as endpoints. Its default node is one of them, a

@@ -37,6 +37,8 @@ type Manager struct {
 	SendTestMessage     func(ctx context.Context, n fleet.Notifier) error
 	// BindRights gives rights to their group in a cluster's Kubernetes.
 	BindRights func(ctx context.Context, clusterID string, r fleet.KubernetesRights) error
+	// WithApproval is operation.Runner.WithApproval. If nil, a change that needs a second person's yes is refused.
+	WithApproval func(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
 	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.

@@ -57,14 +57,14 @@ func (r *Runner) Kinds() []workflow.Kind {
 	return all
 }
 
-// stepsOf returns the operation's steps, preceded by its confirmation step if it has one.
+// stepsOf returns the operation's steps, preceded by its approval and its confirmation if it has them.
 func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, error) {
-	if def.Confirmation == nil {
-		return def.Steps
-	}
 	return func(run *workflow.Run) ([]workflow.Step, error) {
 		steps, err := def.Steps(run)
-		return append([]workflow.Step{r.confirmationStep(def.Confirmation)}, steps...), err
+		if def.Confirmation != nil {
+			steps = append([]workflow.Step{r.confirmationStep(def.Confirmation)}, steps...)
+		}
+		return r.withApprovalStep(run, steps), err
 	}
 }
 

@@ -26,8 +26,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -63,9 +65,14 @@ type Env struct {
 // Runner starts operations and provides the helpers that their steps share.
 type Runner struct {
 	Env
-	Engine       *workflow.Engine
-	Etcd         *etcd.Client
-	Background   BackgroundCalls
+	Engine     *workflow.Engine
+	Etcd       *etcd.Client
+	Background BackgroundCalls
+	// PeopleWith, if set, returns the names of the people who have a level in a cluster.
+	PeopleWith func(ctx context.Context, need rights.Level, clusterID string) ([]string, error)
+	// OnAlone, if set, is called after somebody has gone on without a second person.
+	OnAlone func()
+
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts
@@ -84,7 +91,8 @@ func New(env Env) *Runner {
 		env.Log = slog.New(slog.DiscardHandler)
 	}
 	o := &Runner{Env: env, kubeconfigs: &configCache{entries: map[string]configCacheEntry{}}, talosconfigs: &configCache{entries: map[string]configCacheEntry{}}}
-	o.Etcd = &etcd.Client{Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, Now: env.Now}
+	o.Etcd = &etcd.Client{Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, WithApproval: o.WithApproval, Now: env.Now}
+	o.Register(o.requestDefinition())
 	if env.Renderer != nil {
 		env.Renderer.Observe = o.Observe
 	}
@@ -111,9 +119,15 @@ func (r *Runner) Approve(ctx context.Context, actor, id, answer string) error {
 	if err := r.CheckMayContinue(ctx, id); err != nil {
 		return err
 	}
-	answer, err := r.resolveAnswer(ctx, id, answer)
+	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return err
+	}
+	if answer, err = r.resolveAnswer(ctx, id, answer); err != nil {
+		return err
+	}
+	if verb.AwaitsApproval(op) {
+		return r.approveAsSecondPerson(ctx, actor, op, answer)
 	}
 	if err := r.Engine.Answer(ctx, id, answer, actor); err != nil {
 		return err

@@ -90,6 +90,7 @@ type DryRunResult struct {
 	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
 	Plan     NodePlan
 	Texts    []TextChange // the settings that it changes
+	Approval string       // sentences about the second person's yes that it would wait for, or ""
 	Problem  error        // why it would be refused, or nil
 }
 
@@ -119,7 +120,7 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := r.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: input})
+	op, err := r.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: input})
 	if err != nil {
 		return op, err
 	}
@@ -136,7 +137,7 @@ func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (
 	if err != nil {
 		return DryRunResult{}, err
 	}
-	return dryRun(ctx, def, req)
+	return r.dryRun(ctx, def, req)
 }
 
 // Preview reports what Start would do now, if the unsaved changes were saved first.
@@ -146,7 +147,7 @@ func (r *Runner) Preview(ctx context.Context, kind, ref string, options []byte, 
 		return DryRunResult{}, err
 	}
 	req.Unsaved = unsaved
-	result, err := dryRun(ctx, def, req)
+	result, err := r.dryRun(ctx, def, req)
 	if err == nil && result.Problem == nil && !def.ReadOnly { // commands wait until one that only reads can start
 		result.Problem = r.checkIdle(ctx, def, req)
 	}
@@ -168,7 +169,7 @@ func (r *Runner) checkIdle(ctx context.Context, def Definition, req Request) err
 		WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", other.ID))
 }
 
-func dryRun(ctx context.Context, def Definition, req Request) (DryRunResult, error) {
+func (r *Runner) dryRun(ctx context.Context, def Definition, req Request) (DryRunResult, error) {
 	result := DryRunResult{Verb: def.Verb, Name: req.targetName()}
 	req.dryRun = &result
 	if def.Precheck != nil {
@@ -179,6 +180,10 @@ func dryRun(ctx context.Context, def Definition, req Request) (DryRunResult, err
 	}
 	if result.Problem == nil && def.TextChanges != nil {
 		result.Texts, result.Problem = def.TextChanges(ctx, req)
+	}
+	if result.Problem == nil && def.NeedsApproval(req.Server, req.Options) {
+		input, _ := json.Marshal(req.Options) // they were decoded from JSON
+		result.Approval, result.Problem = r.ForecastApproval(ctx, def.Kind, req.Cluster.ID, input)
 	}
 	return result, ctx.Err()
 }
@@ -223,6 +228,9 @@ const confirmationStepName = "ask before it begins"
 // confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
 func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (fleet.Question, error)) workflow.Step {
 	return workflow.Step{Name: confirmationStepName, Do: func(ctx context.Context, run *workflow.Run) error {
+		if approved, err := run.Get(approvalKey, new(approval)); approved || err != nil { // the approval was about this question
+			return err
+		}
 		req, err := r.RequestOf(ctx, run)
 		if err != nil {
 			return err

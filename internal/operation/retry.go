@@ -33,6 +33,17 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 	if err != nil {
 		return err
 	}
+	late, err := r.Store.OperationValue(ctx, id, lateApprovalKey)
+	if err != nil {
+		return err
+	}
+	asksAgain := op.Step == verb.ApprovalStep || late != nil
+	if asksAgain {
+		if late == nil {
+			step, values = verb.ApprovalStep, nil
+		}
+		values = withValue(values, approvalKey, nil)
+	}
 
 	text := "retried"
 	if options.ImageSHA256 != nil {
@@ -42,16 +53,27 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 		if err := fleet.CheckImageSHA256(*options.ImageSHA256); err != nil {
 			return err
 		}
-		if values == nil {
-			values = map[string]any{}
-		}
-		values[RetryOptionsKey], text = options, "retried with image checksum "+cmp.Or(*options.ImageSHA256, "none")
+		values, text = withValue(values, RetryOptionsKey, options), "retried with image checksum "+cmp.Or(*options.ImageSHA256, "none")
 	}
 
-	if err := r.Engine.RetryFrom(ctx, id, actor, step, values); err != nil {
-		return err
+	retry := func(ctx context.Context) error {
+		if err := r.Engine.RetryFrom(ctx, id, actor, step, values); err != nil {
+			return err
+		}
+		return r.Audit(ctx, actor, "operation.retry", "operation", id, text)
 	}
-	return r.Audit(ctx, actor, "operation.retry", "operation", id, text)
+	if asksAgain {
+		return retry(ctx)
+	}
+	return r.resumeWithApproval(ctx, actor, op, retry)
+}
+
+func withValue(values map[string]any, key string, value any) map[string]any {
+	if values == nil {
+		values = map[string]any{}
+	}
+	values[key] = value
+	return values
 }
 
 // RetryOptionsKey is the key of the operation value that holds its RetryOptions.

@@ -25,15 +25,19 @@ func (r *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
 	if op.Step == step {
 		consequence = r.SkipConsequence(op)
 	}
-	if op.State == fleet.Failed && consequence != "" {
-		if err := r.checkResumable(ctx, op); err != nil {
+	skip := func(ctx context.Context) error {
+		if err := r.Engine.SkipStep(ctx, id, step, actor); err != nil {
 			return err
 		}
+		return r.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
 	}
-	if err := r.Engine.SkipStep(ctx, id, step, actor); err != nil {
+	if op.State != fleet.Failed || consequence == "" {
+		return skip(ctx)
+	}
+	if err := r.checkResumable(ctx, op); err != nil {
 		return err
 	}
-	return r.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
+	return r.resumeWithApproval(ctx, actor, op, skip)
 }
 
 // SkipConsequence describes what stays undone if the operation's current step is skipped, or returns "" if it cannot be skipped.

@@ -187,6 +187,8 @@ func (r *Reconciler) noticeOf(ctx context.Context, c condition.Cause) (fleet.Not
 			n.Subject = s.Name
 			return n, err
 		}
+	case condition.KindAlone:
+		n.Page = "/operations/" + c.OperationID
 	case condition.KindAccount, condition.KindProviderAway:
 		n.Subject, n.Text, n.Page = "account "+c.Remedies[0].Target, n.Text+" "+c.Meaning, "/accounts"
 	}

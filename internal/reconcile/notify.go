@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -34,6 +35,16 @@ func (r *Reconciler) Notify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// NotifySoon brings the next round of Notify forward. It is only a hint: the round finds the same without it.
+func (r *Reconciler) NotifySoon() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case r.wakeNotify <- struct{}{}:
+	default:
+	}
+}
+
 // sendNotices sends a notifier the changes that it has not received yet.
 func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
 	sent, err := r.Store.SentNotices(ctx, n.ID)
@@ -54,6 +65,7 @@ func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices 
 		case quiet && !notice.Urgent:
 		case notice.Until.IsZero() && (previous.SentAt.IsZero() || resend) && (notice.Urgent || !n.UrgentOnly):
 			raised = append(raised, notice)
+		case condition.IsNews(notice.Key):
 		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !previous.SentAt.IsZero() && previous.ResolvedSentAt.IsZero():
 			resolved = append(resolved, notice)
 		}

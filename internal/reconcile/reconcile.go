@@ -46,14 +46,14 @@ type Reconciler struct {
 	rolesAppliedAt    sync.Map // by cluster
 	tasks             sync.Map // by name; see runTask
 
-	wakeCheckup, wakeRefresh chan struct{} // nil while the loops do not run
+	wakeCheckup, wakeRefresh, wakeNotify chan struct{} // nil while the loops do not run
 }
 
 // Run runs all loops until ctx ends. The first rounds start immediately.
 func (r *Reconciler) Run(ctx context.Context) {
-	wakeCheckup, wakeRefresh := make(chan struct{}, 1), make(chan struct{}, 1)
+	wakeCheckup, wakeRefresh, wakeNotify := make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	r.mu.Lock()
-	r.wakeCheckup, r.wakeRefresh = wakeCheckup, wakeRefresh
+	r.wakeCheckup, r.wakeRefresh, r.wakeNotify = wakeCheckup, wakeRefresh, wakeNotify
 	r.mu.Unlock()
 
 	var wg sync.WaitGroup
@@ -64,7 +64,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeCheckup, "check clusters up", r.CheckClusters) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.StartDueUpgrades) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
-	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "tell people", r.Notify) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)

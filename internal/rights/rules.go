@@ -121,6 +121,7 @@ var rules = map[string]Rule{
 	"list-access":              read,
 	"list-remaining-access":    read,
 	"issue-certificate":        read, // its rights are the caller's
+	"show-approval":            read,
 	"forfeit-etcd":             operate,
 	"disarm-etcd":              operate,
 	"test-gates":               operate,
@@ -134,6 +135,7 @@ var rules = map[string]Rule{
 	"set-gate":                 administer,
 	"remove-gate":              administer,
 	"set-policy":               administer,
+	"set-approval":             administer,
 	"set-backup-plan":          secrets, // its recipient can read the secrets
 	"create-cluster":           administerAll,
 	"get-etcd-snapshot":        readSecrets,
@@ -205,6 +207,7 @@ var rules = map[string]Rule{
 	"skip-step":             operate,
 	"approve-operation":     operate,
 	"approve-operations":    operate,
+	"continue-alone":        operate,
 	"pause-operation":       operate,
 	"resume-operation":      operate,
 	"stop-operation":        operate,

@@ -22,6 +22,7 @@ func (s *Store) CreateOperation(ctx context.Context, op fleet.Operation, input [
 	}
 	op.State, op.UpdatedAt = fleet.Pending, op.CreatedAt
 	cols := append(operationInsertColumns(&op), s.secretColumn("operations", "input", &op.ID, &input))
+	cols = append(cols, callerColumns(ctx)...)
 	err := s.write(ctx, action, func(t *tx) error {
 		if err := t.insert(ctx, "operations", cols); err != nil {
 			return err
@@ -378,7 +379,16 @@ func (s *Store) UpdateAndFence(ctx context.Context, id string, change func(fleet
 			return err
 		}
 		if c.State == fleet.Pending && (op.State.IsFinal() || op.State == fleet.Asking) {
-			if _, err := t.update(ctx, "operations", id, columns{{"resumed_at", toMicros(s.now())}}); err != nil {
+			resumed := columns{{"resumed_at", toMicros(s.now())}}
+			if c.Answer != nil { // a retry or an answer, unlike an approval, is the caller's own wish
+				resumed = append(resumed, callerColumns(ctx)...)
+			}
+			if _, err := t.update(ctx, "operations", id, resumed); err != nil {
+				return err
+			}
+		}
+		for _, e := range c.Events {
+			if err := s.addEvent(ctx, t, &e); err != nil {
 				return err
 			}
 		}

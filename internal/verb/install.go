@@ -19,7 +19,7 @@ var Install = Verb{
 		{[]string{"write the image", "load Talos' kernel"}, "the disk is being overwritten or was: the old system on it is gone, and the server does not run before the install is done."},
 	},
 	RetryHelp:   "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
-	RescueSteps: []string{"read the facts", "choose the disk", "release the disk", "write the image", "write the boot data"},
+	RescueSteps: []string{"read the facts", "choose the disk", ApprovalStep, "release the disk", "write the image", "write the boot data"},
 	Duration:    10 * time.Minute,
 }
 
@@ -38,7 +38,7 @@ func InstallPhases() []Phase {
 	return []Phase{
 		{Name: PhasePrepare, Steps: []string{"check the records", "ask for the rescue system"}},
 		{Name: PhaseRescue, Steps: []string{"boot the rescue system", "reach the rescue system", "read the facts"}},
-		{Name: PhaseWrite, Steps: []string{"choose the disk", "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
+		{Name: PhaseWrite, Steps: []string{"choose the disk", ApprovalStep, "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
 		{Name: PhaseBoot, Steps: []string{"boot Talos", "start Talos' kernel", "hand over the config"}},
 		{Name: PhaseNode, Steps: []string{"wait for the control plane", "check the node", "upgrade the installed Talos", "join the cluster"}},
 		{Name: PhaseJoin, Steps: []string{"wait for Kubernetes", "label the node"}},

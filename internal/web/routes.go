@@ -287,6 +287,7 @@ func (s *site) installActions() map[string]page.FormRoute {
 		"POST /operations/{id}/resume":    page.Do("resume-operation", s.ops.ResumeRollout),
 		"POST /operations/{id}/stop":      page.Do("stop-operation", s.ops.StopRollout),
 		"POST /operations/{id}/leave-out": page.Do("leave-out", s.ops.LeaveOutNode),
+		"POST /operations/{id}/alone":     page.Do("continue-alone", s.ops.ContinueAlone),
 		"POST /operations/{id}/answer":    page.Do("approve-operation", s.ops.AnswerOperation),
 		"GET /operations/{id}/log.txt":    page.Do("show-operation-log", s.ops.DownloadLog),
 	}
@@ -303,6 +304,7 @@ func (s *site) clusterActions() map[string]page.FormRoute {
 		"POST /clusters/{ref}/etcd/forfeit":        page.Do("forfeit-etcd", s.clusters.ForfeitEtcdLeadership),
 		"POST /clusters/{ref}/etcd/disarm":         page.Do("disarm-etcd", s.clusters.DisarmEtcdAlarms),
 		"POST /clusters/{ref}/etcd/remove":         page.Do("remove-etcd-member", s.clusters.RemoveEtcdMember),
+		"POST /clusters/{ref}/approval":            page.Do("set-approval", s.clusters.SetApproval),
 		"POST /clusters/{ref}/gates":               page.Do("set-gate", s.clusters.SetGate),
 		"POST /clusters/{ref}/gates/{name}/remove": page.Do("remove-gate", s.clusters.RemoveGate),
 		"POST /clusters/{ref}/policy":              page.Do("set-policy", s.clusters.SetPolicy),

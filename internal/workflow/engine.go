@@ -62,6 +62,7 @@ type Options struct {
 	Log           *slog.Logger
 	Now           func() time.Time
 	OnEnd         func(op fleet.Operation) // called for each operation that ends on this replica, with its steps
+	OnAsk         func(op fleet.Operation) // called for each operation that begins to ask on this replica
 
 	// WaitInterval returns when a waiting step runs again, given the interval that it requested and for how long its reason has
 	// been the same. By default the interval grows slowly. Tests let it grow faster, since most of their work is polling.

@@ -73,6 +73,7 @@ type Change struct {
 	StepOrder  []string              // the names of all steps, if their order changes; only together with Steps
 	Log        []fleet.LogLine       // appended; the journal assigns Seq
 	Values     map[string][]byte     // upserted; a nil value deletes
+	Events     []fleet.Event         // appended; only for UpdateAndFence
 	Lease      *time.Time            // new expiry of the lease
 	Release    bool                  // ends the lease
 	Finished   *time.Time

@@ -23,6 +23,7 @@ type Request struct {
 	Key       string // for Run.StartChild: identifies the child within its parent
 	Actor     string // the requester
 	Input     any    // stored as JSON; must hold no secrets
+	FirstStep string // if set, a replica that does not know this step leaves the operation to the others
 }
 
 // Enqueue stores an operation and schedules it to start at once, on any replica. If the server is busy, it returns a
@@ -42,7 +43,7 @@ func (e *Engine) enqueue(ctx context.Context, id string, req Request) (fleet.Ope
 	now := e.now()
 	op := fleet.Operation{
 		ID: id, Kind: req.Kind, ServerID: req.ServerID, ClusterID: req.ClusterID, ParentID: req.ParentID, Actor: req.Actor,
-		State: fleet.Pending, CreatedAt: now, UpdatedAt: now,
+		State: fleet.Pending, Step: req.FirstStep, CreatedAt: now, UpdatedAt: now,
 	}
 	if err := e.journal.CreateOperation(ctx, op, input); err != nil {
 		return fleet.Operation{}, err

@@ -46,6 +46,9 @@ func (e *Engine) runSlice(ctx context.Context, stop context.CancelCauseFunc, id 
 	case op.State.IsFinal():
 		e.notifyEnded(context.WithoutCancel(ctx), op)
 	case op.State == fleet.Asking:
+		if e.opts.OnAsk != nil {
+			e.opts.OnAsk(op)
+		}
 		e.wakeParent(context.WithoutCancel(ctx), op)
 	}
 	if errors.Is(context.Cause(ctx), ErrFenced) {

@@ -26,7 +26,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 		return fleet.Operation{}, fleet.Errorf(fleet.Refused, "cluster %s was bootstrapped on %s; a second bootstrap would split its etcd", cluster.Name, cluster.BootstrappedAt.Format(time.DateTime)).
 			WithHint("a control plane that was wiped joins by itself. If etcd has lost its quorum for good: %s", fleet.Command("cluster recover", cluster.Name))
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
 	if err != nil {
 		return op, err
 	}

@@ -33,7 +33,7 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 	if _, err := o.fetchSettledConfigs(ctx, cluster); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
 	if err != nil {
 		return op, err
 	}

@@ -21,6 +21,8 @@ type Client struct {
 	Connect    func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
 	Kubernetes func(ctx context.Context, clusterID string) (*kube.Cluster, error)
 	Now        func() time.Time
+	// WithApproval is operation.Runner.WithApproval.
+	WithApproval func(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 }
 
 // PossibleMembers lists the control planes that may have etcd data.

@@ -244,10 +244,14 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 		return st, err
 	}
 
-	if err := c.RemoveMemberUnchecked(ctx, &st.Cluster, st.View, m.ID); err != nil {
-		return st, err
-	}
-	if err := c.Store.Audit(ctx, actor, "cluster.etcd-remove", "cluster", st.Cluster.ID, fmt.Sprintf("%s: member %s (%x) removed from etcd", st.Cluster.Name, m.Name(), m.ID)); err != nil {
+	what := fmt.Sprintf("removing member %s (%x) from etcd", m.Name(), m.ID)
+	err = c.WithApproval(ctx, actor, st.Cluster.ID, "remove-etcd-member", what, "Its control plane cannot come back with its data.", func(ctx context.Context) error {
+		if err := c.RemoveMemberUnchecked(ctx, &st.Cluster, st.View, m.ID); err != nil {
+			return err
+		}
+		return c.Store.Audit(ctx, actor, "cluster.etcd-remove", "cluster", st.Cluster.ID, fmt.Sprintf("%s: member %s (%x) removed from etcd", st.Cluster.Name, m.Name(), m.ID))
+	})
+	if err != nil {
 		return st, err
 	}
 	return c.Status(ctx, clusterRef)

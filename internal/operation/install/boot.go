@@ -28,7 +28,7 @@ func (o *Operations) BootFromDisk(ctx context.Context, actor, ref string) (fleet
 	if err := session.Close(); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Boot.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Boot.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
 	if err != nil {
 		return op, err
 	}

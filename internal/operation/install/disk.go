@@ -65,6 +65,9 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
+	if err := o.planApproval(ctx, run, s, state); err != nil {
+		return err
+	}
 	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
 	if v.AlreadyInstalled {
 		run.Log(ctx, "%s", v.Summary)
@@ -75,24 +78,32 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 
 // currentVerdict returns the verdict on a running install, based on the facts that it has just read.
 func (o *Operations) currentVerdict(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) (verdict.Verdict, fleet.DiskPolicy, error) {
-	options, err := installOptions(run)
+	input, err := o.currentVerdictInput(ctx, run, s, state)
 	if err != nil {
 		return verdict.Verdict{}, "", err
+	}
+	return verdict.Decide(input), input.Policy, nil
+}
+
+func (o *Operations) currentVerdictInput(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) (verdict.Input, error) {
+	options, err := installOptions(run)
+	if err != nil {
+		return verdict.Input{}, err
 	}
 	var boot rescueState
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
-		return verdict.Verdict{}, "", err
+		return verdict.Input{}, err
 	}
 	input, err := o.verdictInput(ctx, s, options)
 	if err != nil {
-		return verdict.Verdict{}, "", err
+		return verdict.Input{}, err
 	}
 	input.Image = verdict.Image{File: state.Image, SectorBytes: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
 	input.InMaintenanceMode, input.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
 	if state.WriteStarted {
 		input.WrittenDisk, input.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
 	}
-	return verdict.Decide(input), input.Policy, nil
+	return input, nil
 }
 
 // verdictInput builds the verdict's input for an assigned server from the records.

@@ -43,7 +43,10 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 		if j.Problems, j.Questions, err = o.predictProblems(ctx, s, options, j.maintenance); err != nil {
 			return nil, err
 		}
-		j.Warnings = o.installWarnings(ctx, s, options)
+		if j.Warnings, err = o.approvalWarnings(ctx, s); err != nil {
+			return nil, err
+		}
+		j.Warnings = append(j.Warnings, o.installWarnings(ctx, s, options)...)
 		if len(j.Questions) > 0 && !s.Facts.At.IsZero() {
 			_, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks)
 			j.AsksForDisk = err != nil

@@ -81,7 +81,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 		}
 	}
 
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Install.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: options})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Install.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: options})
 	if err != nil {
 		return op, err
 	}
@@ -158,9 +158,13 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 	} else if state.LegacyInstaller != "" {
 		steps = slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.finishLegacyUpgrade})
 	}
+	approval, err := o.LateApprovalSteps(run)
+	if err != nil {
+		return nil, err
+	}
 	hold, err := o.HoldSteps(run)
 	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
-	return slices.Insert(steps, chosen+1, hold...), err
+	return slices.Insert(steps, chosen+1, append(approval, hold...)...), err
 }
 
 // installSteps lists what an install does, in order. Nothing is lost before "write the image" or "load Talos' kernel"; after

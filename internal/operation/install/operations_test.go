@@ -28,6 +28,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 		}
 		var steps []string
 		if w.Kind == verb.Install.Kind {
+			steps = []string{verb.ApprovalStep}
 			for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
 				for _, s := range o.withUpgradeSteps(o.installSteps(boot)) {
 					steps = append(steps, s.Name)

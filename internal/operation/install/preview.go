@@ -102,7 +102,10 @@ func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, option
 	if err != nil {
 		return p, err
 	}
-	p.Steps, p.Warnings = o.previewSteps(p, len(extensions) > 0), o.installWarnings(ctx, s, options)
+	if p.Warnings, err = o.approvalWarnings(ctx, s); err != nil {
+		return p, err
+	}
+	p.Steps, p.Warnings = o.previewSteps(p, len(extensions) > 0), append(p.Warnings, o.installWarnings(ctx, s, options)...)
 	if p.Problems, _, err = o.predictProblems(ctx, s, options, p.Maintenance); err != nil {
 		return p, err
 	}

@@ -27,7 +27,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	if err := o.checkQuorumForRescue(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Rescue.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Rescue.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
 	if err != nil {
 		return op, err
 	}
@@ -60,6 +60,7 @@ func (o *Operations) rescueDefinition() operation.Definition {
 	steps := o.rescueSteps()
 	return operation.Definition{
 		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: o.rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.checkRescuable(ctx, req.Server) },
 	}
 }
 

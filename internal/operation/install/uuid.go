@@ -35,7 +35,7 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recoverUUIDInput{uuid}})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recoverUUIDInput{uuid}})
 	if err != nil {
 		return op, err
 	}

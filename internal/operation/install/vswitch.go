@@ -30,7 +30,7 @@ func (o *Operations) SetVSwitch(ctx context.Context, actor, ref, vswitchID strin
 	if err := o.checkVSwitchMove(ctx, s, vswitchID); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.VSwitch.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: vswitchInput{vswitchID}})
+	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.VSwitch.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: vswitchInput{vswitchID}})
 	if err != nil {
 		return op, err
 	}

@@ -133,6 +133,7 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 		t.Fatal(err)
 	}
 	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now, Installers: l.NewInstallers(t)})
+	l.Manager.WithApproval = l.Ops.WithApproval
 	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Log: log, Now: time.Now}
 	return l
 }

@@ -63,6 +63,9 @@ func warningsKey(result operation.DryRunResult) string {
 
 // addWarnings adds a notice for each distinct warning of the dry runs.
 func (p *plan) addWarnings(results ...operation.DryRunResult) {
+	if i := slices.IndexFunc(results, func(result operation.DryRunResult) bool { return result.Approval != "" }); i >= 0 {
+		p.Warnings = append(p.Warnings, page.Notice{Tone: page.Attention, Text: results[i].Approval})
+	}
 	var all nodeTexts
 	for _, result := range results {
 		if key := warningsKey(result); key != "" {

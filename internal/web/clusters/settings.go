@@ -60,6 +60,9 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	if cards.gates, err = s.loadGatesPart(r, f.Cluster, d.Files); err != nil {
 		return page.View{}, err
 	}
+	if cards.approval, err = s.loadApprovalPart(r.Context(), f.Cluster); err != nil {
+		return page.View{}, err
+	}
 	if cards.layers, err = s.loadLayersPart(r.Context(), f); err != nil {
 		return page.View{}, err
 	}
@@ -72,7 +75,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	cards.record = page.NewPart("cluster-record", d, recordCards)
 
 	v := f.view("/settings", settingsTab(f.Cluster.ID, cards, s.previewChange(r.Context(), d)),
-		cards.unapplied, cards.record, cards.policy, cards.gates, cards.layers, cards.vswitch, cards.etcd)
+		cards.unapplied, cards.record, cards.policy, cards.gates, cards.approval, cards.layers, cards.vswitch, cards.etcd)
 	v.ReloadOn, v.Commands = reloadOn("gates", "policies", "configs"), settingsCommands(f.Cluster)
 	if d.Proposed != nil || r.URL.Query().Has("ask") { // a stream would overwrite the answer
 		v.Address, v.ReloadOn = v.Address+"?"+r.URL.RawQuery, nil
@@ -89,7 +92,7 @@ func readOnlyNote(ctx context.Context, clusterID string) string {
 }
 
 // settingsCards are the live parts of the tab.
-type settingsCards struct{ unapplied, record, policy, gates, layers, vswitch, etcd page.Part }
+type settingsCards struct{ unapplied, record, policy, gates, approval, layers, vswitch, etcd page.Part }
 
 func (s *Site) loadSettings(r *http.Request, f frame) (d settingsData, err error) {
 	ctx, c := r.Context(), f.Cluster

@@ -28,16 +28,33 @@ func (s *Site) RetryOperation(w http.ResponseWriter, r *http.Request) error {
 // AnswerOperation answers an operation's question, if it is the question that the form showed. Forms of earlier releases do not say.
 func (s *Site) AnswerOperation(w http.ResponseWriter, r *http.Request) error {
 	return s.change(w, r, func(ctx context.Context, actor, id string) error {
-		op, err := s.Store.Operation(ctx, id)
-		if err != nil {
+		if err := s.checkSameQuestion(r, id); err != nil {
 			return err
-		}
-		if asked := r.PostFormValue("asked"); asked != "" && op.State == fleet.Asking && asked != page.HashKey(op.Question) {
-			r.PostForm.Del("answer") // it must not prefill the new question
-			return fleet.Errorf(fleet.Conflict, "the question has changed, so your answer was not used").WithHint("read the new question, and answer it")
 		}
 		return firstError(s.Operations.ApproveAll(ctx, actor, []string{id}, strings.TrimSpace(r.PostFormValue("answer"))))
 	}, "Answered")
+}
+
+// ContinueAlone lets an operation go on without the second person that it waits for.
+func (s *Site) ContinueAlone(w http.ResponseWriter, r *http.Request) error {
+	return s.change(w, r, func(ctx context.Context, actor, id string) error {
+		if err := s.checkSameQuestion(r, id); err != nil {
+			return err
+		}
+		return s.Operations.ContinueAlone(ctx, actor, id, r.PostFormValue("reason"))
+	}, "You go on alone")
+}
+
+func (s *Site) checkSameQuestion(r *http.Request, id string) error {
+	op, err := s.Store.Operation(r.Context(), id)
+	if err != nil {
+		return err
+	}
+	if asked := r.PostFormValue("asked"); asked != "" && op.State == fleet.Asking && asked != page.HashKey(op.Question) {
+		r.PostForm.Del("answer") // it must not prefill the new question
+		return fleet.Errorf(fleet.Conflict, "the question has changed, so your answer was not used").WithHint("read the new question, and answer it")
+	}
+	return nil
 }
 
 // SkipStep skips the step that the form names, if the operation is still there.

@@ -166,7 +166,7 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{"/accounts#ssh-key", "Show the public key"}
 	case "operation skip":
 		return Option{"/operations/" + remedy.Target + "#at-skip", "Skip this step…"}
-	case "operation show", "operation retry", "operation cancel":
+	case "operation approve", "operation show", "operation retry", "operation cancel":
 		return Option{"/operations/" + remedy.Target, "To that operation"}
 	case "operation list":
 		return Option{"/operations", "To the operations"}

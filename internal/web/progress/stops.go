@@ -36,7 +36,8 @@ type Recovery struct {
 	InGroupBox bool      // a shared box for all similar operations is shown above
 	Similar    []StopRow // operations that stopped for the same reason, including this one; empty if there are no others
 
-	FailedChild fleet.Operation // set if the question is about a child that failed
+	FailedChild fleet.Operation           // set if the question is about a child that failed
+	Approval    operation.PendingApproval // set if the question asks for a second person's yes
 }
 
 // StopRow is one of several operations that stopped for the same reason.
@@ -78,6 +79,8 @@ func (d StopData) headline() string {
 		return op.Cause.Code.String()
 	case op.State == fleet.Failed:
 		return "stopped at " + page.Quote(op.Step)
+	case verb.AwaitsApproval(op):
+		return "it waits for a second person"
 	case op.Question.IsDiskChoice():
 		return "on which disk should Talos be installed?"
 	case erasesNode:
@@ -148,6 +151,8 @@ func (d StopData) titleFor(servers string) string {
 		return servers + ": " + op.Cause.Code.String()
 	case op.State == fleet.Failed:
 		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + " on " + servers
+	case verb.AwaitsApproval(op):
+		return page.KindTitle(op.Kind) + " waits for a second person on " + servers
 	case op.Question.IsDiskChoice():
 		return servers + " ask on which disk to install"
 	case d.SharedAnswer == fleet.AnswerHide:
@@ -223,6 +228,11 @@ func (s *Site) loadOwnRecovery(ctx context.Context, op fleet.Operation, back str
 	rec.BackURL = back
 	if op.State == fleet.Asking && op.Question.FailedID != "" {
 		if rec.FailedChild, err = s.Store.Operation(ctx, op.Question.FailedID); err != nil {
+			return rec, err
+		}
+	}
+	if verb.AwaitsApproval(op) {
+		if rec.Approval, err = s.Operations.PendingApproval(ctx, op); err != nil {
 			return rec, err
 		}
 	}

@@ -1,0 +1,47 @@
+package manage
+
+import (
+	"context"
+	"errors"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// errNeedsApproval marks the refusal of a change that needs a second person's yes.
+var errNeedsApproval = errors.New("needs a second person's yes")
+
+// withApproval calls do unless the change lacks a second person's yes; see Manager.WithApproval.
+func (m *Manager) withApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error {
+	if m.WithApproval != nil {
+		return m.WithApproval(ctx, actor, clusterID, action, what, loss, do)
+	}
+	if err := m.checkNoApprovalRequired(ctx, clusterID, what); err != nil {
+		return err
+	}
+	return do(ctx)
+}
+
+func (m *Manager) checkNoApprovalRequired(ctx context.Context, clusterID, what string) error {
+	if required, err := m.Store.RequiresApproval(ctx, clusterID); err != nil || !required {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "%s %w", what, errNeedsApproval).WithHint("files cannot ask for one: make this change by its command or on its page")
+}
+
+// checkStaysUnderApproval refuses an assignment that takes a server's data out of the care of a cluster that requires approval.
+// Afterwards one person could wipe it, or stop what was a control plane.
+func (m *Manager) checkStaysUnderApproval(ctx context.Context, s fleet.Server, to fleet.Assignment) error {
+	from := s.Assignment
+	mayRun := s.IsUnadopted() || s.State == fleet.Broken
+	demoted := mayRun && from.Role == fleet.ControlPlane && to.Role != from.Role
+	if !verb.MayHoldClusterData(s) || to.ClusterID == from.ClusterID && !demoted {
+		return nil
+	}
+	return m.checkNoApprovalRequired(ctx, from.ClusterID, describeRelease(s))
+}
+
+// describeRelease has the server's ID, because a yes must not pass to another server that takes the name.
+func describeRelease(s fleet.Server) string {
+	return "taking server " + s.Name + " (" + s.ID + ") out of its place in the cluster"
+}

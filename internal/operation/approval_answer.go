@@ -1,0 +1,127 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// MaxReasonLength is the longest reason to go on alone, in characters.
+const MaxReasonLength = 500
+
+// approveAsSecondPerson records the caller's yes to an operation that awaits approval.
+func (r *Runner) approveAsSecondPerson(ctx context.Context, actor string, op fleet.Operation, answer string) error {
+	pending, err := r.checkMayApprove(ctx, op)
+	if err != nil {
+		return err
+	}
+	if pending.Own {
+		return fleet.Errorf(fleet.Refused, "%s asked for %s, and is the same person as you: a second one has to say yes", pending.Requester, pending.What).
+			WithHint("%s", approvalAdvice(op.ID, pending.Approvers))
+	}
+	if err := op.Question.CheckAnswer(answer); err != nil {
+		return err
+	}
+	name := personName(ctx, actor)
+	return r.recordApproval(ctx, op, "approved by "+name, fleet.Event{
+		Actor: actor, Verb: "operation.approve", Text: name + " said yes to " + pending.What + ", which " + pending.Requester + " asked for",
+	})
+}
+
+// ContinueAlone lets the requester of an operation go on without a second person. Everybody is told, with the reason.
+func (r *Runner) ContinueAlone(ctx context.Context, actor, id, reason string) error {
+	if err := r.CheckMayContinue(ctx, id); err != nil {
+		return err
+	}
+	reason, err := cleanReason(reason)
+	if err != nil {
+		return err
+	}
+	op, err := r.Store.Operation(ctx, id)
+	if err != nil {
+		return err
+	}
+	if !verb.AwaitsApproval(op) {
+		return fleet.Errorf(fleet.Conflict, "operation %s does not wait for a second person: it is %s", id, op.State)
+	}
+	pending, err := r.checkMayApprove(ctx, op)
+	if err != nil {
+		return err
+	}
+	if !pending.Own {
+		return fleet.Errorf(fleet.Refused, "%s asked for %s, so you are the second person, and not alone", pending.Requester, pending.What).
+			WithHint("to say yes: %s", fleet.Command("operation approve", id))
+	}
+
+	name := personName(ctx, actor)
+	err = r.recordApproval(ctx, op, "alone: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " went on alone with " + pending.What + ": “" + reason + "”"})
+	if err == nil && r.OnAlone != nil {
+		r.OnAlone()
+	}
+	return err
+}
+
+func (r *Runner) checkMayApprove(ctx context.Context, op fleet.Operation) (PendingApproval, error) {
+	pending, err := r.PendingApproval(ctx, op)
+	if err != nil {
+		return pending, err
+	}
+	return pending, rights.Check(ctx, pending.Level, op.ClusterID)
+}
+
+// cleanReason returns a reason as one line of printable text.
+func cleanReason(reason string) (string, error) {
+	reason = strings.Join(strings.FieldsFunc(reason, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) }), " ")
+	switch {
+	case !strings.ContainsFunc(reason, unicode.IsLetter):
+		return "", fleet.Errorf(fleet.Invalid, "going on alone needs a written reason").WithHint("say why it cannot wait for a second person: all others will read it")
+	case utf8.RuneCountInString(reason) > MaxReasonLength:
+		return "", fleet.Errorf(fleet.Invalid, "the reason is longer than %d characters", MaxReasonLength).WithHint("shorten it")
+	}
+	return reason, nil
+}
+
+// personName returns the caller's own name, also if the actor is a token.
+func personName(ctx context.Context, actor string) string {
+	if caller := rights.CallerOf(ctx); caller != nil {
+		return caller.Person
+	}
+	return actor
+}
+
+// recordApproval lets op go on. The event is written in the same transaction, so nothing runs that the others are not told of.
+func (r *Runner) recordApproval(ctx context.Context, op fleet.Operation, mark string, e fleet.Event) error {
+	e.Subject, e.TargetID = "operation", op.ID
+	s := workflow.Settlement{Key: approvalKey, Value: approval{Mark: mark, At: r.Now(), Shown: shownText(op.Question)}, Event: e}
+	if op.Kind == verb.Request.Kind {
+		s.Outcome = "Allowed: repeat the change within " + fleet.FormatDuration(approvalLifetime)
+	}
+	return r.Engine.Settle(store.WithAuditMark(ctx, mark), op, s)
+}
+
+// storedApproval returns an operation's approval, or the zero one, which is never fresh.
+func (r *Runner) storedApproval(ctx context.Context, id string) (a approval, err error) {
+	text, err := r.Store.OperationValue(ctx, id, approvalKey)
+	if err != nil || text == nil {
+		return a, err
+	}
+	return a, json.Unmarshal(text, &a)
+}
+
+// approvalAdvice tells the requester how an operation gets its yes.
+func approvalAdvice(id string, approvers []string) fleet.Advice {
+	alone := fleet.Command("operation approve", id, "--alone", "--reason", "WHY")
+	if len(approvers) == 0 {
+		return fleet.Advicef("nobody else has the right. Go on alone, and all are told: %s", alone)
+	}
+	return fleet.Advicef("ask one of %s to run %s. If you are alone, go on with a reason, and all are told: %s",
+		fleet.JoinTruncated(approvers, maxNamedApprovers), fleet.Command("operation approve", id), alone)
+}
