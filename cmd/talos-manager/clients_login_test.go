@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -20,6 +21,29 @@ func (cs *clientSuite) testOwnAccess(t *testing.T) {
 
 	admin.want("talos-manager cluster kubeconfig demo --login --merge", 0)
 	eventually(t, "the manager to bind its groups", func() bool { return admin.command("kubectl get secrets -n kube-system").Run() == nil })
+
+	operator := admin.withNewToken("operator", "--role operator")
+	operator.want("talos-manager talosctl demo -- get members", 0, "control-plane-1")
+	operator.want("talos-manager talosctl demo -- etcd snapshot db", 1, "not authorized")
+	operator.want("talos-manager talosctl demo -- get machineconfig", 1, "not authorized")
+	operator.want("talos-manager cluster kubeconfig demo --login --merge", 0)
+	operator.want("kubectl cordon worker-1", 0)
+	operator.want("kubectl uncordon worker-1", 0)
+	operator.want("kubectl get secrets -A", 1, "Forbidden")
+	admin.withNewToken("trusted", "--role operator --secrets").want("talos-manager talosctl demo -- etcd snapshot db", 0)
+
+	admin.want("talos-manager token delete operator", 0)
+	operator.forgetCertificates()
+	operator.want("talos-manager talosctl demo -- get members", 7, "no certificate for cluster demo: the API token is not valid")
+}
+
+// withNewToken returns another laptop, with a token that this one creates.
+func (l *laptop) withNewToken(name, flags string) *laptop {
+	token, err := l.command("talos-manager token create " + name + " " + flags).Output()
+	if err != nil {
+		l.Fatal(err)
+	}
+	return newLaptop(l.T, l.managerURL, strings.TrimSpace(string(token)))
 }
 
 // checkSignalReachesTalosctl kills the wrapper in a way that it could not pass on, and expects talosctl to end.

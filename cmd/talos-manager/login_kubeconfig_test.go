@@ -30,8 +30,8 @@ import (
 // laptop is the computer of one person, with our program and the real kubectl and talosctl.
 type laptop struct {
 	*testing.T
-	home string
-	env  []string
+	home, managerURL string
+	env              []string
 }
 
 func newLaptop(t *testing.T, managerURL, token string) *laptop {
@@ -40,7 +40,7 @@ func newLaptop(t *testing.T, managerURL, token string) *laptop {
 	if _, missing := os.Stat(clients); err != nil || missing != nil {
 		skip.UnlessCI(t, "no real kubectl and talosctl: run scripts/clients.sh")
 	}
-	l := &laptop{T: t, home: t.TempDir()}
+	l := &laptop{T: t, home: t.TempDir(), managerURL: managerURL}
 	l.env = []string{"HOME=" + l.home, "PATH=" + clients + ":" + filepath.Dir(binaryPath(t)), "TALOS_MANAGER_URL=" + managerURL, "TALOS_MANAGER_TOKEN=" + token}
 	return l
 }

@@ -64,6 +64,24 @@ func writeRemainingAccess(t *table, all []client.RemainingAccess) {
 	}
 }
 
+// noteRemainingAccess tells on stderr what a removal has not ended. The removal has succeeded, so an error is only a warning.
+func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, person string) {
+	l, err := c.RemainingAccess(ctx, client.RemainingAccessFilter{Person: person})
+	switch {
+	case err != nil:
+		p.notef("warning: it is unknown what access to clusters stays open: %v", err)
+	case len(l.Items) == 0:
+		p.notef("their access to clusters ends within 30 minutes")
+	default:
+		p.notef("warning: this access to clusters may stay open:")
+		t := &table{w: newTableWriter(p.err)}
+		t.w.width = p.tableWidth()
+		writeRemainingAccess(t, l.Items)
+		t.w.Flush() //nolint:errcheck // as for other notes
+		p.suggestRotation(l.Items)
+	}
+}
+
 // suggestRotation prints the command that ends the access, for each cluster.
 func (p *program) suggestRotation(all []client.RemainingAccess) {
 	for _, cluster := range slices.Compact(mapSlice(all, func(a client.RemainingAccess) string { return a.Cluster })) {

@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // credentialLab is a manager with the cluster prod, for the command that kubectl runs.
@@ -121,11 +122,11 @@ func TestTheCredentialCommandCachesUntilItsCertificateEnds(t *testing.T) {
 	}
 	l.want("the clock was set back", 0, true, 1, "")
 
-	if err := l.app.Store.RemoveToken(t.Context(), "ci"); err != nil {
+	if _, err := l.app.Store.ChangeToken(t.Context(), "ci", func(token *store.Token) error { token.ExpiresAt = time.Now(); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	l.want("a refusal ends the cached certificate", 26*time.Minute, false, 1, "the API token is not valid")
-	l.want("for good", 0, false, 1, "the API token is not valid")
+	l.want("a refusal ends the cached certificate", 26*time.Minute, false, 1, "token ci has expired: it was good until")
+	l.want("for good", 0, false, 1, "token renew ci")
 }
 
 func TestTheCredentialCommandSendsATokenOnlyToItsManager(t *testing.T) {

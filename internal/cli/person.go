@@ -172,10 +172,14 @@ func (p *program) personRemove() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(removed, func(t *table) {
+			if err := p.show(removed, func(t *table) {
 				t.field("removed", removed.Name)
 				t.field("ended tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
-			})
+			}); err != nil {
+				return err
+			}
+			p.noteRemainingAccess(ctx, c, removed.Name)
+			return nil
 		}),
 	}
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")

@@ -27,16 +27,12 @@ func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessF
 	holders = slices.DeleteFunc(holders, func(h store.HeldRights) bool { return f.Person != "" && h.Holder != f.Person })
 
 	for _, c := range clusters {
-		keys, err := knownKeys(&c, holders)
-		if err != nil {
-			return nil, err
-		}
 		grants, err := m.Store.Grants(ctx, c.ID)
 		if err != nil {
 			return nil, err
 		}
 
-		all = append(all, keys...)
+		all = append(all, knownKeys(&c, holders)...)
 		for _, g := range grants {
 			if g.ExpiresAt.After(m.Now()) && (f.Person == "" || slices.Contains([]string{g.Holder, g.IssuedBy, g.Person}, f.Person)) {
 				all = append(all, client.RemainingAccess{
@@ -58,10 +54,10 @@ func (m *Manager) clustersOrAll(ctx context.Context, ref string) ([]fleet.Cluste
 }
 
 // knownKeys lists the holders who may know the key of a CA that the cluster trusts. Those who have lost their rights come first.
-func knownKeys(c *fleet.Cluster, holders []store.HeldRights) ([]client.RemainingAccess, error) {
+func knownKeys(c *fleet.Cluster, holders []store.HeldRights) []client.RemainingAccess {
 	cas, err := machineconfig.OldestTrustedCAs(c)
 	if err != nil {
-		return nil, err
+		return nil // its secrets have no CA, and must not hide the other clusters
 	}
 
 	var former, present []client.RemainingAccess
@@ -87,7 +83,7 @@ func knownKeys(c *fleet.Cluster, holders []store.HeldRights) ([]client.Remaining
 			former = append(former, entry)
 		}
 	}
-	return append(former, present...), nil
+	return append(former, present...)
 }
 
 // existedAt reports whether the manager had the key of a CA at t. The time of a CA lacks fractions of a second, so within its

@@ -336,8 +336,9 @@ func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
 
 	bob, err := l.store.CreatePerson(t.Context(), store.Person{Name: "bob", Roles: rights.All()})
 	must(t, err)
-	_, err = l.store.RemovePerson(t.Context(), bob)
-	must(t, err)
+	p := l.get(t, "/people/bob", http.StatusOK)
+	p.assertText(t, "big Is administrator with secrets")
+	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big Was administrator with secrets until", "Renew the certificates of big")
 	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
 }
 

@@ -26,7 +26,7 @@ func (l *lab) seedPeoplePages(t testing.TB) []string {
 	if _, err := l.app.Access.AddPerson(t.Context(), client.NewPerson{Name: name, Roles: roles}); fleet.KindOf(err) != fleet.Conflict {
 		must(t, err)
 	}
-	return []string{"/people", "/people/admin", "/people/" + name, "/profile"}
+	return []string{"/people", "/people/admin", "/people/" + name, "/people?removed=" + name, "/profile"}
 }
 
 // appCode returns what an authenticator app shows for a key.
@@ -116,7 +116,7 @@ func TestPeopleAreManagedByFormsAlone(t *testing.T) {
 	l.invite(t, url.Values{"name": {"ben"}, "role": {"operator"}})
 	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/roles", nil, http.StatusOK).assertText(t, "sees nothing")
 	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/reset", nil, http.StatusOK).assertText(t, "Send this link to ben")
-	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/remove", confirm("ben"), http.StatusOK).assertText(t, "Removed ben")
+	l.submit(t, l.get(t, "/people/ben", http.StatusOK), "/people/ben/remove", confirm("ben"), http.StatusOK).assertText(t, "Removed ben", "What may stay open for ben", "Nothing else stays")
 
 	l.browser = admin
 	l.submit(t, l.get(t, "/people", http.StatusOK), "/login", url.Values{"password": {password}}, http.StatusUnauthorized).assertText(t, "switched off")

@@ -119,7 +119,7 @@ func accessCommands(name string) []page.Command {
 
 // DownloadLoginKubeconfig sends a kubeconfig without secrets.
 func (s *Site) DownloadLoginKubeconfig(w http.ResponseWriter, r *http.Request) error {
-	c, err := s.loadCluster(r)
+	c, err := s.Store.Cluster(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}

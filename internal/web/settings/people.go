@@ -17,10 +17,19 @@ import (
 type peopleData struct {
 	All      []client.Person
 	Clusters map[string]string
+
+	Removed   string // the person who was just removed
+	Remaining []client.RemainingAccess
 }
 
 func (s *Site) LoadPeoplePage(r *http.Request) (v page.View, err error) {
 	var d peopleData
+	if name := r.URL.Query().Get("removed"); access.CheckPersonName(name) == nil {
+		d.Removed = name
+		if d.Remaining, err = s.Manager.RemainingAccess(r.Context(), client.RemainingAccessFilter{Person: name}); err != nil {
+			return v, err
+		}
+	}
 	if d.All, err = s.Access.People(r.Context()); err != nil {
 		return v, err
 	}
@@ -73,6 +82,7 @@ func (s *Site) redirectToInvitation(w http.ResponseWriter, r *http.Request, i cl
 type personData struct {
 	client.Person
 	Sessions   sessionsData
+	Remaining  []client.RemainingAccess
 	Clusters   map[string]string
 	Invitation *page.CreatedToken
 	IsViewer   bool
@@ -96,6 +106,9 @@ func (s *Site) loadPersonPage(r *http.Request, ref string) (v page.View, err err
 	if d.Sessions.All, err = s.Access.Sessions(ctx, d.ID); err != nil {
 		return v, err
 	}
+	if d.Remaining, err = s.Manager.RemainingAccess(ctx, client.RemainingAccessFilter{Person: d.Name}); err != nil {
+		return v, err
+	}
 	d.Clusters, err = s.Store.ClusterNames(ctx)
 	return page.View{
 		Title: d.Name, Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}, {Name: "People", Href: "/people"}},
@@ -108,6 +121,7 @@ func personCommands(d personData) []page.Command {
 	api := "/api/v1" + personURL(d.Name)
 	all := []page.Command{
 		{Label: "Show the person", CLI: "person show " + d.Name, API: "GET " + api},
+		{Label: "List what may stay open", CLI: "cluster access remaining --person " + d.Name, API: "GET /api/v1/remaining-access?person=" + url.QueryEscape(d.Name)},
 		{Label: "End all their sessions", CLI: "session end --person " + d.Name, API: "DELETE " + api + "/sessions"},
 	}
 	if d.isAdmin() {
@@ -161,7 +175,7 @@ func (s *Site) RemovePerson(w http.ResponseWriter, r *http.Request) error {
 	if len(tokens) > 0 {
 		text += " and the tokens " + fleet.JoinTruncated(tokens, 20)
 	}
-	return s.RedirectDone(w, r, "/people", text)
+	return s.RedirectDone(w, r, "/people?removed="+url.QueryEscape(p.Name), text)
 }
 
 // EndPersonSessions ends the session that the form names, or all sessions of the person.
