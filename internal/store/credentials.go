@@ -79,9 +79,6 @@ func (s *Store) ResetCredentials(ctx context.Context, p Person, change func(*Cre
 		if err := s.changeCredentials(ctx, t, p, change); err != nil {
 			return err
 		}
-		if _, err := t.removeTokensOf(ctx, p.ID, true); err != nil {
-			return err
-		}
 		return deleteSessions(ctx, t, p.ID, "")
 	})
 }
