@@ -67,11 +67,12 @@ func (l *lab) binding(t testing.TB, level rights.Level, cluster string) rights.B
 	return rights.Binding{Level: level, ClusterID: c.ID}
 }
 
-// statusOf sends an empty request as a script would, so that no redirect hides the status.
+// statusOf sends an empty form as a script would, so that no redirect hides the status.
 func (v viewer) statusOf(t testing.TB, method, address string) int {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, v.server.URL+address, nil)
+	req, err := http.NewRequestWithContext(t.Context(), method, v.server.URL+address, strings.NewReader("dry=")) // no operation waits for its node
 	must(t, err)
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set("Sec-Fetch-Mode", "cors")
 	req.Header.Set("HX-Request", "true")
 	browser := *v.browser
@@ -253,9 +254,38 @@ func TestTheWizardAssignsNothingForAnOperator(t *testing.T) {
 	s := l.serverNamed(t, "server-0")
 	_, err := l.store.Assign(t.Context(), s.ID, fleet.Assignment{ClusterID: l.binding(t, reader, "empty").ClusterID, Role: fleet.Worker})
 	must(t, err)
+	plan := otto.submit(t, otto.get(t, "/install", http.StatusOK), "/install/prepare", oneValue("server", s.ID), http.StatusOK)
+	plan.assertText(t, "You cannot choose a disk that holds data.")
+	plan.assertNoText(t, "Overwrite without asking")
+
+	ada := l.loginAs(t, "ada", l.binding(t, operator, ""), l.binding(t, administrator, "prod"))
 	for _, form := range []url.Values{{"target": {"prod"}}, {"name": {"mine"}, "role-" + s.ID: {"controlplane"}}} {
 		form.Set("server", s.ID)
-		r, err := otto.browser.PostForm(l.server.URL+"/install/prepare", form)
-		otto.readPage(t, r, err, http.StatusForbidden).assertText(t, "his needs the role administrator")
+		r, err := ada.browser.PostForm(l.server.URL+"/install/prepare", form)
+		ada.readPage(t, r, err, http.StatusForbidden).assertText(t, "his needs the role administrator")
+	}
+}
+
+// The crawl knows only the rules of routes. These offers depend on more.
+func TestAnOperatorIsNotOfferedWhatNeedsMoreThanItsRoute(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.populate(t)
+	otto := l.loginAs(t, "otto", l.binding(t, reader, ""), l.binding(t, operator, "empty"))
+	otto.get(t, "/install", http.StatusOK).assertText(t, "1 question") // of prod: the top bar sees more than the page
+	otto.get(t, "/", http.StatusOK).assertText(t, "Show the question")
+
+	otto.get(t, "/clusters/empty/backup", http.StatusOK).assertText(t, "Its backups must be set up first.")
+	r, err := otto.browser.PostForm(l.server.URL+"/clusters/empty/backup", oneValue("where", "disk"))
+	otto.readPage(t, r, err, http.StatusForbidden)
+
+	const prune = "Delete Kubernetes objects"
+	l.get(t, "/clusters/empty/kubernetes", http.StatusOK).assertText(t, prune)
+	otto.get(t, "/clusters/empty/kubernetes", http.StatusOK).assertNoText(t, prune)
+
+	op := l.addOperation(t, fleet.Operation{Kind: "cluster.rotate-ca", ClusterID: otto.Roles[1].ClusterID}, failedChange())
+	p := otto.get(t, "/operations/"+op.ID, http.StatusOK)
+	if p.assertText(t, "“Retry”: This needs the role administrator. Ask admin."); p.hasForm("/operations/" + op.ID + "/retry") {
+		t.Error("an operator can press Retry of an administrator's operation")
 	}
 }

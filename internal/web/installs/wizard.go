@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -24,7 +23,7 @@ type selection struct {
 	LeftOut []leftOut
 	active  map[string]fleet.Operation // by server id
 
-	assignedOnly bool // the viewer may not assign a free server
+	mayAssign func(clusterID string) bool
 }
 
 // leftOut is a server that Talos cannot be installed on now.
@@ -38,7 +37,7 @@ func (s *Site) loadSelection(ctx context.Context, refs []string) (selected selec
 		return selected, fleet.Errorf(fleet.Invalid, "install Talos on %d servers: at most %d are planned at once", len(refs), page.MaxWizardServers).
 			WithHint("choose fewer, and the others when these are under way")
 	}
-	selected.assignedOnly = !page.May(ctx, "assign-server", rights.Everywhere)
+	selected.mayAssign = func(clusterID string) bool { return page.May(ctx, "assign-server", clusterID) }
 	if selected.active, err = s.loadActiveOperations(ctx); err != nil {
 		return selected, err
 	}
@@ -112,7 +111,7 @@ func (s selection) obstacle(v fleet.Server) string {
 		return "It runs as a node of its cluster already; take it over"
 	case !v.MissingAt.IsZero():
 		return "Its account does not list it any more"
-	case s.assignedOnly && !v.Assignment.Assigned():
+	case (!v.Assignment.Assigned() || v.Assignment.Draft) && !s.mayAssign(v.Assignment.ClusterID):
 		return "An administrator must assign it to a cluster first"
 	}
 	return ""

@@ -25,15 +25,16 @@ func (s *Site) PrepareServers(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
-	cluster, roles, err := s.chooseClusterAndRoles(r, selected.Servers)
-	if err != nil {
-		return s.RejectForm(w, r, s.LoadServersPage, err)
-	}
-	r.PostForm.Set("target", cluster.ID) // a rejected form must not create the cluster again
-
-	result, err := s.assignServers(r, cluster, selected.Servers, roles)
-	if err != nil {
-		return err
+	var result records.BulkResult
+	if r.PostForm.Has("target") || page.MayAnywhere(r.Context(), "assign-server") { // an operator's form keeps the assignments
+		cluster, roles, err := s.chooseClusterAndRoles(r, selected.Servers)
+		if err != nil {
+			return s.RejectForm(w, r, s.LoadServersPage, err)
+		}
+		r.PostForm.Set("target", cluster.ID) // a rejected form must not create the cluster again
+		if result, err = s.assignServers(r, cluster, selected.Servers, roles); err != nil {
+			return err
+		}
 	}
 	if result.Err == nil {
 		result = s.readDisks(r, selected.Servers, selected.needsReading)

@@ -866,7 +866,7 @@ func clusterFields(d serversData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else {
+		} else if page.MayAnywhere(ctx, "assign-server") {
 			if len(d.ClusterNames) > 0 {
 				templ_7745c5c3_Err = page.SelectField(page.Field{Form: serversForm, Name: "target", Label: "Cluster", Value: d.Cluster.ID, Options: d.Clusters}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {

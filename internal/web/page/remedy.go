@@ -43,6 +43,14 @@ func whomToAskFor(ctx context.Context, remedy fleet.Remedy) string {
 	}
 }
 
+// whomToAskToAnswer returns "" unless c is a question that the viewer may read, but not answer.
+func whomToAskToAnswer(ctx context.Context, c condition.Cause) string {
+	if c.Kind != condition.KindQuestion {
+		return ""
+	}
+	return WhomToAskToContinue(ctx, c.Remedies[0].Target)
+}
+
 // targetURL returns a page of a's server or cluster. The wizard has its server only in the query, which decides no rights.
 func (a Action) targetURL(ref string) string {
 	if strings.HasPrefix(a.Href, "/install") {
