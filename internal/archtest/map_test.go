@@ -100,7 +100,7 @@ var allowedImports = map[string][]string{
 	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
 	"internal/web":            {"access", "fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"/client", "access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "rights", "store", "verb"},
-	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "rights", "store", "verb", "web/page"},
+	"internal/web/progress":   {"condition", "fleet", "operation", "operation/install", "rights", "store", "verb", "web/page"},
 	"internal/web/records":    {"/client", "access", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
 	"internal/web/operations": {"access", "fleet", "operation", "operation/rollout", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},

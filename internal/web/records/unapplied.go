@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -45,7 +44,7 @@ func applyButton(nodes []fleet.Server) page.Option {
 
 // applicableNodes returns the nodes to which the viewer may apply the settings.
 func applicableNodes(ctx context.Context, nodes []fleet.Server) []fleet.Server {
-	return slices.DeleteFunc(slices.Clone(nodes), func(s fleet.Server) bool { return !page.May(ctx, verb.Apply.Action(), s.Assignment.ClusterID) })
+	return slices.DeleteFunc(slices.Clone(nodes), func(s fleet.Server) bool { return !page.May(ctx, "start-routine-operation", s.Assignment.ClusterID) })
 }
 
 // DiffLines splits the diff of two machine configs into display lines.
