@@ -170,12 +170,9 @@ func TestAYesCountsOnlyForWhatWasShownAndNotForEver(t *testing.T) {
 		l.StartManager(t)
 		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "the approval is older than 1 h")
 
-		s := l.Server(t, "worker-1")
-		s.Assignment.Hostname = s.Name
-		_, err := l.Store.Assign(t.Context(), s.ID, s.Assignment)
-		check(t, err)
-		_, err = l.Manager.RenameServer(anna, "anna", "worker-1", "db-1")
-		check(t, err)
+		l.Mu.Lock()
+		l.Pods = append(l.Pods, &operationtest.SmallPod{Name: "database", Node: "worker-1"})
+		l.Mu.Unlock()
 		check(t, l.Ops.Approve(ben, "ben", op.ID, "worker-1"))
 		l.WantLog(t, waitForApproval(t, l.Lab, op.ID), "what was approved has changed")
 		wantWipes(t, l, 0)
@@ -183,11 +180,11 @@ func TestAYesCountsOnlyForWhatWasShownAndNotForEver(t *testing.T) {
 		// A cancel takes the yes back.
 		check(t, l.Ops.Engine.Stop(t.Context()))
 		l.StartEngineCancellingAfter(t, "ask before it begins")
-		check(t, l.Ops.Approve(ben, "ben", op.ID, "db-1"))
+		check(t, l.Ops.Approve(ben, "ben", op.ID, "worker-1"))
 		if op = l.Wait(t, op.ID, time.Minute); op.State != fleet.Cancelled {
 			t.Fatalf("it is %s at %q", op.State, op.Step)
 		}
-		wantRefusal(t, "a retry", l.Ops.Retry(anna, "anna", op.ID), fleet.Refused, "continuing the reset of db-1")
+		wantRefusal(t, "a retry", l.Ops.Retry(anna, "anna", op.ID), fleet.Refused, "continuing the reset of worker-1")
 		wantWipes(t, l, 0)
 		check(t, l.Ops.Approve(ben, "ben", waitForRequest(t, l.Lab).ID, "prod"))
 		check(t, l.Ops.Retry(anna, "anna", op.ID))
