@@ -148,7 +148,7 @@ func rewriteQuery(shape queryShape, postgres bool) scopedQuery {
 
 	text := strings.Join(shadows, ", ") + " " + shape.text
 	if !postgres {
-		// SQLite has no statistics here. It would take a cluster for ten rows, and read all its servers to find one by name.
+		// SQLite has no statistics here. It would take a cluster for ten rows, and read all its operations to find those of one server.
 		text = inScopePattern.ReplaceAllString(text, "likelihood($0, 0.05)")
 	}
 	return scopedQuery{

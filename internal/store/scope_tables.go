@@ -32,6 +32,8 @@ const (
 // line: its condition is inScope.
 var tableScopes = map[string]string{
 	"clusters": `id IN $scope`,
+	// COALESCE keeps the plans that the queries have without a scope. By the index of clusters, each would read all of a large one.
+	"servers": `COALESCE(cluster_id, '') IN $scope`,
 
 	// What the clusters use. An account has other servers too, but its driver and its name are needed for these.
 	"accounts":   `EXISTS (SELECT 1 FROM "servers" s WHERE s.account_id = own.id AND s.cluster_id IN $scope)`,

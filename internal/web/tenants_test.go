@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -172,11 +173,21 @@ func TestChecksOfTheWholeFleetHoldForOneCluster(t *testing.T) {
 	}
 
 	// A server that is given away is out of sight at once, and its new cluster does not get its earlier logs.
+	follow, err := http.NewRequestWithContext(ctx, http.MethodGet, l.server.URL+"/api/v1/logs/follow", nil)
+	must(t, err)
+	follow.Header.Set("Authorization", "Bearer "+apple.token)
+	stream, err := l.newBrowser(t).Do(follow)
+	must(t, err)
+	defer stream.Body.Close()
 	expect(tenantRequest{"PATCH", "/api/v1/servers/<server>/assignment", `{"cluster": "", "force": true}`}, `"name":"apple-server"`)
 	expect(tenantRequest{"GET", "/api/v1/configs/<config>", ""}, "no config")
 	_, err = l.app.Manager.Assign(ctx, "admin", "apple-server", client.AssignmentChange{Cluster: ptr("walnut-cluster"), Role: ptr(client.Worker)})
 	must(t, err)
 	if _, logs := l.ask(t, walnut.token, tenantRequest{"GET", "/api/v1/logs", ""}); strings.Contains(logs, "apple-line") || !strings.Contains(logs, "walnut-line") {
 		t.Errorf("the new cluster sees %s", logs)
+	}
+	l.startLogReceiver(t)(appendLogLine(nil, "apple-server", "kubelet", "info", time.Now(), "walnut-later"))
+	if logs, err := io.ReadAll(stream.Body); err != nil || bytes.Contains(logs, []byte("walnut")) || !bytes.Contains(logs, []byte("apple-line")) {
+		t.Errorf("the old cluster's stream ends with %v after %s", err, logs)
 	}
 }
