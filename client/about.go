@@ -31,7 +31,7 @@ type VSwitch struct {
 	MissingSince time.Time `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
 }
 
-// AuditEvent is an entry in the audit log. It records an action of a user or of the manager.
+// AuditEvent is an event. It records an action of a user or of the manager.
 type AuditEvent struct {
 	ID      string    `json:"id"`
 	At      time.Time `json:"at"`

@@ -75,7 +75,7 @@ func (c *Client) Backups(ctx context.Context, cluster string) (l List[Backup], e
 
 // ReadBackup downloads a backup, still encrypted, into w.
 func (c *Client) ReadBackup(ctx context.Context, cluster, id string, w io.Writer) error {
-	return c.download(ctx, apiPath("/clusters/%s/backups/%s", cluster, id), w)
+	return c.download(ctx, apiPath("/clusters/%s/backups/%s", cluster, id), nil, w)
 }
 
 // Drills lists a cluster's backup drills, newest first.

@@ -30,12 +30,12 @@ func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, dat
 
 // ReadEtcdSnapshot downloads a snapshot into w. The snapshot contains the cluster's secrets.
 func (c *Client) ReadEtcdSnapshot(ctx context.Context, cluster, id string, w io.Writer) error {
-	return c.download(ctx, apiPath("/clusters/%s/etcd/snapshots/%s", cluster, id), w)
+	return c.download(ctx, apiPath("/clusters/%s/etcd/snapshots/%s", cluster, id), nil, w)
 }
 
 // download streams a response, which may not fit into memory.
-func (c *Client) download(ctx context.Context, path string, w io.Writer) error {
-	resp, err := c.send(ctx, http.MethodGet, path, nil, nil, http.Header{})
+func (c *Client) download(ctx context.Context, path string, query url.Values, w io.Writer) error {
+	resp, err := c.send(ctx, http.MethodGet, path, query, nil, http.Header{})
 	if err != nil {
 		return err
 	}

@@ -227,6 +227,14 @@
 # Environment: HISTORY_MOST.
 #history-most: 100000
 
+# Address that gets each entry of the audit log as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none.
+# Environment: AUDIT_WEBHOOK. Secret: better there than here.
+#audit-webhook: ""
+
+# Syslog server that gets each entry of the audit log: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none.
+# Environment: AUDIT_SYSLOG.
+#audit-syslog: ""
+
 # How long to keep serving after a shutdown signal while /readyz fails, so that a load balancer can stop sending requests.
 # Environment: DRAIN.
 #drain: 0s

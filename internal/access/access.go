@@ -48,6 +48,7 @@ type Access struct {
 	hashing        chan struct{} // has an element for each running password hash
 	auditThrottle  auditThrottle
 	signOnThrottle auditThrottle
+	refusals       refusalThrottle
 	loginCode      atomic.Pointer[loginCode] // nil if there is none
 	disabled       atomic.Bool               // the last known state of the first administrator
 	now            func() time.Time

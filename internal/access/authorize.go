@@ -14,6 +14,15 @@ import (
 // In the context that it returns, the store shows only the clusters in which the caller may do the action, so a request cannot
 // reach another cluster through a name in its body.
 func (a *Access) Authorize(r *http.Request, action string) (context.Context, error) {
+	noteAction(r, action)
+	ctx, err := a.checkRule(r, action)
+	if err != nil {
+		return ctx, err
+	}
+	return ctx, a.beginAudit(r, action)
+}
+
+func (a *Access) checkRule(r *http.Request, action string) (context.Context, error) {
 	ctx := r.Context()
 	caller := rights.CallerOf(ctx)
 	rule, _ := rights.RuleOf(action)
@@ -101,6 +110,7 @@ const maxNamedPeople = 5
 
 // refuse returns the error for a caller who lacks a level in a cluster. It says what the caller has, and who could do it.
 func (a *Access) refuse(ctx context.Context, need rights.Level, clusterID string) error {
+	note(ctx, func(q *auditedRequest) { q.need = &rights.Binding{Level: need, ClusterID: clusterID} })
 	caller := rights.CallerOf(ctx)
 	names, err := a.store.ClusterNames(rights.WithCaller(ctx, caller)) // only those that the caller may see
 	if err != nil {

@@ -83,6 +83,7 @@ func (a *Access) RequireAuth(next http.Handler, onError func(http.ResponseWriter
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, err := a.Authenticate(r)
 		if err != nil {
+			a.auditInvalidToken(r, err)
 			onError(w, r, err)
 			return
 		}
@@ -93,7 +94,7 @@ func (a *Access) RequireAuth(next http.Handler, onError func(http.ResponseWriter
 			}
 			return err
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(rights.WithCaller(r.Context(), caller), reauthKey{}, reauth)))
+		a.serveAudited(next, w, r.WithContext(context.WithValue(rights.WithCaller(r.Context(), caller), reauthKey{}, reauth)))
 	})
 }
 

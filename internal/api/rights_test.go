@@ -109,7 +109,8 @@ func TestWhoMayUseEachRoute(t *testing.T) {
 					allowed = append(allowed, p.title)
 				}
 			}
-			if hasTarget := strings.Contains(path, "{") && !strings.Contains(path, "/recipes/"); hasTarget && may(stranger) != slices.Contains(allowed, "r@prod") {
+			hasTarget := strings.Contains(path, "{") && !strings.Contains(path, "/recipes/") && !strings.Contains(path, "/audit/")
+			if hasTarget && may(stranger) != slices.Contains(allowed, "r@prod") {
 				t.Errorf("%s %s: a role in another cluster counts", method, path)
 			}
 			table += fmt.Sprintf("%-6s %-58s %s\n", strings.ToUpper(method), strings.TrimPrefix(path, "/api/v1"), strings.Join(allowed, " "))
@@ -252,4 +253,23 @@ func TestAPatchTakesNoSecretToWhereItsWriterCanReadIt(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAnAdministratorSeesOnlyTheAuditEntriesOfTheirClusters(t *testing.T) {
+	l := newRightsLab(t)
+	ctx := t.Context()
+	c := l.newClient(l.tokenWith("anna", bind(rights.Reader, false, l.prod), bind(rights.Administrator, false, l.staging)), "")
+
+	list, err := c.AuditEntries(ctx, client.AuditFilter{}, 0)
+	if err != nil || len(list.Items) != 1 || list.Items[0].Cluster != "staging" {
+		t.Fatalf("%+v, %v", list, err)
+	}
+	var export strings.Builder
+	if err := c.ExportAudit(ctx, client.AuditFilter{}, &export); err != nil || strings.Count(export.String(), "\n") != 1 {
+		t.Errorf("%s, %v", &export, err)
+	}
+	ofProd, err := l.AuditEntries(ctx, client.AuditFilter{Cluster: "prod", Action: "cluster.create"}, 0)
+	l.must(err)
+	_, err = c.AuditEntry(ctx, ofProd.Items[0].Seq)
+	l.assertError(err, client.NotFound, http.StatusNotFound, "no entry", "")
 }

@@ -82,6 +82,7 @@ func (a *api) routes(h huma.API) {
 	a.fleetRoutes(h)
 	a.operationRoutes(h)
 	addRoute(a, h, "list-events", "GET /events", "List events, newest first", a.listEvents)
+	a.auditRoutes(h)
 	a.logRoutes(h)
 	a.mirrorRoutes(h)
 	a.notifierRoutes(h)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/api"
+	"github.com/talos-manager/talos-manager/internal/audit"
 	"github.com/talos-manager/talos-manager/internal/bootconfig"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
@@ -71,6 +72,7 @@ type App struct {
 	RestoreTests *restoretest.Runner
 	Engine       *workflow.Engine
 	Access       *access.Access
+	Audit        *audit.Forwarder
 	Boot         *bootconfig.Handler
 	Images       *imagecache.Cache
 	Logs         *logs.Receiver // node logs; nil if disabled
@@ -168,7 +170,8 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	if a.tls, err = a.newTLSConfig(client); err != nil {
 		return err
 	}
-	if a.telemetry, a.shutdownTracing, err = telemetry.New(ctx, o.Version, a.Manager); err != nil {
+	a.Audit = a.newAuditForwarder(o)
+	if a.telemetry, a.shutdownTracing, err = telemetry.New(ctx, o.Version, a.Manager, a.Audit); err != nil {
 		return err
 	}
 	if a.Engine, err = a.newEngine(o); err != nil {
@@ -267,7 +270,7 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	api.Routes(mux, deps)
 	web.Routes(mux, web.Deps{
 		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
-		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror,
+		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Audit: a.Audit, Logs: a.Logs, Mirror: a.Mirror,
 	})
 	return mux
 }
@@ -383,6 +386,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	running.Go(func() { a.resealIfNeeded(ctx) })
 	running.Go(func() { a.Boot.RunPrerenderer(ctx) })
 	running.Go(func() { a.Images.Run(ctx) })
+	running.Go(func() { a.Audit.Run(ctx) })
 	running.Go(func() { a.Operations.Installers.Run(ctx) })
 	running.Go(func() { a.runBackups(ctx) })
 	running.Go(func() { a.RestoreTests.Run(ctx) })

@@ -106,7 +106,7 @@ func sourceAddresses(v fleet.Server) (all []netip.Prefix) {
 	return all
 }
 
-// RecordAudit records a server's request in the audit log.
+// RecordAudit records a server's request as an event.
 func (r kmsRecords) RecordAudit(ctx context.Context, m kms.Machine, action, text string) error {
 	return r.Audit(ctx, m.Name, action, "server", m.ID, text)
 }

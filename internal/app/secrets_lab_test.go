@@ -256,7 +256,7 @@ func (l *lab) install(server string, options client.InstallOptions) {
 	}
 }
 
-// recordEvents adds the stored audit log, including the reasons of revisions, to the recorded output.
+// recordEvents adds the stored events, including the reasons of revisions, to the recorded output.
 func (l *lab) recordEvents() {
 	l.Helper()
 	all, err := l.app.Store.Events(l.Context(), store.EventFilter{})

@@ -51,7 +51,7 @@ func (l *lab) routeURLs(path string, parameters []parameter) (all []string) {
 	}
 
 	for _, record := range l.recordNames(path, collection) {
-		at := strings.NewReplacer("{ref}", record, "{id}", record, "{name}", record).Replace(path)
+		at := strings.NewReplacer("{ref}", record, "{id}", record, "{name}", record, "{seq}", record).Replace(path)
 		if strings.Contains(at, "{") {
 			l.Fatalf("what is to be asked of %s?", path)
 		}
@@ -76,6 +76,8 @@ func (l *lab) recordNames(path, collection string) (all []string) {
 		return []string{"cp-1", "worker-1", "metal-cp-1", "nobody"}
 	case "clusters":
 		return []string{"prod", "old", "nothing"}
+	case "audit":
+		return []string{"1", "nothing"}
 	case "configs":
 		return []string{"base", "nothing"}
 	case "schematics":

@@ -14,7 +14,8 @@ import (
 // The test queries everything on a manager whose clusters, patches, variables and accounts hold secrets of every kind. No secret
 // may appear, in any encoding, in a response, error, page, event, the log or the database, unless it was explicitly requested.
 func TestSecretsOnlyAppearOnRequest(t *testing.T) {
-	l := newLab(t)
+	webhook, posted := startWebhook(t)
+	l := newLabWithEnv(t, map[string]string{"AUDIT_WEBHOOK": webhook})
 	l.addAccounts()
 	l.addClusters()
 	l.addSecretPatches()
@@ -24,9 +25,11 @@ func TestSecretsOnlyAppearOnRequest(t *testing.T) {
 	l.getAllRoutes()
 	l.crawlPages()
 	l.recordEvents()
+	l.recordAuditLog(webhook, posted)
 	l.output.assertNoSecrets(t, l.secrets)
 
 	l.checkSearchFindsSecrets()
+	l.checkRoutesAreAudited()
 	l.scanDataFiles()
 }
 

@@ -89,6 +89,8 @@ var List = []Setting{
 	{"pace", "PACE", "1", "divides every waiting time; only a simulator with a faster clock needs more than 1", false},
 	{"history-keep", "HISTORY_KEEP", "8760h", "how long to keep events and finished operations with their logs; each server's last operation is always kept", false},
 	{"history-most", "HISTORY_MOST", "100000", "how many events and how many operations to keep at most", false},
+	{"audit-webhook", "AUDIT_WEBHOOK", "", "address that gets each entry of the audit log as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none", true},
+	{"audit-syslog", "AUDIT_SYSLOG", "", "syslog server that gets each entry of the audit log: syslog+tls://HOST:6514 or syslog+tcp://HOST:601; empty: none", false},
 	{"drain", "DRAIN", "0s", "how long to keep serving after a shutdown signal while /readyz fails, so that a load balancer can stop sending requests", false},
 	{"log-format", "LOG_FORMAT", "text", "log format: text or json", false},
 	{"log-level", "LOG_LEVEL", "info", "how much to log: debug, info, warn or error", false},
@@ -108,6 +110,7 @@ type Settings struct {
 	KMSMaxCacheAge time.Duration // how long the KMS works without the database
 	NodeLogs       NodeLogSettings
 	Mirror         MirrorSettings
+	Audit          AuditSettings
 	Mail           notify.Mail
 	DataDir        string
 	DatabaseURL    string // "" for SQLite
@@ -236,7 +239,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 		KMSListen: values["kms-listen"], KMSMaxCacheAge: c.parseDuration("kms-offline", 0),
 		ACMEEmail: firstEmailAddress(values["acme-email"]), ACMEURL: c.parseURL("acme-url"), ACMEBinding: c.parseACMEBinding(),
 		DrainDelay: c.parseDuration("drain", 0), HistoryMaxAge: c.parseDuration("history-keep", 24*time.Hour), HistoryMaxCount: int(c.parseNumber("history-most", 1000, 1e9)),
-		NodeLogs: c.parseNodeLogs(), Mirror: c.parseMirror(), Mail: c.parseMail(),
+		NodeLogs: c.parseNodeLogs(), Mirror: c.parseMirror(), Mail: c.parseMail(), Audit: c.parseAudit(),
 		SyncInterval: c.parseDuration("sync-every", time.Minute), CheckInterval: c.parseDuration("look-every", time.Second),
 		RescueSSHPort: int(c.parseNumber("rescue-ssh-port", 1, 65535)), Pace: c.parseNumber("pace", 1, 1000),
 		LogFormat: c.parseEnum("log-format", "text", "json"), LogLevel: c.parseEnum("log-level", "debug", "info", "warn", "error"),

@@ -78,6 +78,7 @@ var allowedImports = map[string][]string{
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
 	"internal/access":            {"/client", "fleet", "rights", "signon", "store", "wait"},
+	"internal/audit":             {"/client", "fleet", "patches", "rights", "store"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "rights", "store"},
 	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "rights", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
@@ -97,12 +98,12 @@ var allowedImports = map[string][]string{
 	"internal/reconcile":   {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
-	"internal/api":            {"/client", "access", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
+	"internal/api":            {"/client", "access", "audit", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
 	"internal/web":            {"access", "fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"/client", "access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "rights", "store", "verb"},
 	"internal/web/progress":   {"condition", "fleet", "operation", "operation/install", "rights", "store", "verb", "web/page"},
-	"internal/web/records":    {"/client", "access", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
-	"internal/web/operations": {"access", "fleet", "operation", "operation/rollout", "store", "verb", "web/page", "web/progress", "web/records"},
+	"internal/web/records":    {"/client", "access", "audit", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
+	"internal/web/operations": {"/client", "access", "audit", "fleet", "operation", "operation/rollout", "rights", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},
 	"internal/web/servers":    {"/client", "access", "condition", "field", "fleet", "logs", "manage", "mirror", "operation", "operation/install", "patches", "store", "talos", "web/page", "web/progress", "web/records"},
 	"internal/web/actions":    {"/client", "access", "extension", "field", "fleet", "httpd", "machineconfig", "operation", "operation/rollout", "store", "verb", "web/page", "web/records"},
@@ -114,13 +115,13 @@ var allowedImports = map[string][]string{
 	"internal/web/webtest":    {"skip"},
 	"internal/rails":          {"/client", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/modernise", "manage", "operation/cluster", "provider", "store"},
 	"internal/bootconfig":     {"fleet", "httpd", "patches", "store"},
-	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
+	"internal/telemetry":      {"audit", "fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
 	"internal/cli": {"/client", "access", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
-		"access", "agekey", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
+		"access", "agekey", "api", "audit", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
 		"provider/robot", "rails", "reconcile", "restoretest", "seal", "signon", "store", "telemetry", "verb", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},

@@ -54,7 +54,7 @@ func (p *program) eventCommand() *cobra.Command {
 	p.markServerFlag(list, "target", eventTarget)
 	completeFlagValues(list, "subject", fleet.EventSubjects...)
 
-	return p.newGroupCommand("event", "The audit log: who did what, and what the manager noticed", "", list)
+	return p.newGroupCommand("event", "What happened: who did what, and what the manager noticed", "", list)
 }
 
 // unknownTargetHint returns the manager's suggestion if the filter's target does not exist, or "".

@@ -71,7 +71,7 @@ Exit codes:
 		{"servers", "Servers:", []*cobra.Command{p.accountCommand(), p.serverCommand(), p.vswitchCommand(), p.sshKeyCommand()}},
 		{"clusters", "Clusters:", []*cobra.Command{p.clusterCommand(), p.nodeCommand(), p.talosctlCommand(), p.etcdCommand(), p.gateCommand(), p.configCommand(), p.layerCommand(), p.patchCommand(), p.variableCommand(), p.planCommand(), p.machineConfigCommand(), p.secretsCommand(), p.recipeCommand(), p.schematicCommand(), p.extensionCommand(), p.ruleCommand()}},
 		{"files", "The fleet in files:", []*cobra.Command{p.exportCommand(), p.applyCommand(), p.importCommand()}},
-		{"work", "Operations and events:", []*cobra.Command{p.operationCommand(), p.rolloutCommand(), p.eventCommand(), p.logCommand(), p.mirrorCommand(), p.notifierCommand()}},
+		{"work", "Operations and events:", []*cobra.Command{p.operationCommand(), p.rolloutCommand(), p.eventCommand(), p.auditCommand(), p.logCommand(), p.mirrorCommand(), p.notifierCommand()}},
 		{"manager", "The manager itself:", []*cobra.Command{p.serveCommand(), p.moveCommand(), p.backupCommand(), p.databaseCommand(), p.sealKeyCommand(), p.addressCommand(), p.contextCommand(), p.whoamiCommand(), p.logoutCommand(), p.personCommand(), p.sessionCommand(), p.tokenCommand(), p.groupCommand(), p.identityCommand(), p.versionCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})

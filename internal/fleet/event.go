@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Event is a line of the audit log: who did what, or what happened by itself and why.
+// Event is a line of the history: who did what, or what happened by itself and why.
 type Event struct {
 	ID       string
 	At       time.Time

@@ -33,7 +33,7 @@ type Machine struct {
 	AnyAddressUntil time.Time
 }
 
-// Records provides the known servers and the audit log.
+// Records provides the known servers and records events.
 type Records interface {
 	Machines(ctx context.Context) ([]Machine, error)
 	// RecordAudit records a server's request and its result.

@@ -84,14 +84,14 @@ func diffPatches(redactor *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 	for i, p := range b.Patches {
 		j := a.PatchIndex(p.Name)
 		if j < 0 {
-			out = append(out, PatchDiff{Name: p.Name, Op: diff.Added, To: describePosition(i, p), Lines: diffLines(redactor, "", p.Text)})
+			out = append(out, PatchDiff{Name: p.Name, Op: diff.Added, To: DescribePosition(i, p), Lines: diffLines(redactor, "", p.Text)})
 			continue
 		}
-		d := PatchDiff{Name: p.Name, Op: diff.Changed, From: describePosition(j, a.Patches[j]), To: describePosition(i, p)}
+		d := PatchDiff{Name: p.Name, Op: diff.Changed, From: DescribePosition(j, a.Patches[j]), To: DescribePosition(i, p)}
 		switch old := a.Patches[j]; {
 		case old.Text != p.Text:
 			d.Lines = diffLines(redactor, old.Text, p.Text)
-		case describePosition(0, old) != describePosition(0, p):
+		case DescribePosition(0, old) != DescribePosition(0, p):
 		case reordered && i != j:
 			d.Op = diff.Moved
 		default:
@@ -102,14 +102,14 @@ func diffPatches(redactor *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 
 	for j, p := range a.Patches {
 		if b.PatchIndex(p.Name) < 0 {
-			out = append(out, PatchDiff{Name: p.Name, Op: diff.Removed, From: describePosition(j, p), Lines: diffLines(redactor, p.Text, "")})
+			out = append(out, PatchDiff{Name: p.Name, Op: diff.Removed, From: DescribePosition(j, p), Lines: diffLines(redactor, p.Text, "")})
 		}
 	}
 	return out
 }
 
-// describePosition formats a patch's position and filters, such as "2. worker, arm64, off".
-func describePosition(i int, p fleet.Patch) string {
+// DescribePosition formats a patch's position and filters, such as "2. worker, arm64, off".
+func DescribePosition(i int, p fleet.Patch) string {
 	var limits []string
 	for _, l := range []string{string(p.Role), string(p.Architecture), string(p.Provider)} {
 		if l != "" {

@@ -220,6 +220,11 @@ var rules = map[string]Rule{
 	"list-identities":  administerAll,
 	"unblock-identity": administerAll,
 
+	// The audit log.
+	"list-audit":       administer,
+	"show-audit-entry": administer,
+	"export-audit":     administer,
+
 	// Alerts.
 	"list-notifiers":  readAll,
 	"show-metrics":    readAll,

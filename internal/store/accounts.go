@@ -134,6 +134,7 @@ func (e *Edit) RemoveAccount(ctx context.Context, id string) error {
 		}
 		return err
 	}
+	e.t.watch(ctx, "accounts", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM accounts WHERE id = $1`, id))
 	e.t.markChanged("accounts", id)
 	e.t.markChanged("servers", "")

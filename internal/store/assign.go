@@ -43,6 +43,7 @@ func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fle
 	if err = checkAssignmentUnique(ctx, e.t, v, a); err != nil {
 		return v, err
 	}
+	e.t.watch(ctx, "servers", v.ID)
 	n, err := e.t.update(ctx, "servers", v.ID, assignmentColumns(&a))
 	if isUniqueViolation(err) { // two concurrent assignments got past the lock, and the index caught it
 		return v, fleet.Errorf(fleet.Conflict, "assign server %s: another server just took its hostname or private address", v.Name).WithHint("try again")

@@ -57,7 +57,8 @@ type AuditChange struct {
 	After  string `json:"after,omitempty"`
 }
 
-const auditTable = "audit_log"
+// AuditTable is the Table of a Change that reports new entries.
+const AuditTable = "audit_log"
 
 // The limits of an entry's texts, in bytes.
 const (
@@ -109,6 +110,9 @@ func (s *Store) addAuditEntry(ctx context.Context, t *tx, e AuditEntry) error {
 	if err := findAuditObject(ctx, t, &e); err != nil {
 		return err
 	}
+	if err := t.takeChanges(ctx, &e); err != nil {
+		return err
+	}
 	t.entries = append(t.entries, s.withCaller(ctx, e))
 	return nil
 }
@@ -140,6 +144,7 @@ var auditObjects = map[string]string{
 	"account":   `SELECT name, '' FROM accounts WHERE id = $1`,
 	"cluster":   `SELECT name, id FROM clusters WHERE id = $1`,
 	"config":    `SELECT name, '' FROM configs WHERE id = $1`,
+	"group":     `SELECT CAST($1 AS TEXT), ''`,
 	"notifier":  `SELECT name, '' FROM notifiers WHERE id = $1`,
 	"person":    `SELECT name, '' FROM people WHERE id = $1`,
 	"rule":      `SELECT name, COALESCE(cluster_id, '') FROM rules WHERE id = $1`,
@@ -199,7 +204,7 @@ func (t *tx) appendEntries(ctx context.Context) error {
 	for _, e := range t.entries {
 		last++
 		e.Seq = last
-		if err := t.insert(ctx, auditTable, auditColumns(&e)); err != nil {
+		if err := t.insert(ctx, AuditTable, auditColumns(&e)); err != nil {
 			return err
 		}
 	}
@@ -212,7 +217,7 @@ func (t *tx) lockAuditLog(ctx context.Context) (last int64, err error) {
 	if err := t.lockCounter(ctx, "audit"); err != nil {
 		return 0, err
 	}
-	t.markChangedForReaders(auditTable, "")
+	t.markChangedForReaders(AuditTable, "")
 	return last, t.QueryRowContext(ctx, `SELECT COALESCE(MAX(seq), 0) FROM audit_log`).Scan(&last)
 }
 

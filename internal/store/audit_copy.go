@@ -21,7 +21,7 @@ func mergeAuditLog(ctx context.Context, from queryer, t *tx) error {
 		}
 		for _, e := range batch {
 			after, e.Seq = e.Seq, max(e.Seq, last+1)
-			query, args := auditColumns(&e).insertInto(auditTable)
+			query, args := auditColumns(&e).insertInto(AuditTable)
 			n, err := rowsAffected(t.ExecContext(ctx, query+` ON CONFLICT (id) DO NOTHING`, args...))
 			if err != nil {
 				return err

@@ -32,7 +32,7 @@ func (s *Store) AuditEntries(ctx context.Context, o AuditFilter) ([]AuditEntry, 
 		order = ` ORDER BY seq`
 	}
 	where := f.where()
-	all, err := selectAll(ctx, s.reader, auditColumns, auditTable+where+order+f.limitOffset(o.Limit, 0), f.args...)
+	all, err := selectAll(ctx, s.reader, auditColumns, AuditTable+where+order+f.limitOffset(o.Limit, 0), f.args...)
 	return all, s.wrapError("read the audit log", err)
 }
 

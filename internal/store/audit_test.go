@@ -51,11 +51,11 @@ func TestAnEventIsAuditedWithItsCaller(t *testing.T) {
 		requireNoError(t, s.Audit(ctx, "laptop", "cluster.kubeconfig", "cluster", "c1", "fetched"))
 		requireNoError(t, s.Audit(t.Context(), "talos-manager", "server.unhealthy", "server", "s1", "noise"))
 		requireNoError(t, s.Audit(t.Context(), fleet.PolicyActor, "cluster.upgrade", "cluster", "c1", strings.Repeat("ä", 5000)))
-		for _, kind := range []string{"account", "config", "notifier", "operation", "person", "rule", "schematic", "server", "token"} {
+		for _, kind := range []string{"account", "config", "group", "notifier", "operation", "person", "rule", "schematic", "server", "token"} {
 			requireNoError(t, s.AddAuditEntry(ctx, store.AuditEntry{Action: "x", Kind: kind, ObjectID: "gone\x00"}))
 		}
 
-		all := wantActions(t, s, append([]string{"cluster.kubeconfig", "cluster.upgrade"}, slices.Repeat([]string{"x"}, 9)...)...)
+		all := wantActions(t, s, append([]string{"cluster.kubeconfig", "cluster.upgrade"}, slices.Repeat([]string{"x"}, 10)...)...)
 		e := all[0]
 		got := fmt.Sprintln(e.Person, e.Role, e.Login, e.Token, e.Address, e.Way, e.Result, e.Object, e.Cluster, e.Mark)
 		if want := "anna administrator token laptop 203.0.113.7 command done prod prod approved by ben\n"; got != want {

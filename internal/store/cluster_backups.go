@@ -56,6 +56,7 @@ func (e *Edit) UpdateBackupPlan(ctx context.Context, clusterID string, change fu
 	if p, err = change(old); err != nil {
 		return p, err
 	}
+	e.t.watch(ctx, "backup_plans", clusterID)
 	_, err = e.t.ExecContext(ctx, `UPDATE backup_plans SET plan = $2 WHERE cluster_id = $1`, clusterID, sealPlan(p))
 	e.t.markChanged("backups", clusterID)
 	return p, err

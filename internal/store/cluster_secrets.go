@@ -9,6 +9,7 @@ import (
 // ReplaceSecrets replaces the secrets of a cluster that has not started yet. The error is fleet.Conflict once its bootstrap
 // server is chosen.
 func (e *Edit) ReplaceSecrets(ctx context.Context, clusterID string, secrets []byte) error {
+	e.t.watch(ctx, "clusters", clusterID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `
 		UPDATE clusters SET secrets = $2 WHERE id = $1 AND bootstrap_server_id = '' AND bootstrapped_at = 0`,
 		clusterID, e.s.seal(secrets, "clusters", "secrets", clusterID)))

@@ -147,6 +147,7 @@ func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
 			return err
 		}
 	}
+	e.t.watch(ctx, "clusters", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM clusters WHERE id = $1`, id))
 	if isForeignKeyViolation(err) {
 		return fleet.Errorf(fleet.Conflict, "cluster %s just got a server or a rule", name).WithHint("try again")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -63,6 +64,9 @@ func selectAll[T any](ctx context.Context, q queryer, columnsOf func(*T) columns
 }
 
 func (t *tx) insert(ctx context.Context, table string, cols columns) error {
+	if i := slices.IndexFunc(cols, func(c column) bool { return c.name == "id" }); i >= 0 && requestOf(ctx) != "" {
+		t.watchRow(ctx, table, fmt.Sprint(storedValue(cols[i].value)))
+	}
 	query, args := cols.insertInto(table)
 	_, err := t.ExecContext(ctx, query, args...)
 	return err
@@ -82,6 +86,7 @@ func (t *tx) upsert(ctx context.Context, table, unique string, fixed, changing c
 
 // update writes columns to the row with the id, and returns the number of rows that it found.
 func (t *tx) update(ctx context.Context, table, id string, cols columns) (int64, error) {
+	t.watchRow(ctx, table, id)
 	query, args := cols.updateWhere(table, "id = $?", id)
 	return rowsAffected(t.ExecContext(ctx, query, args...))
 }

@@ -55,6 +55,7 @@ func (e *Edit) CreateConfig(ctx context.Context, c fleet.Config, save LayerEdit)
 // UpdateConfig writes the name and contents, with a new revision if the contents changed. If c.Revision is set, it must still be
 // the current revision, or the error is fleet.Conflict. save gives the actor, the reason, and whether it is a draft.
 func (e *Edit) UpdateConfig(ctx context.Context, c fleet.Config, save LayerEdit) (fleet.Config, error) {
+	e.t.watch(ctx, "configs", c.ID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `UPDATE configs SET name = $2 WHERE id = $1`, c.ID, c.Name)) // also locks the row
 	if err := requireRow(n, err, "config", c.ID); err != nil {
 		return c, wrapNameTaken(err, "config", c.Name)
@@ -114,6 +115,7 @@ func (t *tx) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQuery,
 	if len(names) > 0 {
 		return fleet.Errorf(fleet.Conflict, "%s %s is used by %s", kind, id, joinFewNames(names)).WithHint("give them another one first")
 	}
+	t.watch(ctx, table, id)
 	n, err := rowsAffected(t.ExecContext(ctx, deleteQuery, id))
 	if isForeignKeyViolation(err) {
 		return fleet.Errorf(fleet.Conflict, "%s %s was just given to a server or cluster", kind, id).WithHint("give them another one first")

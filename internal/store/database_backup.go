@@ -103,10 +103,10 @@ func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, aft
 		if err := before(ctx, t); err != nil {
 			return err
 		}
-		if i := slices.Index(tables, auditTable); i >= 0 {
+		if i := slices.Index(tables, AuditTable); i >= 0 {
 			tables = slices.Delete(tables, i, i+1)
 			if err := mergeAuditLog(ctx, from, t); err != nil {
-				return fmt.Errorf("table %s: %w", auditTable, err)
+				return fmt.Errorf("table %s: %w", AuditTable, err)
 			}
 		}
 		for _, table := range slices.Backward(tables) { // referencing tables first

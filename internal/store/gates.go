@@ -28,6 +28,7 @@ func (s *Store) SetGate(ctx context.Context, g fleet.Gate) error {
 
 // SetGate is like Store.SetGate, within the edit.
 func (e *Edit) SetGate(ctx context.Context, g fleet.Gate) error {
+	e.t.watch(ctx, "gates", g.ClusterID)
 	_, err := e.t.ExecContext(ctx, `INSERT INTO gates (cluster_id, name, gate, created_at) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (cluster_id, name) DO UPDATE SET gate = excluded.gate`, g.ClusterID, g.Name, mustJSON(g), toMicros(e.s.now()))
 	e.t.markChanged("gates", g.ClusterID)
@@ -44,6 +45,7 @@ func (s *Store) RemoveGate(ctx context.Context, clusterID, name string) error {
 
 // RemoveGate is like Store.RemoveGate, within the edit.
 func (e *Edit) RemoveGate(ctx context.Context, clusterID, name string) error {
+	e.t.watch(ctx, "gates", clusterID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM gates WHERE cluster_id = $1 AND name = $2`, clusterID, name))
 	e.t.markChanged("gates", clusterID)
 	return requireRow(n, err, "gate", name)

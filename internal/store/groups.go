@@ -47,6 +47,7 @@ func RolesOfGroups(all []Group, names ...string) (roles rights.Set) {
 func (s *Store) SetGroup(ctx context.Context, g Group, old rights.Set) error {
 	return s.write(ctx, "change group "+g.Name, func(t *tx) error {
 		return keepAdministrator(ctx, t, Person{Name: "group " + g.Name}, func() error {
+			t.watch(ctx, "role_groups", g.Name)
 			if err := replaceGroup(ctx, t, g, old); err != nil {
 				return err
 			}

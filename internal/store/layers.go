@@ -229,6 +229,7 @@ func (e *Edit) SaveLayer(ctx context.Context, c LayerEdit) (fleet.Layer, error) 
 		written = updated.Revision
 	}
 
+	e.t.watchLayer(ctx, old, updated)
 	return updated, e.writeLayer(ctx, updated, c, written, now)
 }
 

@@ -25,6 +25,7 @@ func (e *Edit) AddServer(ctx context.Context, v fleet.Server) (fleet.Server, err
 	v.SeenAt, v.State = v.CreatedAt, fleet.Known
 	v.Locked, v.Cancelled, v.VSwitchID, v.MissingAt = false, false, "", time.Time{} // only a provider reports these
 	e.t.markChanged("servers", v.ID)
+	e.t.watch(ctx, "servers", v.ID)
 	err := e.t.insert(ctx, "servers", slices.Concat(serverIdentityColumns(&v), serverListingColumns(&v), columns{{"host_key", v.HostKey}}))
 	return v, wrapNameTaken(err, "server at", v.ProviderID)
 }
@@ -37,6 +38,7 @@ func (s *Store) SetManualAddress(ctx context.Context, v fleet.Server) error {
 
 // SetManualAddress is like Store.SetManualAddress, within the edit.
 func (e *Edit) SetManualAddress(ctx context.Context, v fleet.Server) error {
+	e.t.watch(ctx, "servers", v.ID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `
 		UPDATE servers SET provider_id = $2, ipv4 = $3, ipv6 = $4, host_key = $5 WHERE id = $1 AND provider = $6 AND id NOT IN (
 			SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`,

@@ -101,6 +101,7 @@ func (s *Store) RemoveNotifier(ctx context.Context, id string) error {
 
 // RemoveNotifier is like Store.RemoveNotifier, within the edit.
 func (e *Edit) RemoveNotifier(ctx context.Context, id string) error {
+	e.t.watch(ctx, "notifiers", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
 	e.t.markChanged("notifiers", id)
 	return requireRow(n, err, "notifier", id)

@@ -76,6 +76,7 @@ func (s *Store) SetPersonRoles(ctx context.Context, p Person, roles rights.Set) 
 			if err := s.notePersonChange(ctx, t, p.ID, func(p *Person) { p.Roles = roles }); err != nil {
 				return err
 			}
+			t.watch(ctx, "people", p.ID)
 			n, err := rowsAffected(t.ExecContext(ctx, `UPDATE people SET roles = $3 WHERE id = $1 AND roles = $2`, p.ID, mustJSON(p.Roles), mustJSON(roles)))
 			if err == nil && n == 0 {
 				return fleet.Errorf(fleet.Conflict, "somebody else has just changed or removed %s", p.Name).WithHint("try again")
@@ -100,6 +101,7 @@ func (s *Store) RemovePerson(ctx context.Context, p Person) (tokens []string, er
 			if err := s.notePersonChange(ctx, t, p.ID, func(p *Person) { *p = Person{} }); err != nil {
 				return err
 			}
+			t.watch(ctx, "people", p.ID)
 			n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM people WHERE id = $1`, p.ID))
 			t.markChanged("people", p.ID)
 			return requireRow(n, err, "person", p.Name)

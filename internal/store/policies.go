@@ -37,6 +37,7 @@ func (s *Store) SavePolicy(ctx context.Context, p fleet.Policy) (saved bool, err
 
 // SavePolicy is like Store.SavePolicy, within the edit. The error is ErrStale if the revision is not current.
 func (e *Edit) SavePolicy(ctx context.Context, p fleet.Policy) error {
+	e.t.watch(ctx, "policies", p.ClusterID)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (cluster_id) DO UPDATE SET policy = excluded.policy, course = excluded.course, revision = excluded.revision WHERE policies.revision = $5`,
 		p.ClusterID, mustJSON(p), mustJSON(p.Progress), p.Revision+1, p.Revision))

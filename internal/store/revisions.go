@@ -20,6 +20,9 @@ func (t *tx) bumpServerRevisions(ctx context.Context) error {
 }
 
 func (t *tx) beforeCommit(ctx context.Context) error {
+	if err := t.saveWatched(ctx); err != nil {
+		return err
+	}
 	if err := t.bumpServerRevisions(ctx); err != nil {
 		return err
 	}

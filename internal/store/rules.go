@@ -133,6 +133,7 @@ func (e *Edit) RemoveRule(ctx context.Context, id string) error {
 	if _, err := e.t.storeRuleNames(ctx); err != nil {
 		return err
 	}
+	e.t.watch(ctx, "rules", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `DELETE FROM rules WHERE id = $1`, id))
 	e.t.markChanged("rules", id)
 	return requireRow(n, err, "rule", id)

@@ -230,6 +230,7 @@ func (s *Store) ServersByUUID(ctx context.Context, uuid string) ([]fleet.Server,
 // SetUUIDOverride records the UUID override in a server's META; "" clears it.
 func (s *Store) SetUUIDOverride(ctx context.Context, id, uuid string) error {
 	return s.write(ctx, "note the UUID override of server "+id, func(t *tx) error {
+		t.watch(ctx, "servers", id)
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET uuid_override = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
 		t.markChanged("servers", id)
 		return requireRow(n, err, "server", id)
@@ -316,6 +317,7 @@ func (s *Store) stateConflictError(ctx context.Context, t *tx, id string, from, 
 // SetProviderStatus stores what the provider reports about one server between two syncs.
 func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
 	return s.write(ctx, "note the status of server "+id, func(t *tx) error {
+		t.watch(ctx, "servers", id)
 		n, err := t.update(ctx, "servers", id, columns{
 			{"name", name},
 			{"status", status},
@@ -346,6 +348,7 @@ func (s *Store) RemoveServer(ctx context.Context, id string) error {
 
 // RemoveServer is like Store.RemoveServer, within the edit.
 func (e *Edit) RemoveServer(ctx context.Context, id string) error {
+	e.t.watch(ctx, "servers", id)
 	n, err := rowsAffected(e.t.ExecContext(ctx, `
 		DELETE FROM servers WHERE id = $1 AND (missing_at > 0 OR provider = $2) AND cluster_id IS NULL AND id NOT IN (
 			SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id, fleet.Manual))

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -25,10 +26,13 @@ type row interface{ Scan(into ...any) error }
 // tx is a write transaction that tracks what it changes.
 type tx struct {
 	*sql.Tx
+	store                              *Store
 	changes                            []Change
-	recordsChanged, assignmentsChanged bool            // see Version
-	changedServers                     map[string]bool // see bumpServerRevisions
-	entries                            []AuditEntry    // see appendEntries
+	recordsChanged, assignmentsChanged bool                      // see Version
+	changedServers                     map[string]bool           // see bumpServerRevisions
+	entries                            []AuditEntry              // see appendEntries
+	watched                            map[string]*watchedObject // by ID; see watch
+	watchErr                           error
 }
 
 // markChanged records a change, which is published after the commit. A change to an input of machine configs also invalidates
@@ -68,8 +72,9 @@ func (s *Store) writeOnce(ctx context.Context, fn func(*tx) error) (*tx, error) 
 	if err != nil {
 		return nil, err
 	}
-	t := &tx{Tx: sqlTx, changedServers: map[string]bool{}}
-	if err := fn(t); err != nil {
+	t := &tx{Tx: sqlTx, store: s, changedServers: map[string]bool{}, watched: map[string]*watchedObject{}}
+	err = fn(t)
+	if err := cmp.Or(t.watchErr, err); err != nil {
 		_ = sqlTx.Rollback() // err is the real cause
 		return nil, err
 	}

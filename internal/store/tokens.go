@@ -242,6 +242,7 @@ func (s *Store) takeToken(ctx context.Context, t *tx, ref string) (Token, error)
 
 	t.markChanged("tokens", token.ID)
 	table, _ := token.table()
+	t.watch(ctx, table, token.ID)
 	_, errPrevious := t.ExecContext(ctx, `DELETE FROM `+table+` WHERE name = $1`, token.Name+previousSuffix)
 	n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM `+table+` WHERE id = $1`, token.ID))
 	return token, requireRow(n, cmp.Or(errPrevious, err), "token", ref)

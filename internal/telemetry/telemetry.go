@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/talos-manager/talos-manager/internal/audit"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -28,7 +29,7 @@ type Telemetry struct {
 }
 
 // New returns a Telemetry. If OTEL_EXPORTER_OTLP_ENDPOINT is set, it also exports traces; closeTraces flushes and stops them.
-func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, closeTraces func(context.Context) error, err error) {
+func New(ctx context.Context, version string, m *manage.Manager, forwarder *audit.Forwarder) (t *Telemetry, closeTraces func(context.Context) error, err error) {
 	t = &Telemetry{
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: namespace, Name: "operations_ended_total", Help: "Operations that ended since the start of the program, by kind and by how they ended.",
@@ -49,6 +50,7 @@ func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, 
 	build.Set(1)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(auditCollector{forwarder})
 	t.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
 	t.trace, closeTraces, err = startTracing(ctx, version)
 	return t, closeTraces, err

@@ -15,6 +15,15 @@ func PagePaths() []string { return slices.Collect(maps.Keys(emptySite().pages())
 
 func ActionRoutes() []string { return slices.Collect(maps.Keys(emptySite().actions())) }
 
+// FormActions returns the action of each form and download, by route.
+func FormActions() map[string]string {
+	all := map[string]string{}
+	for route, form := range emptySite().actions() {
+		all[route] = form.Action()
+	}
+	return all
+}
+
 // emptySite returns a site with routes but no dependencies.
 func emptySite() *site { return &site{Site: new(records.Site)} }
 

@@ -91,6 +91,9 @@ func (s *site) pages() map[string]page.PageRoute {
 
 		"/single-sign-on": page.Show("list-groups", s.settings.LoadSignOnPage),
 
+		"/audit":       page.Show("list-audit", s.ops.LoadAuditPage),
+		"/audit/{seq}": page.Show("show-audit-entry", s.ops.LoadAuditEntryPage),
+
 		"/servers":                page.Show("list-servers", s.servers.LoadServersPage),
 		"/servers/add":            page.Show("add-server", s.installs.LoadAddServerPage),
 		"/servers/{ref}":          page.Show("show-server", s.servers.LoadServerPage),
@@ -190,6 +193,7 @@ func (s *site) actions() map[string]page.FormRoute {
 func (s *site) generalActions() map[string]page.FormRoute {
 	return map[string]page.FormRoute{
 		"GET /search/hits": page.Do("list-servers", s.home.ServePaletteHits),
+		"GET /audit.jsonl": page.Do("export-audit", s.ops.DownloadAudit),
 		"GET /running":     page.Do("list-operations", s.ops.ServeDrawer),
 		"POST /logout":     page.Do("open-pages", s.logout),
 

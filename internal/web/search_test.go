@@ -42,7 +42,7 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 		{"a schematic", "iscsi", []string{"/schematics/"}},
 		{"what asks, by its server", "install server-2", []string{"/operations/" + asking}},
 		{"an operation by its id", asking, []string{"/operations/" + asking}},
-		{"a page", "audit log", []string{"/events"}},
+		{"a page", "audit log", []string{"/audit"}},
 		{"something to do with a server", "install server-6", []string{"/install?server=" + six.ID}},
 		{"the beginning of a verb", "resc on server-6", []string{"/servers/" + six.ID + "/rescue"}},
 	} {

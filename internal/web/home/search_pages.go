@@ -35,7 +35,8 @@ func pageHits() (all []hit) {
 		{Icon: "settings", Title: "API tokens", Detail: "For programs, and logins of the command line", Href: "/tokens"},
 		{Icon: "settings", Title: "Single sign-on", Detail: "Groups and their roles", Href: "/single-sign-on", Keywords: "sso oidc openid provider identities"},
 		{Icon: "event", Title: "Registry cache", Detail: "Container images that nodes pull from here", Href: "/mirror", Keywords: "mirror"},
-		{Icon: "event", Title: "Events", Detail: "The audit log: who did what", Href: "/events"},
+		{Icon: "event", Title: "Events", Detail: "What happened, also by itself", Href: "/events"},
+		{Icon: "event", Title: "Audit log", Detail: "Who changed what, and who read a secret", Href: "/audit"},
 	}...)
 }
 

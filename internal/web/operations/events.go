@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// eventsData is the view model of the audit log.
+// eventsData is the view model of the list of events.
 type eventsData struct {
 	Filter eventFilter
 	Target string // name of the record in the filter, or ""
@@ -83,7 +83,7 @@ func subjectOptions() []page.Option {
 	}
 }
 
-// LoadEventsPage loads the audit log, newest first.
+// LoadEventsPage loads the events, newest first.
 func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 	f := parseEventFilter(r.URL.Query())
 	query := f.storeFilter()

@@ -1,4 +1,4 @@
-// Package operations serves the pages of runs, the list of operations, the drawer and the audit log.
+// Package operations serves the pages of runs, the list of operations, the drawer, the events and the audit log.
 //
 // A run is what one click started: an operation, a roll-out with its child operations, or the same operation on several servers.
 package operations

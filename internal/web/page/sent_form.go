@@ -107,6 +107,11 @@ func (s *Site) RedirectWithForm(w http.ResponseWriter, r *http.Request, address 
 
 // SaveForm stores f and returns its id for use in URLs.
 func (s *Site) SaveForm(ctx context.Context, f SentForm) (string, error) {
+	access.NoteStatus(ctx, f.Status)
+	if f.Form != nil && f.Status == 0 { // the input is kept for a next step
+		access.NotePreview(ctx)
+	}
+
 	f.Actor = senderOf(ctx)
 	body, err := json.Marshal(f)
 	if err != nil {
@@ -139,6 +144,7 @@ func URLWithFormID(address, id string) string {
 
 // RedirectToPreview redirects to the page that previews the posted form. That page's loader reads the form (see IsPreview).
 func (s *Site) RedirectToPreview(w http.ResponseWriter, r *http.Request, address string, load Loader) error {
+	access.NotePreview(r.Context())
 	f := SentForm{Form: r.PostForm}
 	if !isNavigation(r) {
 		return s.PageHandler(load)(w, f.ApplyTo(r))

@@ -195,11 +195,12 @@ func WriteHTML(ctx context.Context, w http.ResponseWriter, status int, c templ.C
 
 // ServeError responds with an error page.
 func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
+	kind := fleet.KindOf(err)
+	access.NoteStatus(r.Context(), httpd.StatusForKind(kind))
 	if r.Context().Err() != nil {
 		return // the client is gone
 	}
 	r = s.withMemo(r)
-	kind := fleet.KindOf(err)
 	if kind == fleet.Internal {
 		s.Log.Error("page", "path", r.URL.Path, "error", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// EventRow is a row of the audit log.
+// EventRow is a row of the list of events.
 type EventRow struct {
 	ID, Actor, Verb, Subject, Text string
 	Name, Href                     string // the event's target

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/audit"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -30,9 +31,10 @@ type Deps struct {
 	Access       *access.Access
 	RescueKey    ssh.Signer // for rescue systems; only the public key is shown
 	Log          *slog.Logger
-	Settings     AppSettings    // for the settings page
-	Logs         *logs.Receiver // receives node logs; nil if disabled
-	Mirror       *mirror.Mirror // registry mirror; nil if disabled
+	Settings     AppSettings      // for the settings page
+	Audit        *audit.Forwarder // may be nil
+	Logs         *logs.Receiver   // receives node logs; nil if disabled
+	Mirror       *mirror.Mirror   // registry mirror; nil if disabled
 }
 
 // Site is the base that each area's own Site embeds.
@@ -44,6 +46,7 @@ type Site struct {
 	Reconciler *reconcile.Reconciler
 	RescueKey  ssh.Signer
 	Settings   AppSettings
+	Audit      *audit.Forwarder
 	Logs       *logs.Receiver
 	Mirror     *mirror.Mirror
 
@@ -60,7 +63,7 @@ func New(deps Deps) *Site {
 	})
 	return &Site{
 		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
-		RescueKey: deps.RescueKey, Settings: deps.Settings, Logs: deps.Logs, Mirror: deps.Mirror,
+		RescueKey: deps.RescueKey, Settings: deps.Settings, Audit: deps.Audit, Logs: deps.Logs, Mirror: deps.Mirror,
 	}
 }
 

@@ -68,7 +68,7 @@ func operationSheet(name string, rows []progress.OperationRow) page.Sheet {
 	return out
 }
 
-// serverEventsData is the view model of a server's audit log.
+// serverEventsData is the view model of a server's events.
 type serverEventsData struct {
 	serverHeaderData
 	Search      string

@@ -1,0 +1,191 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func (p *program) auditCommand() *cobra.Command {
+	return p.newGroupCommand("audit", "The audit log: who changed what, and who read a secret", "", p.auditListCommand(), p.auditShowCommand(), p.auditExportCommand())
+}
+
+func (p *program) auditListCommand() *cobra.Command {
+	var flags auditFlags
+	var limit int
+	cmd := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "Search the audit log, newest first",
+		Example: "  talos-manager audit list --cluster prod --since 24h\n  talos-manager audit list --person anna --result refused", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			f, err := flags.filter(p.now())
+			if err != nil {
+				return err
+			}
+			l, err := c.AuditEntries(ctx, f, limit)
+			if err != nil {
+				return err
+			}
+			p.noteIfNoMatch(len(l.Items), "entries", "")
+			if err := p.show(l, func(t *table) { writeAuditRows(t, l.Items) }); err != nil {
+				return err
+			}
+			return noteOlderRecords(p, l, limit, auditNumber, func(string) (client.List[client.AuditEntry], error) {
+				f.Before = l.Items[len(l.Items)-1].Seq
+				return c.AuditEntries(ctx, f, 1)
+			})
+		}),
+	}
+	flags.register(cmd)
+	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number")
+	return cmd
+}
+
+func auditNumber(e client.AuditEntry) string { return strconv.FormatInt(e.Seq, 10) }
+
+func writeAuditRows(t *table, entries []client.AuditEntry) {
+	for i, e := range entries {
+		header := []string{"NUMBER", t.timeHeader("TIME"), "BY", "WHAT"}
+		row := []string{auditNumber(e), formatLocalTime(e.At, t.now, layoutToMinute), e.Person, e.Action}
+		if t.wide {
+			header, row = append(header, "TOKEN", "WAY", "FROM", "CLUSTER"), append(row, e.Token, e.Way, e.Address, e.Cluster)
+		}
+		text := e.Text
+		if e.Mark != "" {
+			text = "[" + e.Mark + "] " + text
+		}
+		if e.Result != "done" {
+			text = e.Result + ": " + text
+		}
+
+		if i == 0 {
+			t.row(append(header, "TEXT")...)
+		}
+		t.row(append(row, text)...)
+		t.name(auditNumber(e))
+	}
+}
+
+func (p *program) auditShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "show NUMBER", Short: "Show an entry, with each field before and after", Example: "  talos-manager audit show 42", Args: expectArgs("NUMBER"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			seq, err := strconv.ParseInt(args[0], 10, 64)
+			if err != nil || seq < 1 {
+				return fleet.Errorf(fleet.Invalid, "%q is not the number of an entry", args[0])
+			}
+			e, err := c.AuditEntry(ctx, seq)
+			if err != nil {
+				return err
+			}
+			return p.show(e, func(t *table) { writeAuditEntry(t, e) })
+		}),
+	}
+}
+
+func writeAuditEntry(t *table, e client.AuditEntry) {
+	for _, f := range [][2]string{
+		{"Number", auditNumber(e)},
+		{"Time", t.ago(e.At)},
+		{"Action", e.Action},
+		{"Result", e.Result},
+		{"Text", e.Text},
+		{"Mark", e.Mark},
+		{"Object", strings.TrimSpace(e.Kind + " " + cmp.Or(e.Object, e.ObjectID))},
+		{"Cluster", e.Cluster},
+		{"Person", e.Person},
+		{"Role", e.Role},
+		{"Login", strings.TrimSpace(e.Login + " " + e.Token)},
+		{"Address", e.Address},
+		{"Way", e.Way},
+		{"Program", e.Program},
+		{"Request", e.Request},
+	} {
+		t.field(f[0], strings.ReplaceAll(f[1], "\n", " ")) // a line break could pass for another field
+	}
+
+	var lines []string
+	for _, c := range e.Changes {
+		lines = append(lines, strings.ReplaceAll(c.Field, "\n", " "))
+		lines = append(lines, prefixLines("  - ", c.Before)...)
+		lines = append(lines, prefixLines("  + ", c.After)...)
+	}
+	t.block("Changes", strings.Join(lines, "\n"))
+}
+
+func prefixLines(prefix, text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		lines = append(lines, prefix+strings.TrimSuffix(line, "\n"))
+	}
+	return lines
+}
+
+func (p *program) auditExportCommand() *cobra.Command {
+	var flags auditFlags
+	cmd := &cobra.Command{
+		Use: "export", Short: "Print the audit log as JSON lines, oldest first",
+		Example: "  talos-manager audit export --since 2026-01-01 > audit.jsonl", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			f, err := flags.filter(p.now())
+			if err != nil {
+				return err
+			}
+			return c.ExportAudit(ctx, f, p.out)
+		}),
+	}
+	flags.register(cmd)
+	return cmd
+}
+
+// auditFlags holds the filters of the audit log.
+type auditFlags struct {
+	client.AuditFilter
+	since, until string
+}
+
+func (f *auditFlags) register(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.StringVar(&f.Person, "person", "", "only by this person or token")
+	fs.StringVar(&f.Action, "action", "", "only this action, like rule.create; or all that begin with rule.")
+	fs.StringVar(&f.Cluster, "cluster", "", "only in this cluster, also a deleted one")
+	fs.StringVar(&f.Way, "way", "", "only by this way: page, api, command, kubeconfig or manager")
+	fs.StringVar(&f.Result, "result", "", "only with this result: done, refused, failed or unknown")
+	fs.StringVar(&f.Search, "search", "", "only with this in the text, object, address, request, mark or changes")
+	fs.StringVar(&f.since, "since", "", "only from this time on: 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
+	fs.StringVar(&f.until, "until", "", "only before this time, written like --since")
+	fs.Int64Var(&f.Before, "before", 0, "only entries before this number")
+	fs.Int64Var(&f.After, "after", 0, "only entries after this number")
+	completeFlagValues(cmd, "way", "page", "api", "command", "kubeconfig", "manager")
+	completeFlagValues(cmd, "result", "done", "refused", "failed", "unknown")
+}
+
+func (f *auditFlags) filter(now time.Time) (filter client.AuditFilter, err error) {
+	filter = f.AuditFilter
+	if filter.Since, err = parsePastTime("--since", f.since, now); err != nil {
+		return filter, err
+	}
+	filter.Until, err = parsePastTime("--until", f.until, now)
+	return filter, err
+}
+
+// parsePastTime reads an age, a local day or a time in RFC 3339. An empty text is the zero time.
+func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if age, err := time.ParseDuration(text); err == nil {
+		return now.Add(-age), nil
+	}
+	for _, layout := range []string{time.DateOnly, layoutToMinute, time.RFC3339} {
+		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, fleet.Errorf(fleet.Invalid, "%s: %q is not a time", flag, text).WithHint("write 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
+}
