@@ -24,7 +24,7 @@ func CheckPersonName(name string) error {
 		return fleet.Errorf(fleet.Invalid, "%.70q cannot be the name of a person", name).
 			WithHint("use 1 to 64 of a-z, 0-9 and . _ + @ -, with a letter or digit at both ends")
 	}
-	if slices.Contains(reservedActors, name) {
+	if slices.Contains(reservedActors, name) || fleet.IsID(name) { // in commands, an ID wins over a name
 		return fleet.Errorf(fleet.Invalid, "person %s would look like somebody else in the events", name).WithHint("choose another name")
 	}
 	return nil

@@ -23,7 +23,7 @@ func TestAPersonCannotPassForSomebodyElse(t *testing.T) {
 	mustSucceed(t, err)
 	add := func(name string) error { return errorOf(l.AddPerson(t.Context(), client.NewPerson{Name: name})) }
 	mustSucceed(t, add("anna.b+ops@example.com"))
-	for _, name := range []string{"", "admin", "machine", "talos-manager", "system:masters", "Anna", "anna\n", "аnna", "..", "a/b", strings.Repeat("a", 65)} {
+	for _, name := range []string{"", "admin", "machine", "talos-manager", "system:masters", "Anna", "anna\n", "аnna", "..", "a/b", fleet.NewID(), strings.Repeat("a", 65)} {
 		wantKind(t, name, add(name), fleet.Invalid)
 	}
 	wantKind(t, "a token's name", add("ci"), fleet.Conflict)

@@ -62,7 +62,8 @@ func (a *Access) SessionID(r *http.Request) string {
 	return ""
 }
 
-// EndSession ends a session of the caller, or of a person whom the caller may change.
+// EndSession ends a session that the caller may see. The caller needs every right of its person, so a narrow token cannot log
+// its owner out.
 func (a *Access) EndSession(ctx context.Context, id string) error {
 	all, err := a.validSessions(ctx, "")
 	if err != nil {
@@ -73,7 +74,7 @@ func (a *Access) EndSession(ctx context.Context, id string) error {
 		return fleet.Errorf(fleet.NotFound, "no session %.40q: it may have ended already", id)
 	}
 	s := all[i]
-	if err := checkMayEndSessions(ctx, s.Person); err != nil {
+	if err := CheckCovers(ctx, s.Person.Rights()); err != nil {
 		return err
 	}
 	if err := a.store.RemoveSession(ctx, s); err != nil {
@@ -82,13 +83,13 @@ func (a *Access) EndSession(ctx context.Context, id string) error {
 	return a.record(ctx, "person.end-session", s.Person, fmt.Sprintf("ended a session of %s: %s, from %s", s.Person.Name, s.Browser, s.Address))
 }
 
-// EndSessions ends all sessions of the caller, or of a person whom the caller may change.
+// EndSessions is like EndSession for all sessions of a person. It also ends their logins on the command line.
 func (a *Access) EndSessions(ctx context.Context, ref string) error {
 	p, err := a.sessionOwner(ctx, ref)
 	if err != nil {
 		return err
 	}
-	if err := checkMayEndSessions(ctx, p); err != nil {
+	if err := CheckCovers(ctx, p.Rights()); err != nil {
 		return err
 	}
 	if p.ID == rights.FirstAdministrator {
@@ -100,13 +101,4 @@ func (a *Access) EndSessions(ctx context.Context, ref string) error {
 		return err
 	}
 	return a.record(ctx, "person.end-session", p, "ended all sessions of "+p.Name)
-}
-
-// checkMayEndSessions allows people to end their own sessions, also through a token with fewer rights. Everybody who knows the
-// manager's password is the first administrator, so ending those sessions always needs all rights.
-func checkMayEndSessions(ctx context.Context, p store.Person) error {
-	if isCaller(ctx, p.ID) && p.ID != rights.FirstAdministrator {
-		return nil
-	}
-	return CheckCovers(ctx, p.Rights())
 }

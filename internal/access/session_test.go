@@ -52,6 +52,11 @@ func TestPeopleSeeAndEndOnlyTheirOwnSessions(t *testing.T) {
 		wantKind(t, "list nobody's", errorOf(l.Sessions(ctx, "nobody")), fleet.Forbidden)
 		wantKind(t, "end all of another", l.EndSessions(ctx, "ben"), fleet.Forbidden)
 		wantKind(t, "end one of another", l.EndSession(ctx, ofBen), fleet.NotFound)
+		_, text, err := l.IssueToken(ctx, store.Token{Name: "narrow", OwnerID: rights.CallerOf(ctx).PersonID, Roles: rights.Set{{Level: rights.Level{Role: rights.Reader}, ClusterID: "prod"}}})
+		mustSucceed(t, err)
+		narrow, err := l.Authenticate(requestFrom("", withBearer(text)))
+		mustSucceed(t, err)
+		wantKind(t, "by a token with fewer rights", l.EndSessions(rights.WithCaller(ctx, narrow), "anna"), fleet.Forbidden)
 
 		mustSucceed(t, l.EndSession(ctx, own[0].ID))
 		mustSucceed(t, l.EndSession(root.context(t, l.Access), ofBen))

@@ -122,7 +122,7 @@ var allowedImports = map[string][]string{
 	// wiring
 	"internal/app": {
 		"access", "agekey", "api", "audit", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
-		"provider/robot", "rails", "reconcile", "restoretest", "seal", "signon", "store", "telemetry", "verb", "web", "workflow",
+		"provider/robot", "rails", "reconcile", "restoretest", "rights", "seal", "signon", "store", "telemetry", "verb", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},
 	"deploy":            {},

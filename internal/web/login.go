@@ -20,8 +20,9 @@ type loginData struct {
 	Next         string // where to go after login
 	Problem      string
 	Hint         string
-	Name         string      // of the last attempt, or of the invited person
-	AskName      bool        // false while admin is the only one
+	Name         string // of the last attempt, or of the invited person
+	AskName      bool   // false while admin is the only one
+	AdminOn      bool
 	PasswordFile string      // "" if the operator set the password
 	SignOn       page.Option // the link to single sign-on
 	Invitation   string      // its code
@@ -37,6 +38,7 @@ func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 
 	d, status := takeLoginProblem(w, r)
 	d.PasswordFile, d.AskName, d.SignOn = s.Access.PasswordFile, s.Access.HasPeople(r.Context()), s.signOnLink(r, d.Next)
+	d.AdminOn = !s.Access.FirstAdministratorDisabled(r.Context())
 	return s.renderLogin(w, r, status, "Log in", loginForm(d, s.Assets))
 }
 

@@ -577,7 +577,7 @@ func personFacts(p client.Person) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.FactRow("Login").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("State").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

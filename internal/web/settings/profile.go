@@ -58,7 +58,7 @@ func (s *Site) LoadProfilePage(r *http.Request) (v page.View, err error) {
 	d := profileData{
 		Name: caller.Person, Roles: access.DescribeBindings(access.NameBindings(caller.Rights, names)), IsAdmin: caller.PersonID == rights.FirstAdministrator,
 		HasPassword: c.PasswordHash != "", HasFactor: c.HasFactor(), CodesLeft: len(c.RecoveryCodes), RecoveryCodes: page.SentFormFrom(ctx).NewToken,
-		Sessions: sessionsData{Post: "/profile/sessions/end", Current: s.Access.SessionID(r), MayEnd: true},
+		Sessions: sessionsData{Post: "/profile/sessions/end", Current: s.Access.SessionID(r), MayEnd: s.Access.MayChange(ctx, caller.PersonID)},
 	}
 	if d.HasPassword && !d.HasFactor {
 		if d.NewFactor, err = proposeFactor(r, caller.Person); err != nil {
