@@ -18,7 +18,8 @@ func (p *program) accessRemaining() *cobra.Command {
 		Use: "remaining [CLUSTER]", Short: "List the access that does not end when somebody is removed",
 		Long: `List the access to clusters that does not end when a person or token is removed: files that last, and the keys of the CAs, which
 administrators and people who read secrets could copy. A CA rotation ("cluster rotate-ca") ends both. It does not end what
-somebody has left in a cluster: service account tokens, bindings, pods.`,
+somebody has left in a cluster: service account tokens, bindings, pods. Nor can it replace the service account key or the CA
+of etcd: see docs/security.md.`,
 		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --person anna",
 		Args:    expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

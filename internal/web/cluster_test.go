@@ -338,8 +338,8 @@ func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
 	must(t, err)
 	p := l.get(t, "/people/bob", http.StatusOK)
 	p.assertText(t, "big Is administrator with secrets")
-	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big Was administrator with secrets until", "Renew the certificates of big")
-	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
+	l.submit(t, p, "/people/bob/remove", url.Values{"confirm": {bob.Name}}, http.StatusOK).assertText(t, "big May still have the keys Was administrator with secrets until", "Renew the certificates of big")
+	l.get(t, at+"/access", http.StatusOK).assertText(t, "bob May still have the keys Was administrator with secrets until", "talos-manager:edit:shop", "service account tokens", "Renew")
 }
 
 func TestBudgetsAreShownWithWhatIsLeft(t *testing.T) {

@@ -188,7 +188,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 
 // rotationLimits names the access that does not depend on a CA.
 const rotationLimits = "The rotation does not end what somebody has left in the cluster: service account tokens, bindings, pods. " +
-	"Watches and exec sessions end only as each API server restarts."
+	"Watches and exec sessions end only as each API server restarts. The service account key and the CA of etcd stay."
 
 // newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
 func newCredentialsCommands(req operation.Request) string {
