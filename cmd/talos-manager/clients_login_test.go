@@ -19,9 +19,6 @@ func (cs *clientSuite) testOwnAccess(t *testing.T) {
 	admin.want("kubectl --kubeconfig anna.yaml get secrets", 0)
 	admin.want("kubectl --kubeconfig anna.yaml get secrets -n kube-system", 1, "Forbidden")
 
-	admin.want("talos-manager cluster kubeconfig demo --login --merge", 0)
-	eventually(t, "the manager to bind its groups", func() bool { return admin.command("kubectl get secrets -n kube-system").Run() == nil })
-
 	operator := admin.withNewToken("operator", "--role operator")
 	operator.want("talos-manager talosctl demo -- get members", 0, "control-plane-1")
 	operator.want("talos-manager talosctl demo -- etcd snapshot db", 1, "not authorized")

@@ -188,7 +188,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	a.Manager.RunsConfiguredTalos = func(ctx context.Context, s fleet.Server) bool { return a.Operations.ProbeTalos(ctx, s).Configured }
 	a.RestoreTests = restoretest.NewRunner(a.Manager, filepath.Join(a.Settings.DataDir, "restore-test"))
 	a.wireNotifiers(o)
-	a.Manager.BindRights = ops.BindRights
+	a.Manager.BindRights, a.Manager.PrepareRoles = ops.BindRights, ops.PrepareRoles
 	a.Manager.ChangeSealKey = a.rotateSealKey
 	a.Manager.SyncAccount = func(ctx context.Context, accountID string) error {
 		_, err := a.Reconciler.Sync(ctx, accountID)

@@ -34,10 +34,9 @@ of etcd: see docs/security.md.`,
 			if err := p.show(l, func(t *table) { writeRemainingAccess(t, l.Items) }); err != nil || p.output != "table" {
 				return err
 			}
-			if filter.Person == "" { // nothing has to end for those who are still here
-				l.Items = slices.DeleteFunc(l.Items, func(a client.RemainingAccess) bool { return a.Left.IsZero() })
-			}
-			p.suggestRotation(l.Items)
+			p.suggestRotation(slices.DeleteFunc(l.Items, func(a client.RemainingAccess) bool { // nothing has to end for those who are still here
+				return a.Left.IsZero() && (filter.Person == "" || a.Through == client.ThroughKeys)
+			}))
 			return nil
 		}),
 	}

@@ -42,7 +42,7 @@ func ClusterRole(api fleet.API, l rights.Level) string {
 	return fleet.ReaderGroup
 }
 
-// IssueCertificate signs the caller's public key, with the caller's present rights in the cluster. It does not call the cluster.
+// IssueCertificate signs the caller's public key, with the caller's present rights in the cluster. The cluster may be down.
 func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.NewCertificate) (cert client.Certificate, err error) {
 	api, caller := fleet.API(req.Opens), rights.CallerOf(ctx)
 	if err := checkAPI(api); err != nil {
@@ -57,6 +57,9 @@ func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.N
 	}
 	if err := m.certificateLimits.take(caller.Actor(), m.Now()); err != nil {
 		return cert, err
+	}
+	if api == fleet.KubernetesAPI && m.PrepareRoles != nil {
+		m.PrepareRoles(ctx, c)
 	}
 
 	now := m.Now().Truncate(time.Second) // as in the certificate

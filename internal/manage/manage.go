@@ -39,6 +39,8 @@ type Manager struct {
 	BindRights func(ctx context.Context, clusterID string, r fleet.KubernetesRights) error
 	// WithApproval is operation.Runner.WithApproval. If nil, a change that needs a second person's yes is refused.
 	WithApproval func(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
+	// PrepareRoles binds the groups of roles in a new cluster. If nil, the next periodic check does.
+	PrepareRoles func(ctx context.Context, c fleet.Cluster)
 	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
 	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.

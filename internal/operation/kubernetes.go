@@ -110,16 +110,6 @@ func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([
 // APIPort is the port of the Kubernetes API server on a Talos control plane.
 const APIPort = "6443"
 
-// BindRights gives rights to their group in a cluster's Kubernetes.
-func (r *Runner) BindRights(ctx context.Context, clusterID string, rights fleet.KubernetesRights) error {
-	k, err := r.Kubernetes(ctx, clusterID)
-	if err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "the manager binds the rights in Kubernetes, but %w", err).WithHint("try again when the cluster runs")
-	}
-	defer k.Close()
-	return k.BindRights(ctx, rights)
-}
-
 // kubernetesAt connects to the cluster's API server at url, without falling back to other addresses.
 func (r *Runner) kubernetesAt(ctx context.Context, cluster fleet.Cluster, url string) (*kube.Cluster, error) {
 	config, err := r.cachedKubeconfig(ctx, cluster)

@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -76,7 +77,9 @@ type Runner struct {
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts
-	definitions  []Definition // registered by the subpackages
+
+	rolesAppliedAt sync.Map     // by cluster
+	definitions    []Definition // registered by the subpackages
 }
 
 // New returns a Runner. Call SetEngine with the engine that runs Kinds before using it.

@@ -87,7 +87,7 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	silent := r.silentServers(ctx, k, servers, byName)
 	errs := []error{
 		recordErr, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
-		r.recordVersions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c), r.applyRoles(ctx, k, c.ID),
+		r.recordVersions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c), r.Operations.KeepRoles(ctx, k, c.ID),
 	}
 	var down []notReadyServer
 	for _, s := range servers {

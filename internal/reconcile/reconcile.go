@@ -43,7 +43,6 @@ type Reconciler struct {
 	silentAssignedAt    time.Time
 
 	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
-	rolesAppliedAt    sync.Map // by cluster
 	tasks             sync.Map // by name; see runTask
 
 	wakeCheckup, wakeRefresh, wakeNotify chan struct{} // nil while the loops do not run
