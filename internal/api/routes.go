@@ -78,7 +78,6 @@ func (a *api) routes(h huma.API) {
 	a.extensionRoutes(h)
 
 	a.ruleRoutes(h)
-
 	a.fleetRoutes(h)
 	a.operationRoutes(h)
 	addRoute(a, h, "list-events", "GET /events", "List events, newest first", a.listEvents)

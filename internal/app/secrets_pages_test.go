@@ -76,6 +76,8 @@ func (l *lab) recordNames(path, collection string) (all []string) {
 		return []string{"cp-1", "worker-1", "metal-cp-1", "nobody"}
 	case "clusters":
 		return []string{"prod", "old", "nothing"}
+	case "people":
+		return []string{"admin", "nobody"}
 	case "audit":
 		return []string{"1", "nothing"}
 	case "configs":

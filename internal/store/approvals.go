@@ -23,6 +23,7 @@ func (e *Edit) RequireApproval(ctx context.Context, clusterID string, required b
 	if required {
 		statement = `INSERT INTO approval_clusters (cluster_id) VALUES ($1) ON CONFLICT (cluster_id) DO NOTHING`
 	}
+	e.t.watch(ctx, "approval_clusters", clusterID)
 	_, err := e.t.ExecContext(ctx, statement, clusterID)
 	if isForeignKeyViolation(err) {
 		return notFoundError("cluster", clusterID)

@@ -34,16 +34,17 @@ var auditedTables = map[string]auditedTable{
 		CASE WHEN draft THEN 'yes' END AS draft, ` + nameOf("clusters", "cluster") + `, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic")},
 	"rules": {"rule", "id", `name, COALESCE(off_pattern, pattern) AS pattern, labels, taints, CASE WHEN off_pattern IS NOT NULL THEN 'yes' END AS switched_off, ` +
 		nameOf("clusters", "cluster")},
-	"configs":      {"config", "id", `name`},
-	"schematics":   {"schematic", "id", `name, body AS yaml`},
-	"notifiers":    {"notifier", "id", `name, address, what`},
-	"policies":     {"cluster", "cluster_id", `policy`},
-	"gates":        {"cluster", "cluster_id", `name AS gate_name, gate`},
-	"backup_plans": {"cluster", "cluster_id", `plan`},
-	"people":       {"person", "id", `name, roles, group_roles`},
-	"role_groups":  {"group", "name", `roles`},
-	"tokens":       {"token", "id", `name, expires_at`},
-	"role_tokens":  {"token", "id", `name, expires_at, roles, COALESCE((SELECT people.name FROM people WHERE people.id = owner_id), owner_id) AS owner`},
+	"configs":           {"config", "id", `name`},
+	"schematics":        {"schematic", "id", `name, body AS yaml`},
+	"notifiers":         {"notifier", "id", `name, address, what`},
+	"policies":          {"cluster", "cluster_id", `policy`},
+	"gates":             {"cluster", "cluster_id", `name AS gate_name, gate`},
+	"backup_plans":      {"cluster", "cluster_id", `plan`},
+	"approval_clusters": {"cluster", "cluster_id", `'required' AS approval`},
+	"people":            {"person", "id", `name, roles, group_roles`},
+	"role_groups":       {"group", "name", `roles`},
+	"tokens":            {"token", "id", `name, expires_at`},
+	"role_tokens":       {"token", "id", `name, expires_at, roles, COALESCE((SELECT people.name FROM people WHERE people.id = owner_id), owner_id) AS owner`},
 }
 
 // nameOf returns the column with the name of the record that the column noun_id refers to.

@@ -67,6 +67,10 @@ func TestChangesAreAuditedBeforeAndAfter(t *testing.T) {
 			{"cluster", "c1", func() error {
 				return s.SetBackupPlan(ctx, fleet.BackupPlan{ClusterID: "c1", Secret: "s3cret", Keep: 3})
 			}, "prod@prod backup keep: >3; backup secret: >(hidden)"},
+			{"cluster", "c1", func() error {
+				return s.Edit(ctx, "require", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, "c1", true) })
+			}, "prod@prod approval: >required"},
+			{"group", "ops", func() error { return s.SetGroup(ctx, store.Group{Name: "ops", Roles: operator}, nil) }, "ops@ roles: >operator in prod"},
 			{"config", "k1", func() error {
 				return ignore(s.CreateConfig(ctx, fleet.Config{ID: "k1", Name: "base", Contents: fleet.Contents{Variables: map[string]string{"a": "s3cret"}}}, "anna"))
 			}, "base@ revision: >"},
@@ -74,6 +78,7 @@ func TestChangesAreAuditedBeforeAndAfter(t *testing.T) {
 			{"token", "t1", func() error {
 				return ignore(s.CreateToken(ctx, store.Token{ID: "t1", Name: "ci", Hash: "s3cret", OwnerID: ben.ID, Roles: operator}))
 			}, "ci@ name: >ci; owner: >ben; roles: >operator in prod"},
+			{"token", "t1", func() error { return s.RemoveToken(ctx, "ci") }, "ci@ name: ci>; owner: ben>; roles: operator in prod>"},
 		} {
 			ctx = rights.Unscoped(asAnna(t.Context()))
 			before := len(auditLog(t, s))
