@@ -80,8 +80,7 @@ func (a *api) routes(h huma.API) {
 	a.ruleRoutes(h)
 	a.fleetRoutes(h)
 	a.operationRoutes(h)
-	addRoute(a, h, "list-events", "GET /events", "List events, newest first", a.listEvents)
-	a.auditRoutes(h)
+	a.eventRoutes(h)
 	a.logRoutes(h)
 	a.mirrorRoutes(h)
 	a.notifierRoutes(h)
@@ -89,6 +88,11 @@ func (a *api) routes(h huma.API) {
 	a.personRoutes(h)
 	a.sealKeyRoutes(h)
 	a.tokenRoutes(h)
+}
+
+func (a *api) eventRoutes(h huma.API) {
+	addRoute(a, h, "list-events", "GET /events", "List events, newest first", a.listEvents)
+	a.auditRoutes(h)
 }
 
 func (a *api) operationRoutes(h huma.API) {
