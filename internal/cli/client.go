@@ -49,10 +49,18 @@ func (p *program) clientOptions() (client.Options, error) {
 	return o, nil
 }
 
-// connect returns a client that tells the manager that its requests come from a command.
+// connect returns a client that tells the manager which command its requests come from.
 func (p *program) connect(o client.Options) (*client.Client, error) {
 	o.UserAgent = cmp.Or(p.agent, client.CommandAgent) + p.build.Version
+	if p.cmd != nil {
+		o.UserAgent += " (" + commandName(p.cmd) + ")"
+	}
 	return client.New(o)
+}
+
+// commandName returns the words of a command after the program's name.
+func commandName(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 }
 
 // sameAddress reports whether two URLs refer to the same manager.

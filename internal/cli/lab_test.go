@@ -63,7 +63,7 @@ func setup(env *testscript.Env) error {
 	if err != nil {
 		return err
 	}
-	server := httptest.NewServer(httpd.WithBrowserSecurity(a.Handler))
+	server := httptest.NewServer(httpd.WithBrowserSecurity(checkCommandRights(a.Handler)))
 	env.Defer(server.Close)
 	env.Defer(server.CloseClientConnections)
 
