@@ -72,7 +72,7 @@ func (a *Access) StartSession(w http.ResponseWriter, r *http.Request, p store.Pe
 		return err
 	}
 	setCookie(w, r, a.sessionCookieName(r), value, "/", sessionTTL)
-	a.recordLogin(r, personCaller(p, login), "login.start", fmt.Sprintf("logged in by %s from %s", login, s.Address))
+	a.auditSession(r, personCaller(p, login), "login.start", fmt.Sprintf("logged in by %s from %s", login, s.Address))
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (a *Access) Logout(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if caller := rights.CallerOf(r.Context()); caller != nil {
-		a.recordLogin(r, caller, "login.end", "logged out")
+		a.auditSession(r, caller, "login.end", "logged out")
 	}
 	return nil
 }
@@ -142,6 +142,15 @@ func (a *Access) recordLogin(r *http.Request, caller *rights.Caller, verb, text 
 	ctx := rights.WithCaller(context.WithoutCancel(r.Context()), caller)
 	if err := a.store.Audit(ctx, caller.Actor(), verb, "login", caller.PersonID, text); err != nil && a.Log != nil {
 		a.Log.Warn("a login was not recorded", "event", verb, "error", err)
+	}
+}
+
+// auditSession is like recordLogin, but writes only to the audit log. Daily logins would crowd the events, which readers see.
+func (a *Access) auditSession(r *http.Request, caller *rights.Caller, action, text string) {
+	a.describeRequest(caller, r)
+	ctx := rights.WithCaller(context.WithoutCancel(r.Context()), caller)
+	if err := a.store.AddAuditEntry(ctx, store.AuditEntry{Action: action, Kind: "login", ObjectID: caller.PersonID, Text: text}); err != nil && a.Log != nil {
+		a.Log.Warn("a login was not recorded", "event", action, "error", err)
 	}
 }
 

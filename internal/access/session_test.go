@@ -8,6 +8,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -81,9 +82,11 @@ func TestALoginEndsTheBrowsersEarlierSession(t *testing.T) {
 			t.Errorf("a copy of the earlier cookie is %s", copied.person(l.Access))
 		}
 	}
+	entries, err := l.store.AuditEntries(t.Context(), store.AuditFilter{})
+	mustSucceed(t, err)
 	for _, want := range []string{"admin login.start", "anna login.start: logged in by password from 203.0.113.7", "anna login.end"} {
-		if events := l.eventTexts(t); !strings.Contains(events, want) {
-			t.Errorf("no %q in\n%s", want, events)
+		if !slices.ContainsFunc(entries, func(e store.AuditEntry) bool { return strings.HasPrefix(e.Person+" "+e.Action+": "+e.Text, want) }) {
+			t.Errorf("no %q in\n%v", want, entries)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (a *Access) Login(w http.ResponseWriter, r *http.Request, password string) 
 		return err
 	}
 	a.startSignedSession(w, r, generation)
-	a.recordLogin(r, firstAdministrator(rights.ByPassword), "login.start", "logged in by password from "+a.clientAddress(r))
+	a.auditSession(r, firstAdministrator(rights.ByPassword), "login.start", "logged in by password from "+a.clientAddress(r))
 	return nil
 }
 

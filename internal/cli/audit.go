@@ -42,7 +42,7 @@ func (p *program) auditListCommand() *cobra.Command {
 			})
 		}),
 	}
-	flags.register(cmd)
+	flags.register(p, cmd)
 	cmd.Flags().IntVar(&limit, "limit", 50, "maximum number")
 	return cmd
 }
@@ -139,7 +139,7 @@ func (p *program) auditExportCommand() *cobra.Command {
 			return c.ExportAudit(ctx, f, p.out)
 		}),
 	}
-	flags.register(cmd)
+	flags.register(p, cmd)
 	return cmd
 }
 
@@ -149,7 +149,7 @@ type auditFlags struct {
 	since, until string
 }
 
-func (f *auditFlags) register(cmd *cobra.Command) {
+func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.Person, "person", "", "only by this person or token")
 	fs.StringVar(&f.Action, "action", "", "only this action, like rule.create; or all that begin with rule.")
@@ -161,6 +161,7 @@ func (f *auditFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.until, "until", "", "only before this time, written like --since")
 	fs.Int64Var(&f.Before, "before", 0, "only entries before this number")
 	fs.Int64Var(&f.After, "after", 0, "only entries after this number")
+	p.completeFlag(cmd, "cluster", clusterNames)
 	completeFlagValues(cmd, "way", "page", "api", "command", "kubeconfig", "manager")
 	completeFlagValues(cmd, "result", "done", "refused", "failed", "unknown")
 }

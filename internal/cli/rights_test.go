@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
-//go:embed testdata/rights.txt
+//go:embed testdata/rights.table
 var commandRightsText string
 
 // commandRights returns who may use each command, in the words of rights.Rule.
@@ -37,11 +37,11 @@ func TestTheTableOfRightsHasEveryCommand(t *testing.T) {
 			continue
 		}
 		if found++; commandRights()[commandName(c)] == "" {
-			t.Errorf("who may use %q? Add it to testdata/rights.txt", commandName(c))
+			t.Errorf("who may use %q? Add it to testdata/rights.table", commandName(c))
 		}
 	}
 	if found < len(commandRights()) {
-		t.Errorf("testdata/rights.txt has %d commands, the program %d", len(commandRights()), found)
+		t.Errorf("testdata/rights.table has %d commands, the program %d", len(commandRights()), found)
 	}
 }
 
@@ -77,7 +77,7 @@ func loadRouteNeeds(manager http.Handler) {
 	}
 }
 
-// checkCommandRights refuses a request that needs more than testdata/rights.txt says of its command. So every script checks the
+// checkCommandRights refuses a request that needs more than testdata/rights.table says of its command. So every script checks the
 // table, although it runs with all rights.
 func checkCommandRights(manager http.Handler) http.Handler {
 	routeNeedsOnce.Do(func() { loadRouteNeeds(manager) })
@@ -91,7 +91,7 @@ func checkCommandRights(manager http.Handler) http.Handler {
 			manager.ServeHTTP(w, r)
 			return
 		}
-		message := fmt.Sprintf("testdata/rights.txt says %q of %s, but %s %s needs %q", who, command, r.Method, r.URL.Path, needs)
+		message := fmt.Sprintf("testdata/rights.table says %q of %s, but %s %s needs %q", who, command, r.Method, r.URL.Path, needs)
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusForbidden)
 		must(json.NewEncoder(w).Encode(client.ErrorBody{Error: client.Error{Kind: client.Forbidden, Message: message}}))
