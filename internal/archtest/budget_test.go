@@ -140,6 +140,9 @@ func TestCodeConventions(t *testing.T) {
 		if !strings.Contains(path, "simulator") && !strings.Contains(path, "operationtest") && bytes.Contains(source, []byte("time.Sleep(")) {
 			t.Errorf("%s: time.Sleep does not wait for a condition: use wait.Until", path)
 		}
+		if path != filepath.Join("internal", "operation", "approval.go") && bytes.Contains(source, []byte("Engine.Enqueue(")) {
+			t.Errorf("%s: Engine.Enqueue gets past approvals: use operation.Runner.Enqueue", path)
+		}
 		if !strings.HasPrefix(path, filepath.Join("internal", "store")) && slices.ContainsFunc([]string{"SELECT ", "INSERT INTO ", "UPDATE ", "DELETE FROM "}, func(s string) bool {
 			return bytes.Contains(source, []byte("`"+s)) || bytes.Contains(source, []byte("\""+s))
 		}) {

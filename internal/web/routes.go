@@ -213,7 +213,7 @@ func (s *site) generalActions() map[string]page.FormRoute {
 		"POST /people/{ref}/roles":        page.Do("update-person", s.settings.UpdatePerson),
 		"POST /people/{ref}/reset":        page.Do("reset-person", s.settings.ResetPerson),
 		"POST /people/{ref}/remove":       page.Do("remove-person", s.settings.RemovePerson),
-		"POST /people/{ref}/sessions/end": page.Do("show-person", s.settings.EndPersonSessions),
+		"POST /people/{ref}/sessions/end": page.Do("update-person", s.settings.EndPersonSessions),
 		"POST /profile/password":          page.Do("change-own-login", s.settings.ChangePassword),
 		"POST /profile/factor":            page.Do("change-own-login", s.settings.AddFactor),
 		"POST /profile/factor/remove":     page.Do("change-own-login", s.settings.RemoveFactor),

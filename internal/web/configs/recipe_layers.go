@@ -19,7 +19,7 @@ func layerAPIPath(l patches.LayerRef) (path, query string) {
 	return path, query
 }
 
-// layerOptions returns options for the layers of all configs and clusters. It adds chosen if that is a different layer.
+// layerOptions returns options for the layers of configs and clusters that the viewer may write. It adds chosen if that is a different layer.
 func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, error) {
 	out := []page.Option{{Value: "", Name: "Nothing yet: only show it"}}
 	configs, err := s.Store.Configs(ctx)
@@ -28,7 +28,9 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 	}
 
 	for _, c := range configs {
-		out = append(out, page.Option{Value: "config/" + c.Name, Name: "Config " + c.Name})
+		if page.MayAt(ctx, "apply-recipe", "/configs/"+c.ID) {
+			out = append(out, page.Option{Value: "config/" + c.Name, Name: "Config " + c.Name})
+		}
 	}
 	clusters, err := s.Store.Clusters(ctx)
 	if err != nil {
@@ -36,6 +38,9 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 	}
 
 	for _, c := range clusters {
+		if !page.May(ctx, "apply-recipe", c.ID) {
+			continue
+		}
 		out = append(out, page.Option{Value: "cluster/" + c.Name, Name: "Cluster " + c.Name + ": all servers"},
 			page.Option{Value: "role/" + c.Name + "/controlplane", Name: "Cluster " + c.Name + ": control planes"},
 			page.Option{Value: "role/" + c.Name + "/worker", Name: "Cluster " + c.Name + ": workers"})
