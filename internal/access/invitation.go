@@ -19,6 +19,9 @@ const invitationTTL = 3 * 24 * time.Hour // lasts over a weekend
 
 // AddPerson adds a person without a password, and returns the invitation with which they choose one.
 func (a *Access) AddPerson(ctx context.Context, n client.NewPerson) (client.Invitation, error) {
+	if err := a.checkMayInvite(ctx); err != nil {
+		return client.Invitation{}, err
+	}
 	if err := CheckPersonName(n.Name); err != nil {
 		return client.Invitation{}, err
 	}
@@ -46,6 +49,9 @@ func (a *Access) AddPerson(ctx context.Context, n client.NewPerson) (client.Invi
 // ResetPerson deletes a person's password, ends their sessions, and returns a new invitation. Their tokens for programs
 // stay.
 func (a *Access) ResetPerson(ctx context.Context, ref string, reset client.PersonReset) (client.Invitation, error) {
+	if err := a.checkMayInvite(ctx); err != nil {
+		return client.Invitation{}, err
+	}
 	p, err := a.managedPerson(ctx, ref)
 	if err != nil {
 		return client.Invitation{}, err

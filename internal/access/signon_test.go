@@ -429,3 +429,14 @@ func TestALogoutAtTheProviderEndsSessionsOnceAndChecksTokens(t *testing.T) {
 	l.must(l.LogoutByProvider(t.Context(), l.provider.LogoutToken(t, "1")))
 	l.want(token, "single sign-on has ended")
 }
+
+func TestAnAdministratorWhomTheProviderRefusesDoesNotCountAsTheLast(t *testing.T) {
+	l := newSignOnLab(t, storetest.SQLite(t))
+	anna := l.logIn("anna")
+	_, err := l.UpdatePerson(t.Context(), "anna", client.PersonUpdate{Roles: client.BindRole("administrator", true)})
+	l.must(err)
+	l.provider.Remove(t, "1")
+	l.advance(15 * time.Minute)
+	l.want(anna, "unauthorized: single sign-on has ended for anna")
+	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "nobody could manage")
+}

@@ -92,7 +92,7 @@ func (a *Access) checkToken(ctx context.Context, text string) (*rights.Caller, e
 		}
 		caller = personCaller(t.Owner, rights.ByToken)
 	}
-	caller.Token, caller.Rights = t.Name, tokenRights(t)
+	caller.Token, caller.Rights, caller.ForPrograms, caller.Replaced = t.Name, tokenRights(t), !t.Login, t.Replaced
 	return caller, nil
 }
 

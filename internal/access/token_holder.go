@@ -34,9 +34,6 @@ func (a *Access) loadTokenHolder(ctx context.Context) (h tokenHolder, err error)
 	return h, nil
 }
 
-// isProgram reports whether the caller has a token for programs, in contrast to a session or a login on the command line.
-func (h tokenHolder) isProgram() bool { return h.Token != "" && !h.own.Login }
-
 // sees reports whether the caller may see and revoke t. A program does not stand for its owner here: a leaked token of a reader
 // must not revoke the owner's other tokens.
 func (h tokenHolder) sees(t store.Token) bool {
@@ -46,17 +43,32 @@ func (h tokenHolder) sees(t store.Token) bool {
 	case ownerID(t) != h.PersonID:
 		return false
 	}
-	return !h.isProgram() || t.ID == h.own.ID || t.Actor == h.Token
+	return !h.ForPrograms || t.ID == h.own.ID || t.Actor == h.Token && h.Rights.Covers(tokenCeiling(t)) // a name can be used again
 }
 
 // checkEnd refuses a token that would outlive the program's own, which would make a temporary access permanent. Tokens with all
 // rights could always do that, and scripts rely on it.
 func (h tokenHolder) checkEnd(t store.Token) error {
-	if !h.isProgram() || h.own.OwnerID == "" || !h.isOutlivedBy(t) {
+	if h.Replaced {
+		return fleet.Errorf(fleet.Forbidden, "this secret of token %s has been replaced, so it cannot give out another", h.Token).WithHint("use the new secret")
+	}
+	if !h.ForPrograms || h.own.OwnerID == "" || !h.isOutlivedBy(t) {
 		return nil
 	}
 	return fleet.Errorf(fleet.Forbidden, "token %s ends at %s, so it cannot give out a secret that lasts longer", h.Token, formatEnd(h.own.ExpiresAt)).
-		WithHint("choose an earlier end, or ask %s", h.Person)
+		WithHint("ask %s, or choose an earlier end for a token", h.Person)
+}
+
+// checkMayInvite refuses a program whose secret ends. An invitation leads to a login without an end.
+func (a *Access) checkMayInvite(ctx context.Context) error {
+	if caller := rights.CallerOf(ctx); caller == nil || !caller.ForPrograms {
+		return nil
+	}
+	h, err := a.loadTokenHolder(ctx)
+	if err != nil {
+		return err
+	}
+	return h.checkEnd(store.Token{})
 }
 
 func (h tokenHolder) isOutlivedBy(t store.Token) bool {
@@ -69,7 +81,7 @@ func (h tokenHolder) describeEnd(t store.Token) string {
 	if !t.ExpiresAt.IsZero() {
 		text = "until " + formatEnd(t.ExpiresAt)
 	}
-	if h.isProgram() && h.isOutlivedBy(t) {
+	if h.ForPrograms && h.isOutlivedBy(t) {
 		text += ", although " + h.Token + " ends at " + formatEnd(h.own.ExpiresAt)
 	}
 	return text

@@ -107,7 +107,7 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 	if t.Login {
 		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s is a login, which cannot be renewed", t.Name).WithHint("log in again: talos-manager login")
 	}
-	if h.isProgram() || ownerID(t) != h.PersonID { // a token never has more rights than its owner
+	if h.ForPrograms || ownerID(t) != h.PersonID { // a token never has more rights than its owner
 		if err := CheckCovers(ctx, tokenCeiling(t)); err != nil {
 			return client.CreatedToken{}, err
 		}
@@ -165,6 +165,9 @@ func (a *Access) HandOverToken(ctx context.Context, ref, person string) (client.
 	}
 	if t.Login {
 		return client.Token{}, fleet.Errorf(fleet.Invalid, "token %s is a login, which cannot be handed over", t.Name)
+	}
+	if h.Replaced || h.ForPrograms && h.own.OwnerID != "" { // it could free itself from its owner
+		return client.Token{}, fleet.Errorf(fleet.Forbidden, "token %s is for a program, and only a person hands tokens over", h.Token).WithHint("ask %s", h.Person)
 	}
 	roles := tokenRights(t)
 	if err := CheckCovers(ctx, roles); err != nil {

@@ -269,6 +269,25 @@ func TestATokenThatWasHandedOverOutlastsItsOwner(t *testing.T) {
 	l.wantRefused(other, "unknown token")
 }
 
+func TestASecretThatEndsGetsNoAccessThatLasts(t *testing.T) {
+	l := newTokenLab(t)
+	replaced := l.create(l.inSession("ben"), client.NewToken{Name: "ci"})
+	current := l.renew(l.inSession("ben"), "ci", time.Hour).Token
+	ending := l.create(l.inSession("ben"), client.NewToken{Name: "visitor", ExpiresAt: l.now().Add(time.Hour)})
+	for name, secret := range map[string]string{"ci": replaced, "visitor": ending} {
+		ctx := l.withToken(secret)
+		_, created := l.CreateToken(ctx, client.NewToken{Name: "lasting"})
+		_, renewed := l.RenewToken(ctx, name, client.TokenRenewal{ExpiresAt: l.now().Add(48 * time.Hour)})
+		_, handed := l.HandOverToken(ctx, name, "admin")
+		_, added := l.AddPerson(ctx, client.NewPerson{Name: "carl"})
+		_, reset := l.ResetPerson(ctx, "anna", client.PersonReset{})
+		for _, err := range []error{created, renewed, handed, added, reset} {
+			l.wantError(err, fleet.Forbidden, "token "+name)
+		}
+	}
+	l.create(l.withToken(current), client.NewToken{Name: "lasting"})
+}
+
 func TestBadTokensAreRefusedWithoutAQuery(t *testing.T) {
 	l := newTokenLab(t)
 	secret := l.create(l.inSession("anna"), client.NewToken{Name: "ci"})

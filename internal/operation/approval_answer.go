@@ -27,6 +27,10 @@ func (r *Runner) approveAsSecondPerson(ctx context.Context, actor string, op fle
 		return fleet.Errorf(fleet.Refused, "%s asked for %s, and is the same person as you: a second one has to say yes", pending.Requester, pending.What).
 			WithHint("%s", approvalAdvice(op.ID, pending.Approvers))
 	}
+	if caller := rights.CallerOf(ctx); caller != nil && caller.ForPrograms { // the requester may know its secret
+		return fleet.Errorf(fleet.Refused, "token %s is for a program, and a yes has to come from a person", caller.Token).
+			WithHint("say yes on the page of the operation, or log in as yourself: talos-manager login")
+	}
 	if err := op.Question.CheckAnswer(answer); err != nil {
 		return err
 	}

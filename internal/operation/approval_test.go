@@ -115,6 +115,9 @@ func TestNothingIsWipedBeforeASecondPersonSaysYes(t *testing.T) {
 		token := *rights.CallerOf(anna)
 		token.Token = "ci"
 		wantRefusal(t, "her token", l.Ops.Approve(rights.WithCaller(anna, &token), "ci", op.ID, "worker-1"), fleet.Refused, "the same person")
+		handed := *rights.CallerOf(ben)
+		handed.Token, handed.ForPrograms = "ci", true
+		wantRefusal(t, "a token that she gave to him", l.Ops.Approve(rights.WithCaller(ben, &handed), "ci", op.ID, "worker-1"), fleet.Refused, "has to come from a person")
 		all, err := l.Ops.ApproveAll(anna, "anna", []string{op.ID}, "worker-1")
 		wantRefusal(t, "in bulk", errors.Join(err, all[0].Err), fleet.Refused, "the same person")
 		wantRefusal(t, "a skip", l.Ops.SkipStep(anna, "anna", op.ID, op.Step), fleet.Refused, "cannot be skipped")

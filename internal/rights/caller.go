@@ -34,7 +34,11 @@ type Caller struct {
 	PersonID, Person string // the person, or the owner of the token
 	Token            string // the token's name; "" if there is none
 	Login            Login
-	Rights           Set // as of now
+	// ForPrograms marks a token that is no login on the command line. Others than its owner may know its secret.
+	ForPrograms bool
+	// Replaced marks the previous secret of a renewed token, during the overlap.
+	Replaced bool
+	Rights   Set // as of now
 
 	Way     Way
 	Address string

@@ -150,8 +150,10 @@ func keepAdministrator(ctx context.Context, t *tx, p Person, change func() error
 		WithHint("first make another person administrator with secrets everywhere, and let them log in")
 }
 
-// hasAdministrator reports whether a person has all rights, and has proven that they can log in.
+// hasAdministrator reports whether a person has all rights, has proven that they can log in, and was not refused by the
+// provider of single sign-on since.
 func hasAdministrator(ctx context.Context, q queryer) (bool, error) {
-	people, err := selectAll(ctx, q, personColumns, `people WHERE login_at <> 0`)
+	people, err := selectAll(ctx, q, personColumns, `people WHERE login_at <> 0 AND NOT EXISTS (
+		SELECT 1 FROM identities WHERE person_id = people.id AND confirmed_at = 0)`)
 	return slices.ContainsFunc(people, func(p Person) bool { return p.Rights().Covers(rights.All()) }), err
 }

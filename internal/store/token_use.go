@@ -86,6 +86,7 @@ func (s *Store) tokenOfPrevious(ctx context.Context, previous Token, now time.Ti
 		return Token{}, fleet.Errorf(fleet.Unauthorized, "token %s was renewed, and this secret was good until %s", found[0].Name, previous.ExpiresAt.UTC().Format(utcLayout)).
 			WithHint("use the new secret")
 	}
+	found[0].Replaced = true
 	return found[0], nil
 }
 

@@ -25,6 +25,7 @@ type Token struct {
 	ExpiresAt time.Time  // zero: never
 
 	Previous PreviousSecret // zero unless the token was renewed
+	Replaced bool           // only from UseToken: the hash was that of the previous secret
 	Owner    Person         // only read; zero for the first administrator
 }
 
