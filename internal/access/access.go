@@ -41,17 +41,17 @@ type Access struct {
 	// CheapHashes hashes passwords in microseconds. It is only for demos and tests.
 	CheapHashes bool
 
-	sessionKey     []byte        // derived from the password, so that changing it ends all sessions
-	cookieName     string        // the same on all replicas
-	limiter        guessLimiter  // addresses, and names of nobody
-	personLimiter  guessLimiter  // people, and their browsers
-	hashing        chan struct{} // has an element for each running password hash
-	auditThrottle  auditThrottle
-	signOnThrottle auditThrottle
-	refusals       refusalThrottle
-	loginCode      atomic.Pointer[loginCode] // nil if there is none
-	disabled       atomic.Bool               // the last known state of the first administrator
-	now            func() time.Time
+	sessionKey           []byte        // derived from the password, so that changing it ends all sessions
+	cookieName           string        // the same on all replicas
+	limiter              guessLimiter  // addresses, and names of nobody
+	personLimiter        guessLimiter  // people, and their browsers
+	hashing              chan struct{} // has an element for each running password hash
+	auditThrottle        auditThrottle
+	signOnThrottle       auditThrottle
+	refusals, newSecrets entryThrottle
+	loginCode            atomic.Pointer[loginCode] // nil if there is none
+	disabled             atomic.Bool               // the last known state of the first administrator
+	now                  func() time.Time
 }
 
 // pbkdf2Iterations makes password guesses expensive for an attacker who has a session's signature.

@@ -216,15 +216,15 @@ const (
 	refusalInterval = time.Minute
 )
 
-// refusalThrottle keeps requests that achieve nothing from filling the disk. The zero value is ready to use.
-type refusalThrottle struct {
+// entryThrottle keeps one person from filling the disk with audit entries. The zero value is ready to use.
+type entryThrottle struct {
 	mu       sync.Mutex
 	limiters map[string]*rate.Limiter // by person
 	skipped  map[string]int
 }
 
-// allow reports whether a refusal is recorded. remark then tells how many before it were not.
-func (t *refusalThrottle) allow(personID string, now time.Time) (allowed bool, remark string) {
+// allow reports whether there is room for an entry. remark then tells how many before it were not.
+func (t *entryThrottle) allow(personID string, now time.Time) (allowed bool, remark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.limiters == nil {

@@ -59,6 +59,17 @@ func (h tokenHolder) checkEnd(t store.Token) error {
 		WithHint("ask %s, or choose an earlier end for a token", h.Person)
 }
 
+// checkRate slows down those who make or renew tokens without being administrators everywhere. Each stays in the audit log.
+func (a *Access) checkRate(h tokenHolder) error {
+	if h.Rights.Allows(rights.Level{Role: rights.Administrator}, rights.Everywhere) {
+		return nil
+	}
+	if allowed, _ := a.newSecrets.allow(h.PersonID, a.now()); !allowed {
+		return fleet.Errorf(fleet.Exhausted, "%s has made or renewed more than %d tokens in a short time", h.Person, refusalBurst).WithHint("wait a minute")
+	}
+	return nil
+}
+
 // checkMayInvite refuses a program whose secret ends. An invitation leads to a login without an end.
 func (a *Access) checkMayInvite(ctx context.Context) error {
 	if caller := rights.CallerOf(ctx); caller == nil || !caller.ForPrograms {

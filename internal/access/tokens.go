@@ -74,7 +74,7 @@ func (a *Access) CreateToken(ctx context.Context, n client.NewToken) (client.Cre
 	if err := CheckCovers(ctx, t.Roles); err != nil {
 		return client.CreatedToken{}, err
 	}
-	if err := h.checkEnd(t); err != nil {
+	if err := cmp.Or(h.checkEnd(t), a.checkRate(h)); err != nil {
 		return client.CreatedToken{}, err
 	}
 
@@ -106,6 +106,9 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 	}
 	if t.Login {
 		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s is a login, which cannot be renewed", t.Name).WithHint("log in again: talos-manager login")
+	}
+	if err := a.checkRate(h); err != nil {
+		return client.CreatedToken{}, err
 	}
 	if h.ForPrograms || ownerID(t) != h.PersonID { // a token never has more rights than its owner
 		if err := CheckCovers(ctx, tokenCeiling(t)); err != nil {

@@ -288,6 +288,18 @@ func TestASecretThatEndsGetsNoAccessThatLasts(t *testing.T) {
 	l.create(l.withToken(current), client.NewToken{Name: "lasting"})
 }
 
+func TestRenewalsCannotFillTheAuditLog(t *testing.T) {
+	l := newTokenLab(t)
+	l.create(l.inSession("anna"), client.NewToken{Name: "ci"})
+	for range refusalBurst - 1 {
+		l.renew(l.inSession("anna"), "ci", 0)
+	}
+	_, err := l.RenewToken(l.inSession("anna"), "ci", client.TokenRenewal{})
+	l.wantError(err, fleet.Exhausted, "wait a minute")
+	l.time = l.time.Add(time.Minute)
+	l.renew(l.inSession("anna"), "ci", 0)
+}
+
 func TestBadTokensAreRefusedWithoutAQuery(t *testing.T) {
 	l := newTokenLab(t)
 	secret := l.create(l.inSession("anna"), client.NewToken{Name: "ci"})

@@ -11,9 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/redact"
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
@@ -51,9 +49,7 @@ func (a *api) showMachineConfig(ctx context.Context, in *struct {
 	if in.Secrets {
 		err = a.store.Audit(ctx, access.Actor(ctx), "server.machine-config", "server", s.ID, "machine config of "+s.Name+" shown with secrets")
 	} else {
-		var shown []byte
-		shown, err = machineconfig.Redact(config.YAML)
-		config.YAML = redact.Config(config.YAML, shown)
+		config.YAML, err = patches.RedactedYAML(config)
 	}
 
 	if err != nil {

@@ -126,7 +126,7 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 	}
 	text, lines, err := e.Redacted()
 	return respond(client.ExplainedConfig{
-		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertSliceOrNil(warnings, toBrokenServers),
+		YAML: string(redact.Config(e.YAML, text, config.Input.Variables)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertSliceOrNil(warnings, toBrokenServers),
 		Removed: convertSlice(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
 	}, err)
 }

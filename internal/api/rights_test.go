@@ -273,3 +273,29 @@ func TestAnAdministratorSeesOnlyTheAuditEntriesOfTheirClusters(t *testing.T) {
 	_, err = c.AuditEntry(ctx, ofProd.Items[0].Seq)
 	l.assertError(err, client.NotFound, http.StatusNotFound, "no entry", "")
 }
+
+func TestAMachineConfigHidesASecretVariableInAnyField(t *testing.T) {
+	l := newRightsLab(t)
+	ctx, prod := t.Context(), client.LayerRef{Scope: "cluster", Owner: "prod"}
+	l.must(errOf(l.SetVariable(ctx, prod, "db_password", client.VariableChange{Value: "swordfish.example.com"})))
+	l.must(errOf(l.AddPatch(ctx, prod, client.NewPatch{Patch: client.Patch{Name: "names", Text: "machine: {certSANs: ['${db_password}']}"}})))
+	shown, err := l.MachineConfig(ctx, "cp-1", false)
+	l.must(err)
+	explained, err := l.ExplainMachineConfig(ctx, "cp-1")
+	l.must(err)
+	whole, err := l.MachineConfig(ctx, "cp-1", true)
+	l.must(err)
+	if strings.Contains(shown.YAML+explained.YAML, "swordfish") || !strings.Contains(whole.YAML, "swordfish") {
+		t.Errorf("without secrets:\n%s\nexplained:\n%s", shown.YAML, explained.YAML)
+	}
+}
+
+func TestAServerCannotGetTheAddressOfAHiddenOne(t *testing.T) {
+	l := newRightsLab(t)
+	ctx := t.Context()
+	l.must(errOf(l.AddServer(ctx, client.NewServer{Name: "own", Address: "198.51.100.7"})))
+	l.must(errOf(l.AssignServer(ctx, "own", client.AssignmentChange{Cluster: new("staging"), Role: new(client.Worker)})))
+	ofStaging := l.newClient(l.tokenWith("sam", bind(rights.Administrator, true, l.staging)), "")
+	_, err := ofStaging.ChangeServer(ctx, "own", client.ServerChange{Address: new("203.0.113.10")})
+	l.assertError(err, client.Conflict, 409, "a server outside your clusters has the address", "")
+}

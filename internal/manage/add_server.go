@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -55,13 +56,17 @@ func newServer(n client.NewServer) (s fleet.Server, addr netip.AddrPort, err err
 // checkNameAndAddressFree rejects a name or address that another server has. Loopback addresses forward ports to virtual
 // machines, so only there do two ports count as two machines.
 func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, addr netip.AddrPort) error {
-	all, err := m.Store.Servers(ctx, store.ServerFilter{WithoutFacts: true})
+	all, err := m.Store.Servers(rights.Unscoped(ctx), store.ServerFilter{WithoutFacts: true})
 	if err != nil {
 		return err
 	}
 	for _, other := range all {
 		switch {
 		case other.ID == s.ID:
+		case !rights.ScopeOf(ctx).Contains(other.Assignment.ClusterID):
+			if hasSSHAddress(other, addr) {
+				return fleet.Errorf(fleet.Conflict, "a server outside your clusters has the address %s already", addr.Addr()).WithHint("check the address")
+			}
 		case other.Name == s.Name:
 			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
 		case hasSSHAddress(other, addr):

@@ -59,7 +59,7 @@ func saveStaged(ctx context.Context, stage func() (*applier, error)) (FilesPlan,
 			return a.result(), store.ErrStale
 		}
 
-		if err := rights.Check(ctx, rights.Level{Role: rights.Administrator, Secrets: a.changesBackupKey}); err != nil {
+		if err := rights.Check(ctx, rights.Level{Role: rights.Administrator, Secrets: a.needsSecrets}); err != nil {
 			return FilesPlan{}, err
 		}
 		if len(a.tests) > 0 && !tested {
@@ -95,7 +95,7 @@ type applier struct {
 	changed map[string]bool             // IDs of the records that the plan compares: staged without a refusal, or pruned
 	current fleetfile.Source            // the document that is being staged
 
-	changesBackupKey bool // the holder of the new key can read a cluster's secrets
+	needsSecrets bool // it sets the secrets of a cluster, or the key with which its backups can be read
 
 	writes []fileWrite
 	tests  []fileTest

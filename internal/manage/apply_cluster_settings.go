@@ -96,7 +96,7 @@ func (a *applier) stageBackups(c fleet.Cluster, doc *fleetfile.Backups) (err err
 	}
 
 	a.after.backups[c.ID] = p
-	a.changesBackupKey = a.changesBackupKey || p.Recipient != "" && p.Recipient != old.Recipient
+	a.needsSecrets = a.needsSecrets || p.Recipient != "" && p.Recipient != old.Recipient
 	if p.Destination != "" && [4]string{p.Destination, p.Region, p.KeyID, p.Secret} != [4]string{old.Destination, old.Region, old.KeyID, old.Secret} {
 		a.tests = append(a.tests, fileTest{a.current.At("backups.to"), func(ctx context.Context) error { return checkDestinationWritable(ctx, p) }})
 	}

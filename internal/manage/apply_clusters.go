@@ -168,6 +168,7 @@ func (a *applier) changeCluster(ctx context.Context, old, c fleet.Cluster, doc f
 		a.addEvent("cluster.update", "cluster", c.ID, c.Name+": "+summary)
 	}
 	if !slices.Equal(c.Secrets, old.Secrets) {
+		a.needsSecrets = true
 		a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.ReplaceSecrets(ctx, c.ID, c.Secrets) })
 		a.addEvent("cluster.secrets", "cluster", c.ID, "replaced the secrets of "+c.Name)
 	}

@@ -55,7 +55,7 @@ func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.N
 	if err := rights.Check(ctx, rights.Level{Role: rights.Reader}, c.ID); err != nil {
 		return cert, err
 	}
-	if err := m.certificateLimits.take(caller.Actor(), m.Now()); err != nil {
+	if err := m.certificateLimits.take(caller.Person, m.Now()); err != nil {
 		return cert, err
 	}
 	if api == fleet.KubernetesAPI && m.PrepareRoles != nil {
@@ -122,26 +122,26 @@ func LoginKubeconfig(c *fleet.Cluster, managerURL string) ([]byte, error) {
 	return machineconfig.LoginKubeconfig{Cluster: c.Name, Endpoint: c.Endpoint, CAs: cas, Program: "talos-manager", ManagerURL: managerURL}.Bytes()
 }
 
-// certificatesPerMinute limits each person and token on each replica, because every certificate stays in the audit log.
+// certificatesPerMinute limits each person, with all their tokens, on each replica, because every certificate stays in the audit log.
 const certificatesPerMinute = 120
 
 type certificateLimits struct {
-	mu      sync.Mutex
-	byActor map[string]*rate.Limiter
+	mu       sync.Mutex
+	byPerson map[string]*rate.Limiter
 }
 
-func (l *certificateLimits) take(actor string, now time.Time) error {
+func (l *certificateLimits) take(person string, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byActor == nil || len(l.byActor) > 10_000 {
-		l.byActor = map[string]*rate.Limiter{}
+	if l.byPerson == nil || len(l.byPerson) > 10_000 {
+		l.byPerson = map[string]*rate.Limiter{}
 	}
-	if l.byActor[actor] == nil {
-		l.byActor[actor] = rate.NewLimiter(certificatesPerMinute/60, certificatesPerMinute)
+	if l.byPerson[person] == nil {
+		l.byPerson[person] = rate.NewLimiter(certificatesPerMinute/60, certificatesPerMinute)
 	}
 
-	if !l.byActor[actor].AllowN(now, 1) {
-		return fleet.Errorf(fleet.Exhausted, "%s has asked for more than %d certificates in a minute", actor, certificatesPerMinute).
+	if !l.byPerson[person].AllowN(now, 1) {
+		return fleet.Errorf(fleet.Exhausted, "%s has asked for more than %d certificates in a minute", person, certificatesPerMinute).
 			WithHint("use each one until shortly before its end")
 	}
 	return nil

@@ -92,7 +92,7 @@ var (
 	secretPaths  = regexp.MustCompile(`^/proc/(\d+|self|thread-self|kcore|kmsg)(/|$)|^/etc/(kubernetes|ssl|ssh|cri|machine-id)(/|$)|^/sys/kernel/debug(/|$)`)
 )
 
-// ReadNodeFile reads a file from a node. It refuses paths that may hold secrets.
+// ReadNodeFile reads a file from a node. It refuses paths that may hold secrets, and redacts those of clusters and patches elsewhere.
 func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
 	name = path.Clean("/" + strings.TrimSpace(name))
 	if secretPaths.MatchString(name) || !slices.ContainsFunc(readableDirs, func(f string) bool { return strings.HasPrefix(name, f) }) {
@@ -110,7 +110,14 @@ func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 	if kind := fleet.KindOf(err); err != nil && kind != fleet.Unavailable {
 		return nil, fleet.Errorf(kind, "node %s: %s", s.Hostname(), talos.ErrorText(err))
 	}
-	return text, err
+	if err != nil {
+		return nil, err
+	}
+	redactSecrets, err := r.Renderer.RedactFunc(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return redactSecrets(text), nil
 }
 
 // StreamNodeLog calls emit for the last lines of a node's log and, with follow, for each new line. See talos.Node.StreamLogs.

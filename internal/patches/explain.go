@@ -60,7 +60,7 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explanation,
 		return out, err
 	}
 
-	for i, line := range splitLines(string(redact.Config(e.YAML, text))) {
+	for i, line := range splitLines(string(redact.Config(e.YAML, text, cfg.Input.Variables))) {
 		out.Lines = append(out.Lines, ExplainedLine{line, origins[i]})
 	}
 	out.Config, out.Schematic = cfg.Config, cfg.Schematic

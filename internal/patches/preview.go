@@ -55,7 +55,7 @@ func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Previ
 
 	redactor := t.redactor(cfg.Cluster)
 	p.Cluster, p.TalosVersion, p.LineOrigins, p.NoOpPatches, p.Removed = cfg.Cluster, cfg.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
-	p.YAML = redact.Text(redactor, string(redact.Config(e.YAML, text)))
+	p.YAML = redact.Text(redactor, string(redact.Config(e.YAML, text, cfg.Input.Variables)))
 	p.Warnings = t.after.allWarnings(ctx, ls.Renderer, &p.Server, e, redactor)
 	return p, nil
 }

@@ -27,7 +27,7 @@ func (ls *Layers) RenderWithChange(ctx context.Context, s fleet.Server, c Change
 // RedactedYAML returns a machine config without its secrets, for display.
 func RedactedYAML(cfg ServerConfig) ([]byte, error) {
 	redacted, err := machineconfig.Redact(cfg.YAML)
-	return redact.Config(cfg.YAML, redacted), err
+	return redact.Config(cfg.YAML, redacted, cfg.Input.Variables), err
 }
 
 // PutPatchEdit sets the text of a patch and enables it. It appends the patch if it does not exist.

@@ -45,9 +45,10 @@ func Text(r *diff.Redactor, text string) string {
 }
 
 // Config redacts shown, a partly redacted form of config, and preserves its line numbers. Besides the secrets that Talos knows,
-// it removes secrets in environments, files, manifests and headers.
-func Config(config, shown []byte) []byte {
+// it removes secrets in environments, files, manifests and headers, and the values of variables that are secret by their names.
+func Config(config, shown []byte, variables map[string]string) []byte {
 	var secrets SecretSet
+	secrets.AddContents(fleet.Contents{Variables: variables})
 	secrets.addYAML(config)
 	return []byte(Text(secrets.Redactor(), string(shown)))
 }

@@ -54,7 +54,10 @@ var tableScopes = map[string]string{
 	"operation_log":    ofOperationInScope,
 	"operation_values": ofOperationInScope,
 	"layers":           ofLayerInScope,
-	"layer_revisions":  ofLayerInScope,
+	// What a server was given in another cluster may hold secrets of that cluster.
+	"layer_revisions": `(` + ofLayerInScope + ` AND NOT (scope = 'server' AND EXISTS (
+		SELECT 1 FROM "events" other WHERE other.target_id = own.owner_id AND other.at >= own.saved_at
+		AND other.cluster_id <> '' AND other.cluster_id NOT IN $scope)))`,
 	"hours": `(subject_id = '' OR subject_id IN $scope
 		OR EXISTS (SELECT 1 FROM "servers" owner WHERE owner.id = subject_id AND owner.cluster_id IN $scope))`,
 	"events": `(cluster_id IN $scope OR target_id IN (` + configsInScope + ` UNION ALL ` + schematicsInScope + `

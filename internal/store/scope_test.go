@@ -181,6 +181,9 @@ func TestTheHistoryOfAServerStaysWithItsCluster(t *testing.T) {
 			if since, visible := must(s.VisibleServers(ctx))(t)[moved.ID]; visible != (c.latest == 1) || visible && since.IsZero() {
 				t.Errorf("%s sees it: %t, since %s", c.scope.name, visible, since)
 			}
+			if revisions := must(s.LayerRevisions(ctx, fleet.ScopeServer, moved.ID))(t); len(revisions) > 0 {
+				t.Errorf("%s sees the patches that it had before: %v", c.scope.name, revisions)
+			}
 			if len(events) != c.events || len(ops) != 1 || ops[0].ID != c.operation || len(latest) != c.latest {
 				t.Errorf("%s sees the events %v, the operations %v, and as the latest %v", c.scope.name, events, ops, latest)
 			}
