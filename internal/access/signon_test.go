@@ -58,8 +58,9 @@ func (l *signOnLab) setGroup(name, role string) {
 type credentials func(*http.Request)
 
 func cookiesOf(w *httptest.ResponseRecorder) credentials {
+	cookies := w.Result().Cookies()
 	return func(r *http.Request) {
-		for _, c := range w.Result().Cookies() {
+		for _, c := range cookies {
 			if c.MaxAge > 0 {
 				r.AddCookie(c)
 			}

@@ -43,12 +43,7 @@ type lab struct {
 	secrets []secret
 }
 
-func newLab(t *testing.T) *lab {
-	t.Helper()
-	return newLabWithEnv(t, nil)
-}
-
-func newLabWithEnv(t *testing.T, env map[string]string) *lab {
+func newLab(t *testing.T, env map[string]string) *lab {
 	t.Helper()
 	l := &lab{T: t, cloud: hetzner.Token("lab"), dir: t.TempDir(), output: &corpus{}}
 	sim, err := simulator.New(simulator.Options{

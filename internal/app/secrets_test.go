@@ -15,7 +15,7 @@ import (
 // may appear, in any encoding, in a response, error, page, event, the log or the database, unless it was explicitly requested.
 func TestSecretsOnlyAppearOnRequest(t *testing.T) {
 	webhook, posted := startWebhook(t)
-	l := newLabWithEnv(t, map[string]string{"AUDIT_WEBHOOK": webhook})
+	l := newLab(t, map[string]string{"AUDIT_WEBHOOK": webhook})
 	l.addAccounts()
 	l.addClusters()
 	l.addSecretPatches()

@@ -33,7 +33,7 @@ func TestTheManagerWorksWithStrictServices(t *testing.T) {
 	images := registry.New(registry.Options{})
 	t.Cleanup(images.Close)
 	box, mailServer := startMailServer(t)
-	l := newLabWithEnv(t, map[string]string{
+	l := newLab(t, map[string]string{
 		"MIRROR_LISTEN": "127.0.0.1:0", "MIRROR_REGISTRIES": "registry.k8s.io=" + images.Front.URL,
 		"MAIL_SERVER": "smtp://" + mailServer, "MAIL_FROM": `"Manager, Talos" <tm@example.com>`,
 	})

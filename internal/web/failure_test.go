@@ -20,7 +20,7 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 	}{
 		{fleet.Errorf(fleet.NotFound, "no server x"), "GET", "Not found", "removed or renamed", "", "db-1", "/servers"},
 		{fleet.Errorf(fleet.Conflict, "busy"), "POST", "Something changed meanwhile", "Look at the present state", "", "", "/servers"},
-		{fleet.Errorf(fleet.Forbidden, "not you"), "GET", "Not allowed", "Log in with an account that may", "", "", "/servers"},
+		{fleet.Errorf(fleet.Forbidden, "not you"), "GET", "Not allowed", "Nothing was changed", "", "", "/servers"},
 		{fleet.Errorf(fleet.Refused, "the last control plane"), "POST", "Refused, because it would do harm", "Nothing was changed", "", "", "/servers"},
 		{fleet.Errorf(fleet.Unavailable, "database away"), "GET", "No answer", "running operations continue", "/servers/db-1?tab=log", "", "/servers"},
 		{fleet.Errorf(fleet.Exhausted, "too many"), "POST", "Too much at once", "Nothing was lost", "", "", "/servers"},

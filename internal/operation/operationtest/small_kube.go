@@ -166,6 +166,8 @@ func (c *SmallCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, storagev1.VolumeAttachmentList{TypeMeta: metav1.TypeMeta{Kind: "VolumeAttachmentList", APIVersion: "storage.k8s.io/v1"}})
 	case last == "certificatesigningrequests":
 		writeJSON(w, certificatesv1.CertificateSigningRequestList{TypeMeta: metav1.TypeMeta{Kind: "CertificateSigningRequestList", APIVersion: "certificates.k8s.io/v1"}})
+	case strings.HasPrefix(r.URL.Path, "/apis/rbac."): // the full simulator keeps and enforces roles
+		writeJSON(w, metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess, Code: http.StatusOK})
 	default:
 		writeJSON(w, apierrors.NewNotFound(schema.GroupResource{}, r.URL.Path).ErrStatus)
 	}

@@ -5,9 +5,11 @@ package signontest
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -51,7 +53,8 @@ func Start(t testing.TB, redirectURL string) *Provider {
 	server := httptest.NewUnstartedServer(nil)
 	p := &Provider{Issuer: "http://" + server.Listener.Addr().String(), people: map[string]person{}}
 	p.storage = storage.NewStorageWithClients(users{p}, map[string]*storage.Client{ClientID: storage.WebClient(ClientID, ClientSecret, redirectURL)})
-	router := exampleop.SetupServer(p.Issuer, withGroups{p.storage, p}, nil, false)
+	quiet := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})) // it becomes the default, and would log every request
+	router := exampleop.SetupServer(p.Issuer, withGroups{p.storage, p}, quiet, false)
 	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.Requests.Add(1)
 		if p.Away.Load() {
