@@ -101,12 +101,13 @@ func updateContexts(ctx context.Context, change func(*contextConfig) error) erro
 	return all.write(file)
 }
 
-// lockContextFile locks a file beside the context file, which is itself replaced at each write.
+// lockContextFile locks a file beside the context file, which is itself replaced at each write. It is not the lock of up, which
+// holds that one while it writes the context.
 func lockContextFile(ctx context.Context, file string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := os.OpenFile(file+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := os.OpenFile(file+".write-lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
