@@ -18,7 +18,7 @@ import (
 var sharedDemos = [][]string{
 	{"alerts", "extensions", "install-manager", "other-providers", "running", "logs", "registry-cache", "backup-and-recovery"},
 	{"rest-api", "security", "audit", "machine-configs"},
-	{"single-sign-on", "installing", "take-over", "storage-and-network"},
+	{"single-sign-on", "people", "installing", "take-over", "storage-and-network", "approvals"},
 	{"upgrades", "nodes"},
 }
 
