@@ -50,6 +50,7 @@ type Simulator struct {
 	Kubernetes *kubeapi.Kubernetes
 
 	options    Options
+	clusters   *talosnode.Clusters
 	servers    []*http.Server
 	lastNumber int64 // of the last machine added
 	addrRange  *addressRange
@@ -66,7 +67,7 @@ func New(o Options) (*Simulator, error) {
 	}
 
 	o.Outside = blackholeReserved(o.Outside)
-	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange}
+	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange, clusters: talosnode.NewClusters()}
 	s.Factory = factory.New(s.World, factory.Options{})
 	s.Kubernetes = kubeapi.New(s.World)
 	o.Cloud.Install = s.installCloudImage
@@ -75,7 +76,7 @@ func New(o Options) (*Simulator, error) {
 	s.Cloud = hetzner.NewCloud(s.World, o.Cloud)
 	o.Rescue.DialExternal = o.Outside
 	nodes := talosnode.Env{
-		Clusters: talosnode.NewClusters(), Kubernetes: s.Kubernetes, Outside: o.Outside,
+		Clusters: s.clusters, Kubernetes: s.Kubernetes, Outside: o.Outside,
 		UserData:  func(m *world.Machine) []byte { return []byte(s.Cloud.UserData(m)) },
 		Schematic: s.lookupSchematic,
 	}
@@ -121,12 +122,23 @@ func (s *Simulator) Close() {
 	s.addrRange.release()
 }
 
-// Dial connects to a simulated machine or service, and uses Options.DialExternal for other addresses.
+// Dial connects to a simulated machine or service as the world's default client, and uses Options.Outside for other addresses.
 func (s *Simulator) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if s.World.Net.Contains(addr) {
-		return s.World.Net.DialContext(ctx, network, addr)
+	return s.orOutside(s.World.Net.DialContext)(ctx, network, addr)
+}
+
+// DialFrom returns Dial for another client, such as a second replica, a manager behind NAT or a stranger.
+func (s *Simulator) DialFrom(c world.Client) world.DialFunc {
+	return s.orOutside(s.World.Net.ClientDialer(c))
+}
+
+func (s *Simulator) orOutside(inside dialer) dialer {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if s.World.Net.Contains(addr) || strings.HasPrefix(network, "udp") && isReservedAddr(addr) {
+			return inside(ctx, network, addr)
+		}
+		return s.options.Outside(ctx, network, addr)
 	}
-	return s.options.Outside(ctx, network, addr)
 }
 
 // RobotURL, CloudURL and FactoryURL return the base URLs for a client that uses Dial.

@@ -1,11 +1,11 @@
 package install_test
 
 import (
-	"net/netip"
 	"testing"
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
 func TestAServerBehindAFirewallMayBeAForeignNode(t *testing.T) {
@@ -13,7 +13,7 @@ func TestAServerBehindAFirewallMayBeAForeignNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
-		l.Sim.World.Net.SetFilter(func(netip.Addr, netip.AddrPort) bool { return false }, l.Machine(t, "worker-1").IPv4)
+		l.Sim.World.Net.SetFilter(func(world.Flow) bool { return false }, l.Machine(t, "worker-1").IPv4)
 
 		nodes, err := l.Ops.FindForeignNodes(t.Context())
 		if err != nil || len(nodes) != 1 || nodes[0].Server.Name != "worker-1" || !nodes[0].Silent {

@@ -112,6 +112,13 @@ func NewCloud(w *world.World, o CloudOptions) *Cloud {
 	return cl
 }
 
+// WithLock calls f while no request is being handled.
+func (cl *Cloud) WithLock(f func()) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	f()
+}
+
 // SetFaults calls change to modify the API's faults under its lock.
 func (cl *Cloud) SetFaults(change func(*CloudFaults)) {
 	cl.mu.Lock()

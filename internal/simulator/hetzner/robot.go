@@ -130,6 +130,13 @@ func NewRobot(w *world.World, o RobotOptions) *Robot {
 	return r
 }
 
+// WithLock calls f while no request is being handled.
+func (r *Robot) WithLock(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f()
+}
+
 // SetFaults calls change to modify the webservice's faults under its lock.
 func (r *Robot) SetFaults(change func(*RobotFaults)) {
 	r.mu.Lock()

@@ -163,6 +163,9 @@ func (t *curl) dial(ctx context.Context, network, addr string) (net.Conn, error)
 
 	switch known := h.world.Net.Contains(addr); {
 	case !known && h.options.DialExternal != nil:
+		if err := h.machine.AwaitDialOut(ctx, addr); err != nil {
+			return nil, err
+		}
 		return h.options.DialExternal(ctx, network, addr)
 	case !known && isName:
 		return nil, &net.DNSError{Err: "no such host", Name: addr, IsNotFound: true}

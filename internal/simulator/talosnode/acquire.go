@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"time"
 
@@ -258,16 +257,6 @@ func (n *node) urlVariables() map[string]string {
 		"uuid": n.uuid(), "serial": n.machine.Serial, "mac": n.machine.MAC,
 		"hostname": n.hostname(), "code": n.metaValue(world.MetaDownloadURLCode),
 	}
-}
-
-// dial connects from this machine to an address in the world, or outside it if the world does not contain the address. It
-// resolves private network addresses among the cluster's nodes.
-func (n *node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	addr = n.env.Clusters.publicAddr(n, addr)
-	if n.env.Outside != nil && !n.world.Net.Contains(addr) {
-		return n.env.Outside(ctx, network, addr)
-	}
-	return n.world.Net.Dialer(n.primaryAddress())(ctx, network, addr)
 }
 
 func gunzip(data []byte) ([]byte, error) {

@@ -63,6 +63,9 @@ func (a *apiEndpoint) currentMode() serveMode {
 	n.mu.Lock()
 	inMaintenance := n.inMaintenance
 	n.mu.Unlock()
+	if n.net.Load().bootHangs {
+		return modeClosed
+	}
 	if inMaintenance {
 		return modeMaintenance
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -42,6 +41,7 @@ type clusterState struct {
 type affiliate struct {
 	resources.Member
 	address   netip.Addr
+	kubeSpan  bool
 	goneSince time.Time // zero while the node runs
 }
 
@@ -134,7 +134,8 @@ func (n *node) clusterKey() string {
 
 // register adds a node to its cluster's discovery data.
 func (c *Clusters) register(n *node) {
-	record := &affiliate{Member: n.discoveryMember(), address: n.primaryAddress()}
+	record := &affiliate{Member: n.discoveryMember(), address: n.primaryAddress(), kubeSpan: n.net.Load().kubeSpan.enabled}
+	n.discovered.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.stateFor(n)
@@ -188,10 +189,13 @@ func (c *Clusters) runningNodes(n *node) []*node {
 	return append([]*node(nil), c.stateFor(n).nodes...)
 }
 
-// discoveryVersion returns a counter that increases when the discovery data changes.
+// discoveryVersion returns a counter that increases when the discovery data changes, or the state of a tunnel may have.
 func (c *Clusters) discoveryVersion(n *node) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if n.net.Load().kubeSpan.enabled {
+		return c.stateFor(n).discoveryVersion + n.world.Net.RulesVersion()
+	}
 	return c.stateFor(n).discoveryVersion
 }
 
@@ -234,24 +238,6 @@ func (c *Clusters) findKubeCA(n *node) *x509.PEMEncodedCertificateAndKey {
 		}
 	}
 	return nil
-}
-
-// publicAddr translates an address in the cluster's private network to the node's routable address.
-func (c *Clusters) publicAddr(n *node, addr string) string {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	ip, err := netip.ParseAddr(host)
-	if err != nil {
-		return addr
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if other := c.stateFor(n).byAddr[ip]; other != nil {
-		return net.JoinHostPort(other.primaryAddress().String(), port)
-	}
-	return addr
 }
 
 // markDataLost records that a machine's EPHEMERAL is gone, and removes every etcd that has no data left. It returns the keys of

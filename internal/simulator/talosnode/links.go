@@ -16,6 +16,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/resources"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -37,6 +38,7 @@ type linkSpec struct {
 	parent           string   // of a VLAN
 	ports            []string // of a bond or a bridge
 	down             bool
+	mtu              uint32 // 0: the default
 	dhcp             bool
 	ignoreDHCPRoutes bool
 	addresses        []netip.Prefix
@@ -56,14 +58,14 @@ type linkSet struct {
 	links    []*linkSpec
 }
 
-// computeNetwork returns the addresses and routes that the node has under a config.
-func (n *node) computeNetwork(cfg config.Provider) (addresses []netip.Prefix, routes []route) {
+// computeNetwork sets the addresses, routes and links that the node has under a config.
+func (n *node) computeNetwork(cfg config.Provider, s *netState) {
 	links := &linkSet{machine: n.machine, nicNames: []string{n.linkName(), "enx" + strings.ReplaceAll(n.machine.MAC, ":", "")}}
 	if cfg != nil {
 		links.readAliases(cfg)
 		links.readDevices(cfg)
 		links.readDocuments(cfg)
-		routes = blackholeRoutes(cfg)
+		s.routes = blackholeRoutes(cfg)
 	}
 	if n.bootInfo.Platform == "hcloud" {
 		links.getOrAdd(nicName).dhcp = true
@@ -76,14 +78,16 @@ func (n *node) computeNetwork(cfg config.Provider) (addresses []netip.Prefix, ro
 
 	if up := links.uplink(); up != nil {
 		links.addProviderAddresses(up, n.bootInfo.Platform == "hcloud")
-		addresses, routes = up.addresses, append(routes, links.kernelRoutes(up, true)...)
+		s.addresses, s.routes, s.nicMTU = up.addresses, append(s.routes, links.kernelRoutes(up, true)...), up.mtu
 	}
 	for _, l := range links.links {
 		if l != links.uplink() && l.logical && !l.down && (l.parent == "" || links.exists(l.parent)) {
-			addresses, routes = append(addresses, l.addresses...), append(routes, links.kernelRoutes(l, false)...)
+			s.addresses, s.routes = append(s.addresses, l.addresses...), append(s.routes, links.kernelRoutes(l, false)...)
+			if l.parent != "" { // a VLAN inherits its parent's MTU
+				s.vlans = append(s.vlans, vlan{resources.Link{Name: l.name, MAC: n.machine.MAC, Kind: "vlan", MTU: cmp.Or(l.mtu, s.nicMTU)}, l.addresses})
+			}
 		}
 	}
-	return addresses, routes
 }
 
 func (ls *linkSet) canonicalName(name string) string {
@@ -205,7 +209,7 @@ func (ls *linkSet) readDocuments(cfg config.Provider) {
 	for _, doc := range cfg.NetworkCommonLinkConfigs() {
 		l := ls.getOrAdd(doc.Name())
 		_, physical := doc.(configs.NetworkPhysicalLinkConfig)
-		l.logical, l.down = !physical, !doc.Up().ValueOr(true)
+		l.logical, l.down, l.mtu = !physical, !doc.Up().ValueOr(true), doc.MTU().ValueOrZero()
 		switch doc := doc.(type) {
 		case configs.NetworkVLANConfig:
 			l.parent = doc.ParentLink()
@@ -244,6 +248,7 @@ func (ls *linkSet) readDevices(cfg config.Provider) {
 			continue
 		}
 		l.logical = d.Bond() != nil || d.Bridge() != nil || d.WireguardConfig() != nil || d.Dummy()
+		l.mtu = uint32(d.MTU())
 		l.dhcp = l.dhcp || d.DHCP() && d.DHCPOptions().IPv4()
 		l.addLegacyAddressesAndRoutes(d.Addresses(), d.Routes())
 		if d.Bridge() != nil {
@@ -256,7 +261,7 @@ func (ls *linkSet) readDevices(cfg config.Provider) {
 		}
 		for _, v := range d.Vlans() {
 			vlan := ls.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
-			vlan.logical, vlan.parent = true, name
+			vlan.logical, vlan.parent, vlan.mtu = true, name, v.MTU()
 			vlan.addLegacyAddressesAndRoutes(v.Addresses(), v.Routes())
 		}
 	}
@@ -291,7 +296,8 @@ func (ls *linkSet) readMeta(text string) {
 		return
 	}
 	for _, s := range spec.Links {
-		if l := ls.getOrAdd(s.Name); s.Logical {
+		l := ls.getOrAdd(s.Name)
+		if l.mtu = cmp.Or(l.mtu, s.MTU); s.Logical {
 			l.logical, l.parent = true, s.ParentName
 		}
 	}

@@ -2,13 +2,15 @@ package talosnode
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/resources"
 )
 
 // networkApplyDelay is the time from the response to ApplyConfiguration until Talos' controllers have reconfigured the kernel.
@@ -19,7 +21,11 @@ type netState struct {
 	addresses []netip.Prefix
 	routes    []route
 	firewall  firewall
-	kubeSpan  bool
+	kubeSpan  kubeSpan
+	nicMTU    uint32 // 0: the default
+	vlans     []vlan
+	complete  bool // the config is enough to boot
+	bootHangs bool // the first rules did not load, so the services that wait for them never start
 
 	// Like Talos' resources, etcdIPs and nodeIPs keep their last value while the config selects no address. They are empty if it
 	// never selected one.
@@ -27,6 +33,12 @@ type netState struct {
 
 	previous    *netState // applies until effectiveAt
 	effectiveAt time.Time
+}
+
+// vlan is a VLAN on the network card.
+type vlan struct {
+	link      resources.Link
+	addresses []netip.Prefix
 }
 
 // route is an entry of the main routing table.
@@ -39,16 +51,19 @@ type route struct {
 // reconfigureNetwork applies a config's network settings; nil means no config.
 func (n *node) reconfigureNetwork(cfg config.Provider) {
 	prev, next := n.net.Load(), &netState{}
-	next.addresses, next.routes = n.computeNetwork(cfg)
+	n.computeNetwork(cfg, next)
 	if cfg != nil {
-		next.firewall = newFirewall(cfg)
-		next.kubeSpan = cfg.NetworkKubeSpanConfig() != nil && cfg.NetworkKubeSpanConfig().Enabled()
+		next.firewall, next.kubeSpan, next.complete = newFirewall(cfg), newKubeSpan(cfg), cfg.CompleteForBoot()
 	}
-	if cfg != nil && cfg.CompleteForBoot() {
+	if next.complete {
 		next.etcdIPs, next.nodeIPs = selectEtcdIPs(cfg, next.ips()), selectNodeIPs(cfg, next.ips())
 	}
 
 	if prev != nil {
+		next.bootHangs = prev.bootHangs
+		if !next.firewall.loadsIn(n.bootInfo.Version, next.kubeSpan.enabled) {
+			next.firewall, next.bootHangs = prev.firewall, prev.bootHangs || !prev.complete
+		}
 		if len(next.etcdIPs) == 0 {
 			next.etcdIPs = prev.etcdIPs
 		}
@@ -58,6 +73,13 @@ func (n *node) reconfigureNetwork(cfg config.Provider) {
 		next.previous, next.effectiveAt = prev.effective(), time.Now().Add(n.world.RealDuration(networkApplyDelay))
 	}
 	n.net.Store(next)
+	if prev != nil {
+		n.world.Go(func(ctx context.Context) {
+			if n.sleep(ctx, networkApplyDelay) {
+				n.world.Net.RulesChanged(n.machine)
+			}
+		})
+	}
 }
 
 // effective returns the state that the kernel has now.
@@ -84,47 +106,6 @@ func (s *netState) canRouteTo(to netip.Addr) bool {
 		}
 	}
 	return best.reachable
-}
-
-// acceptsConnection reports whether the node accepts a new connection. It is the world.Filter for the machine's addresses.
-func (n *node) acceptsConnection(from netip.Addr, to netip.AddrPort) bool {
-	s := n.net.Load().effective()
-	if !slices.Contains(s.ips(), to.Addr()) {
-		return false
-	}
-	if slices.Contains(s.ips(), from) { // over loopback
-		return true
-	}
-	if other := n.env.Clusters.nodeAt(n, from); other != nil {
-		return other.canReach(n, to.Port())
-	}
-	return s.canRouteTo(from) && s.firewall.allows(nethelpers.ProtocolTCP, from, to.Port())
-}
-
-// canReach reports whether n can connect to a port of another node, trying all addresses of both.
-func (n *node) canReach(other *node, port uint16) bool {
-	local, remote := n.net.Load().effective(), other.net.Load().effective()
-	if n == other || local.canConnect(remote, nethelpers.ProtocolTCP, port) {
-		return true
-	}
-	// The firewall trusts the KubeSpan interface, and either side can open the tunnel.
-	const udp, tunnel = nethelpers.ProtocolUDP, constants.KubeSpanDefaultPort
-	return local.kubeSpan && remote.kubeSpan && (local.canConnect(remote, udp, tunnel) || remote.canConnect(local, udp, tunnel))
-}
-
-// canConnect reports whether any address of s can connect to any address of other. Private addresses reach only each other. The
-// world translates between IPv4 and IPv6, like NAT64.
-func (s *netState) canConnect(other *netState, protocol nethelpers.Protocol, port uint16) bool {
-	for _, from := range s.addresses {
-		for _, to := range other.addresses {
-			a, b := from.Addr(), to.Addr()
-			routed := a.Is4() != b.Is4() && s.hasDefaultRoute(a) && other.hasDefaultRoute(b) || s.canRouteTo(b) && other.canRouteTo(a)
-			if routed && a.IsPrivate() == b.IsPrivate() && other.firewall.allows(protocol, a, port) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // hasDefaultRoute reports whether a's address family has a working default route.
@@ -160,7 +141,7 @@ func (c *Clusters) isCutOffFromEtcd(n *node) bool {
 			if !m.isUp() || m.node == n {
 				continue
 			}
-			if n.canReach(m.node, constants.EtcdPeerPort) && m.node.canReach(n, constants.EtcdPeerPort) {
+			if n.canReachEtcd(m.node, constants.EtcdPeerPort) && m.node.canReachEtcd(n, constants.EtcdPeerPort) {
 				return false
 			}
 			others = true

@@ -55,6 +55,7 @@ type node struct {
 	volumes   volumeManager
 
 	net             atomic.Pointer[netState]
+	discovered      atomic.Bool // its cluster knows it
 	publishMu       sync.Mutex
 	publishRequests chan struct{} // requests a refresh of the resources
 

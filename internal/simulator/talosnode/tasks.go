@@ -67,6 +67,10 @@ func (n *node) mountEphemeral(ctx context.Context) error {
 func (n *node) startAllServices(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(bootTimeout), time.Minute)) // a test needs real time to repair the node, however fast the world runs
 	defer cancel()
+	if n.net.Load().bootHangs {
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	cfg := n.config()
 	n.mu.Lock()
 	n.startupConfig = cfg

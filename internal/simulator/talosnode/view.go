@@ -125,6 +125,9 @@ func (n *node) addClusterView(v *resources.View) {
 	if len(cfg.DiscoveryServiceConfigs()) > 0 { // without discovery the node learns of no others
 		for _, m := range n.env.Clusters.discoveredMembers(n) {
 			v.Members = append(v.Members, m.Member)
+			if m.kubeSpan && m.NodeID != v.NodeID && n.net.Load().kubeSpan.enabled {
+				v.KubeSpanPeers = append(v.KubeSpanPeers, n.kubeSpanPeer(m))
+			}
 		}
 	}
 	if _, m := n.etcd.runningMembership(); m != nil {
@@ -149,17 +152,27 @@ func (n *node) discoveryMember() resources.Member {
 }
 
 func (n *node) networkView(online bool) resources.Network {
-	link := n.linkName()
+	link, s := n.linkName(), n.net.Load()
 	net := resources.Network{
-		Links: []resources.Link{{Name: link, MAC: n.machine.MAC}}, HostnameReady: true, EtcFilesReady: true,
+		Links: []resources.Link{{Name: link, MAC: n.machine.MAC, MTU: s.nicMTU}}, HostnameReady: true, EtcFilesReady: true,
 		AddressReady: online, ConnectivityReady: online, TimeServers: []string{"time.cloudflare.com"},
 		Resolvers: []netip.Addr{netip.MustParseAddr("1.1.1.1"), netip.MustParseAddr("8.8.8.8")},
 	}
 	if !online {
 		return net
 	}
-	for _, p := range n.net.Load().addresses {
-		net.Addresses = append(net.Addresses, resources.Address{Link: link, Prefix: p})
+	for _, p := range s.addresses {
+		a := resources.Address{Link: link, Prefix: p}
+		if i := slices.IndexFunc(s.vlans, func(v vlan) bool { return slices.Contains(v.addresses, p) }); i >= 0 {
+			a.Link = s.vlans[i].link.Name
+		}
+		net.Addresses = append(net.Addresses, a)
+	}
+	for _, v := range s.vlans {
+		net.Links = append(net.Links, v.link)
+	}
+	if s.kubeSpan.enabled {
+		net.Links = append(net.Links, resources.Link{Name: "kubespan", Kind: "wireguard", MTU: s.kubeSpan.mtu})
 	}
 	if n.machine.Gateway.IsValid() && n.net.Load().hasDefaultRoute(n.machine.Gateway) {
 		net.Gateways = []resources.Gateway{{Link: link, Via: n.machine.Gateway}}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -113,6 +114,9 @@ type Machine struct {
 	Spec
 	World *World
 
+	perimeter   atomic.Pointer[Perimeter]
+	connections map[*connection]bool // guarded by Network.mu
+
 	powerMu sync.Mutex // serializes power changes; taken before mu
 
 	mu           sync.Mutex
@@ -168,12 +172,12 @@ type CtrlAltDelHandler interface{ CtrlAltDel() }
 
 // AddMachine adds a powered-off machine. Dials to its addresses time out until its system is up.
 func (w *World) AddMachine(s Spec) *Machine {
-	m := &Machine{Spec: w.withDefaults(s), World: w, powerButton: make(chan struct{}, 1)}
+	m := &Machine{Spec: w.withDefaults(s), World: w, powerButton: make(chan struct{}, 1), connections: map[*connection]bool{}}
 	m.faults = s.Faults
 	for _, d := range m.Disks {
 		d.attach(m)
 	}
-	w.Net.addUpCount(0, m.Addresses())
+	w.Net.addMachine(m)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machines = append(w.machines, m)

@@ -1,12 +1,11 @@
 package world
 
 import (
-	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -16,18 +15,29 @@ import (
 type Network struct {
 	expose, unprivileged bool
 
+	defaultClient atomic.Pointer[Client]
+	dials         atomic.Uint32
+	rulesVersion  atomic.Int64
+	rulesMu       sync.Mutex // serializes RulesChanged; taken before mu
+
 	mu        sync.Mutex
 	listeners map[string]*listener
 	upCount   map[netip.Addr]int // machine addresses; positive while the system's network is up
 	filters   map[netip.Addr]Filter
+	machines  map[netip.Addr]*Machine // by public address
+	pathMTUs  map[[2]*Machine]int
+	hooks     []func(*Machine)
 	realAddrs map[string]string // exposed listeners: simulated address -> real address
 }
 
 func newNetwork(expose, unprivileged bool) *Network {
-	return &Network{
+	n := &Network{
 		expose: expose, unprivileged: unprivileged,
 		listeners: map[string]*listener{}, upCount: map[netip.Addr]int{}, filters: map[netip.Addr]Filter{}, realAddrs: map[string]string{},
+		machines: map[netip.Addr]*Machine{}, pathMTUs: map[[2]*Machine]int{},
 	}
+	n.SetDefaultClient(Client{})
+	return n
 }
 
 // SetUp marks addresses as reachable, so that a closed port refuses instead of timing out. SetDown undoes it.
@@ -42,28 +52,14 @@ func (n *Network) addUpCount(delta int, addrs []netip.Addr) {
 	}
 }
 
-// Filter reports whether a machine accepts a new connection. If it does not, the dial times out. Established connections are not affected.
-type Filter func(from netip.Addr, to netip.AddrPort) bool
-
-// SetFilter installs a filter for the addresses; nil removes it.
-func (n *Network) SetFilter(f Filter, addrs ...netip.Addr) {
+// addMachine makes a machine's addresses known.
+func (n *Network) addMachine(m *Machine) {
+	n.addUpCount(0, m.Addresses())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, a := range addrs {
-		n.filters[a] = f
+	for _, a := range m.Addresses() {
+		n.machines[a] = m
 	}
-}
-
-// isFiltered reports whether a filter drops a new connection to addr.
-func (n *Network) isFiltered(from netip.Addr, addr string) bool {
-	to, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return false
-	}
-	n.mu.Lock()
-	filter := n.filters[to.Addr()]
-	n.mu.Unlock()
-	return filter != nil && !filter(from, to)
 }
 
 func (n *Network) removeAddrs(addrs []netip.Addr) {
@@ -72,6 +68,7 @@ func (n *Network) removeAddrs(addrs []netip.Addr) {
 	for _, a := range addrs {
 		delete(n.upCount, a)
 		delete(n.filters, a)
+		delete(n.machines, a)
 	}
 }
 
@@ -102,16 +99,6 @@ func (n *Network) RealAddr(addr string) string {
 	return n.realAddrs[addr]
 }
 
-// Dialer returns a dial function with the given source address. An invalid address means a client outside the world.
-func (n *Network) Dialer(from netip.Addr) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	return func(ctx context.Context, _, addr string) (net.Conn, error) { return n.dial(ctx, from, addr) }
-}
-
-// DialContext dials as a client outside the world.
-func (n *Network) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
-	return n.dial(ctx, netip.Addr{}, addr)
-}
-
 // Contains reports whether addr belongs to this world, as the address of a service or of a machine.
 func (n *Network) Contains(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
@@ -126,31 +113,6 @@ func (n *Network) Contains(addr string) bool {
 	ip, err := netip.ParseAddr(host)
 	_, known := n.upCount[ip]
 	return err == nil && known
-}
-
-func (n *Network) dial(ctx context.Context, from netip.Addr, addr string) (net.Conn, error) {
-	n.mu.Lock()
-	l, up := n.listeners[addr], n.isUp(addr)
-	n.mu.Unlock()
-	if !from.IsValid() {
-		from = externalSourceAddr(addr)
-	}
-	if l == nil && !up || n.isFiltered(from, addr) {
-		<-ctx.Done()
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: fmt.Errorf("i/o timeout: %w", context.Cause(ctx))}
-	}
-	if l == nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.ECONNREFUSED}
-	}
-	clientEnd, serverEnd := newPipe(net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 40000)), tcpAddr(addr))
-	select {
-	case l.conns <- serverEnd:
-		return clientEnd, nil
-	case <-l.done:
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.ECONNREFUSED}
-	case <-ctx.Done():
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: context.Cause(ctx)}
-	}
 }
 
 // isUp reports whether a closed port on addr refuses at once, which is always true for service names.
@@ -234,12 +196,12 @@ func (l *listener) openRealSocket() error {
 
 	go func() {
 		for {
-			c, err := sock.Accept()
+			accepted, err := sock.Accept()
 			if err != nil {
 				return
 			}
-			if l.net.isFiltered(externalSourceAddr(l.addr), l.addr) { // the host's kernel has already accepted it
-				c.Close()
+			c := l.net.admit(accepted.(*net.TCPConn), l.addr)
+			if c == nil {
 				continue
 			}
 			select {
@@ -265,16 +227,4 @@ func tcpAddr(addr string) net.Addr {
 		return net.TCPAddrFromAddrPort(ap)
 	}
 	return simAddr(addr)
-}
-
-// externalSourceAddr returns the source address for connections to addr from outside the world, such as the manager's.
-func externalSourceAddr(addr string) netip.Addr {
-	to, _ := netip.ParseAddrPort(addr)
-	switch {
-	case to.Addr().Is6():
-		return netip.MustParseAddr("2001:db8:ffff::1")
-	case to.Addr().IsLoopback():
-		return netip.MustParseAddr("127.0.0.1")
-	}
-	return netip.MustParseAddr("192.0.2.1")
 }

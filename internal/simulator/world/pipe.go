@@ -16,7 +16,7 @@ const pipeBufferSize = 256 << 10
 const maxReusedBuffer = 16 << 10
 
 // newPipe returns two ends of a buffered, full-duplex connection.
-func newPipe(a, b net.Addr) (net.Conn, net.Conn) {
+func newPipe(a, b net.Addr) (*conn, *conn) {
 	up, down := newStream(), newStream()
 	return &conn{r: down, w: up, local: a, remote: b}, &conn{r: up, w: down, local: b, remote: a}
 }
@@ -24,11 +24,30 @@ func newPipe(a, b net.Addr) (net.Conn, net.Conn) {
 type conn struct {
 	r, w          *stream
 	local, remote net.Addr
+	onClose       func() // may be nil
+}
+
+func (c *conn) Close() error {
+	c.r.close()
+	c.w.close()
+	if c.onClose != nil {
+		c.onClose()
+	}
+	return nil
+}
+
+// setStalled holds back the data of both directions, as when TCP retransmits packets that are dropped.
+func (c *conn) setStalled(stalled bool) {
+	for _, s := range []*stream{c.r, c.w} {
+		s.mu.Lock()
+		s.stalled = stalled
+		s.changed.Broadcast()
+		s.mu.Unlock()
+	}
 }
 
 func (c *conn) Read(p []byte) (int, error)  { return c.r.read(p) }
 func (c *conn) Write(p []byte) (int, error) { return c.w.write(p) }
-func (c *conn) Close() error                { c.r.close(); c.w.close(); return nil }
 func (c *conn) CloseWrite() error           { c.w.close(); return nil }
 func (c *conn) LocalAddr() net.Addr         { return c.local }
 func (c *conn) RemoteAddr() net.Addr        { return c.remote }
@@ -47,7 +66,7 @@ type stream struct {
 	changed                     *sync.Cond
 	buf                         []byte // unread data
 	spare                       []byte // empty slice that buf is reset to once drained
-	closed                      bool
+	closed, stalled             bool
 	readDeadline, writeDeadline deadline
 }
 
@@ -60,7 +79,7 @@ func newStream() *stream {
 func (s *stream) read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.buf) == 0 {
+	for len(s.buf) == 0 || s.stalled {
 		switch {
 		case s.closed:
 			return 0, io.EOF

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"hash/fnv"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -161,11 +162,14 @@ func (h *Host) Stats(_ context.Context, r *machine.StatsRequest) (*machine.Stats
 	return &machine.StatsResponse{Messages: []*machine.Stats{s}}, nil
 }
 
-// Netstat lists the ports that Talos listens on. Connections are not simulated, so the CONNECTED filter returns nothing.
+// Netstat lists the ports that Talos listens on, and the connections to them.
 func (h *Host) Netstat(_ context.Context, r *machine.NetstatRequest) (*machine.NetstatResponse, error) {
 	s := &machine.Netstat{}
-	wanted := r.Filter != machine.NetstatRequest_CONNECTED && r.L4Proto.GetTcp() && (r.Netns.GetHostnetwork() || r.Netns.GetAllnetns())
-	if wanted {
+	onHost := r.Netns.GetHostnetwork() || r.Netns.GetAllnetns()
+	if onHost && r.Filter != machine.NetstatRequest_LISTENING && r.L4Proto.GetTcp6() {
+		s.Connectrecord = h.establishedConnections(r.Feature.GetPid())
+	}
+	if onHost && r.Filter != machine.NetstatRequest_CONNECTED && r.L4Proto.GetTcp() {
 		for i, p := range h.listeningPorts() {
 			c := &machine.ConnectRecord{
 				L4Proto: "tcp", Localip: p.ip, Localport: p.port, Remoteip: "0.0.0.0", State: machine.ConnectRecord_LISTEN,
@@ -178,6 +182,23 @@ func (h *Host) Netstat(_ context.Context, r *machine.NetstatRequest) (*machine.N
 		}
 	}
 	return &machine.NetstatResponse{Messages: []*machine.Netstat{s}}, nil
+}
+
+// establishedConnections lists the accepted connections. Go programs listen on one socket for both families, so Linux files
+// their IPv4 connections under tcp6 too.
+func (h *Host) establishedConnections(withProcess bool) (all []*machine.ConnectRecord) {
+	ports := h.listeningPorts()
+	for _, f := range h.options.Machine.Accepted() {
+		c := &machine.ConnectRecord{
+			L4Proto: "tcp6", Localip: f.To.Addr().String(), Localport: uint32(f.To.Port()), Remoteip: f.From.Addr().String(),
+			Remoteport: uint32(f.From.Port()), State: machine.ConnectRecord_ESTABLISHED, Inode: 1200000 + uint64(f.From.Port()), Ref: 1,
+		}
+		if i := slices.IndexFunc(ports, func(p listeningPort) bool { return p.port == c.Localport }); i >= 0 && withProcess {
+			c.Process = &machine.ConnectRecord_Process{Pid: uint32(ports[i].pid), Name: ports[i].process}
+		}
+		all = append(all, c)
+	}
+	return all
 }
 
 type listeningPort struct {

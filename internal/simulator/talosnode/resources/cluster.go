@@ -1,6 +1,8 @@
 package resources
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"net/netip"
 
@@ -8,6 +10,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	"github.com/siderolabs/talos/pkg/machinery/resources/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+	"github.com/siderolabs/talos/pkg/machinery/resources/kubespan"
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 )
 
@@ -31,9 +34,22 @@ func (v View) addCluster(desired *desiredResources) {
 		}))
 	}
 
+	v.addKubeSpanPeers(desired)
 	v.addDiscoveredEndpoints(desired)
 	v.addCertSANs(desired)
 	v.addEtcd(desired)
+}
+
+// addKubeSpanPeers adds the state of each tunnel. Its ID is the peer's WireGuard key.
+func (v View) addKubeSpanPeers(desired *desiredResources) {
+	for _, p := range v.KubeSpanPeers {
+		key := sha256.Sum256([]byte(p.NodeID))
+		spec := kubespan.PeerStatusSpec{Label: p.id(), State: kubespan.PeerStateDown}
+		if p.Endpoint.IsValid() {
+			spec.State, spec.Endpoint, spec.LastUsedEndpoint = kubespan.PeerStateUp, p.Endpoint, p.Endpoint
+		}
+		desired.add("kubespan.ManagerController", withSpec(kubespan.NewPeerStatus(kubespan.NamespaceName, base64.StdEncoding.EncodeToString(key[:])), spec))
+	}
 }
 
 // id returns the member's Kubernetes node name, or its hostname until it has one.

@@ -37,6 +37,9 @@ func (v View) addLinks(desired *desiredResources) {
 	}))
 	for i, l := range v.Network.Links {
 		desired.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, l.Name), v.linkStatus(i, l)))
+		if l.Kind != "" {
+			continue
+		}
 		desired.add("network.EthernetStatusController", withSpec(network.NewEthernetStatus(network.NamespaceName, l.Name),
 			network.EthernetStatusSpec{LinkState: new(true), SpeedMegabits: linkSpeedMbit, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
 	}
@@ -48,6 +51,16 @@ func (v View) addLinks(desired *desiredResources) {
 }
 
 func (v View) linkStatus(i int, l Link) network.LinkStatusSpec {
+	if l.Kind != "" {
+		s := network.LinkStatusSpec{
+			Index: v.linkIndex(l.Name), Type: nethelpers.LinkNone, Kind: l.Kind, MTU: cmp.Or(l.MTU, 1500), QueueDisc: "noqueue", LinkState: true,
+			Flags: nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkRunning | nethelpers.LinkLowerUp), OperationalState: nethelpers.OperStateUnknown,
+		}
+		if l.Kind == "vlan" {
+			s.Type, s.HardwareAddr, s.LinkIndex, s.OperationalState = nethelpers.LinkEther, parseMAC(l.MAC), loopbackIndex+1, nethelpers.OperStateUp
+		}
+		return s
+	}
 	return network.LinkStatusSpec{
 		Index: v.linkIndex(l.Name), Type: nethelpers.LinkEther, MTU: cmp.Or(l.MTU, 1500),
 		PermanentAddr: parseMAC(l.MAC), Driver: l.Driver, BusPath: fmt.Sprintf("0000:%02d:00.0", i+1),

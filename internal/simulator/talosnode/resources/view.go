@@ -53,6 +53,7 @@ type View struct {
 	// The remaining fields are empty in maintenance mode.
 	ClusterID, ClusterName string
 	Members                []Member // of the cluster, this node included
+	KubeSpanPeers          []KubeSpanPeer
 	Nodename               string
 	NoKubeletSpec          bool        // Talos cannot decode the kubelet's configuration
 	Node                   *NodeStatus // nil until the node is registered
@@ -79,12 +80,13 @@ type Network struct {
 	AddressReady, ConnectivityReady, HostnameReady, EtcFilesReady bool
 }
 
-// Link is a physical network interface.
+// Link is a network interface.
 type Link struct {
 	Name   string // enp1s0, eth0
 	MAC    string
 	MTU    uint32 // 0: 1500
 	Driver string
+	Kind   string // vlan, wireguard; "": physical
 }
 
 // Address is an address on a link.
@@ -163,6 +165,12 @@ type Member struct {
 	OperatingSystem string // Talos (v1.14.1)
 	Addresses       []netip.Addr
 	Port            int // of the API server, control planes only
+}
+
+// KubeSpanPeer is another member with KubeSpan.
+type KubeSpanPeer struct {
+	Member
+	Endpoint netip.AddrPort // invalid while the tunnel is down
 }
 
 // NodeStatus is the node's state in Kubernetes.
