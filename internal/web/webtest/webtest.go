@@ -58,6 +58,10 @@ func findBrowser() (string, error) {
 	return exec.LookPath("chromium")
 }
 
+// v8Flags suit pages that live for a second. For those, helper threads, optimising compilers and early garbage collections cost
+// more than they save.
+const v8Flags = "--single-threaded --no-maglev --max-optimized-bytecode-size=0 --no-flush-bytecode --min-semi-space-size=32 --initial-old-space-size=400"
+
 // sharedBrowser starts one browser for all tests of a process. It exits with the process.
 var sharedBrowser = sync.OnceValues(func() (context.Context, error) {
 	path, err := findBrowser()
@@ -65,8 +69,7 @@ var sharedBrowser = sync.OnceValues(func() (context.Context, error) {
 		return nil, err
 	}
 	options := []chromedp.ExecAllocatorOption{chromedp.ExecPath(path), chromedp.WindowSize(1280, 900), chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("force-color-profile", "srgb"), chromedp.Flag("force-prefers-reduced-motion", true)}
-	// The pages are small, so V8's helper threads cost more than they save when all cores are busy.
-	options = append(options, chromedp.Flag("js-flags", "--single-threaded"))
+	options = append(options, chromedp.Flag("js-flags", v8Flags), chromedp.DisableGPU)
 	if os.Getuid() == 0 {
 		options = append(options, chromedp.NoSandbox)
 	}
