@@ -20,6 +20,8 @@ live_updates = Stream|Watch|Browsers|Publish|ChangeReaches|ManyChanges|AsTheyCha
 concurrent = $(live_updates)|AtOnce|Replica|UnderLoad|Concurrent|Wins|Batch|NotBothSaved|WhileOthers|OneDownload|StillFetched|Resumes|ManyDeadNodes
 # SQLite is C translated to Go. The race detector cannot see its memory, and would make it ten times slower.
 race_flags = -race $(foreach m,sqlite/lib libc memory,'-gcflags=modernc.org/$m=-race=false -dwarf=false')
+# The detector clears its records of a large allocation by mapping new pages, and then faults on each. Overwriting them is faster.
+export GORACE = clear_shadow_mmap_threshold=1073741824
 
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 plain = $(filter-out $(raced),$(tested))
