@@ -164,6 +164,10 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
 		ImageCache: a.Images, ViaManager: a.Settings.ImagesViaManager, Installers: a.newInstallers(o),
 	})
+	ops.Host, _ = os.Hostname() // replicas without a name count as one host whose address changes
+	if o.Dial == nil {          // otherwise the host's network is not used
+		ops.UnstableReason = unstableAddressReason
+	}
 	node.New(ops)
 	a.Operations = install.New(cluster.New(ops))
 

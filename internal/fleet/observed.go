@@ -12,4 +12,6 @@ type Observed struct {
 	JoinTaints []string `json:"joinTaints,omitempty"`
 	// Disks are the node's disks and md arrays. Their partitions have only number, label and size.
 	Disks []Disk `json:"disks,omitempty"`
+	// Network is nil if an earlier release observed the node.
+	Network *NodeNetwork `json:"network,omitempty"`
 }

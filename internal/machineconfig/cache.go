@@ -25,6 +25,7 @@ type Cache struct {
 	rejections   *lru[Key, error]
 	checkResults *lru[checkKey, checkOutcome]
 	causes       *lru[causeKey, error]
+	networks     *lru[Key, fleet.NodeNetwork]
 	flight       singleflight.Group
 	hits, misses atomic.Int64
 }
@@ -41,7 +42,10 @@ type CacheStats struct {
 // entryOverhead is the size of a cache entry without its text: key, list element, map slot and slice header.
 const entryOverhead = 256
 
-const maxRejectionCacheBytes = 16 << 20
+const (
+	maxRejectionCacheBytes = 16 << 20
+	maxCachedNetworks      = 20_000
+)
 
 // NewCache returns a cache that holds at most maxBytes of rendered configs. Even with 0 it caches what the configs of a cluster
 // share (parsed secrets, generated documents and parsed patches), up to about 32 MB.
@@ -49,6 +53,7 @@ func NewCache(maxBytes int64) *Cache {
 	return &Cache{
 		renderer: newRenderer(), texts: newLRU[Key, internedText](maxBytes), rejections: newLRU[Key, error](maxRejectionCacheBytes),
 		checkResults: newLRU[checkKey, checkOutcome](maxRejectionCacheBytes), causes: newLRU[causeKey, error](maxCulpritCacheBytes),
+		networks: newLRU[Key, fleet.NodeNetwork](maxCachedNetworks),
 	}
 }
 
@@ -140,6 +145,10 @@ func (in *Input) key(secrets Key) Key {
 	}
 	if in.KubeSpan {
 		hashField(h, "KubeSpan")
+	}
+	if in.Ingress.Hash != "" {
+		hashField(h, "ingress")
+		hashField(h, in.Ingress.Hash)
 	}
 	if in.Ahead.Version != "" {
 		hashField(h, "ahead")

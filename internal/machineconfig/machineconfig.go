@@ -36,6 +36,7 @@ type Input struct {
 	EnforceNodeName bool // the node name must equal the variable hostname
 	SkipValidation  bool // render even if a node would reject the config or fail with it
 	KubeSpan        bool
+	Ingress         fleet.Ingress                  // the rules of the cluster's firewall for this role
 	Patches         []Patch                        // applied in order; later patches win
 	PatchSources    map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
 	Variables       Variables

@@ -20,7 +20,8 @@ func ObservedFromConfig(running []byte, version string, addresses []netip.Addr, 
 	var static []netip.Addr
 	if c, err := loadConfig(running); err == nil && c.Machine() != nil { // a newer Talos may run documents unknown to the library
 		o = fleet.Observed{AddressSources: addressSources(c), Taints: configuredTaints(c), JoinTaints: slices.Sorted(maps.Keys(registeredTaints(c, version)))}
-		static = staticAddresses(c)
+		o.Network = new(networkOf(c))
+		static, o.Network.Addresses = o.Network.Addresses, addresses
 	}
 	for _, a := range addresses {
 		if !slices.Contains(static, a) {

@@ -26,12 +26,14 @@ type renderer struct {
 	bases       *lru[baseKey, *baseConfig]
 	patches     *lru[patchKey, checkedPatch]
 	culprits    *lru[blameKey, patchLocation]
-	searchLimit int // bytes of patch text that one search for a culprit may parse
+	ingress     *lru[string, []*sharedDocument] // by hash
+	searchLimit int                             // bytes of patch text that one search for a culprit may parse
 }
 
 // Cache limits of a renderer, about 32 MB in total.
 const (
 	maxCachedBundles     = 256
+	maxCachedIngress     = 128
 	maxCachedBases       = 512     // about 30 KB each
 	maxCachedPatchBytes  = 4 << 20 // patch text; about four times as large when parsed
 	maxCulpritCacheBytes = 1 << 20 // text of the patches that cause problems
@@ -40,7 +42,7 @@ const (
 func newRenderer() *renderer {
 	return &renderer{
 		newLRU[Key, *secrets.Bundle](maxCachedBundles), newLRU[baseKey, *baseConfig](maxCachedBases), newLRU[patchKey, checkedPatch](maxCachedPatchBytes),
-		newLRU[blameKey, patchLocation](maxCulpritCacheBytes), maxSearchBytes,
+		newLRU[blameKey, patchLocation](maxCulpritCacheBytes), newLRU[string, []*sharedDocument](maxCachedIngress), maxSearchBytes,
 	}
 }
 
@@ -122,6 +124,9 @@ func (r *rendering) prepare(secrets Key) (err error) {
 
 	r.legacyOverrides = findLegacyOverrides(r.steps)
 	r.steps = append(r.steps, in.postPatchSteps(contract)...)
+	if in.Ingress.Hash != "" {
+		r.steps = append(r.steps, step{name: BuiltinPatchPrefix + "firewall", apply: r.addIngress})
+	}
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, e
 		if def.Confirmation != nil {
 			steps = append([]workflow.Step{r.confirmationStep(def.Confirmation)}, steps...)
 		}
-		return r.withApprovalStep(run, steps), err
+		return r.withApprovalStep(run, r.waitingForConfigsLock(steps)), err
 	}
 }
 

@@ -51,6 +51,11 @@ func ObserveNode(ctx context.Context, node *talos.Node, running []byte, version 
 		return fleet.Observed{}, err
 	}
 	observed := machineconfig.ObservedFromConfig(running, version, addresses, taints)
+	if n := observed.Network; n != nil && n.KubeSpan {
+		if n.PeersUp, err = node.KubeSpanPeersUp(ctx); err != nil {
+			return observed, err
+		}
+	}
 	observed.Disks, err = node.VolumeDisks(ctx)
 	return observed, err
 }

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -57,6 +58,9 @@ type Env struct {
 	ViaManager bool
 	// Installers builds installers with own extensions.
 	Installers *installer.Builder
+	// Host names the computer that runs this replica. UnstableReason, if set, returns why its address is known to change, or "".
+	Host           string
+	UnstableReason func(local netip.Addr) string
 	// Pace divides every wait. It is 1 in production and higher for a simulator with a fast clock.
 	Pace float64
 	Log  *slog.Logger

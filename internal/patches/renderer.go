@@ -293,7 +293,7 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 		TalosVersion: talosVersionFor(c, &s), Form: configFormFor(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
-		InstallImage: cfg.Config.InstallImage, KubeSpan: cfg.Config.KubeSpan,
+		InstallImage: cfg.Config.InstallImage, KubeSpan: cfg.Config.KubeSpan, Ingress: snap.Firewalls[c.ID].Ingress.Of(s.Assignment.Role),
 		PatchSources: map[string]fleet.PatchLocation{},
 	}
 

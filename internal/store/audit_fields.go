@@ -38,6 +38,7 @@ var auditedTables = map[string]auditedTable{
 	"schematics":        {"schematic", "id", `name, body AS yaml`},
 	"notifiers":         {"notifier", "id", `name, address, what`},
 	"policies":          {"cluster", "cluster_id", `policy`},
+	"firewalls":         {"cluster", "cluster_id", `settings AS firewall`},
 	"gates":             {"cluster", "cluster_id", `name AS gate_name, gate`},
 	"backup_plans":      {"cluster", "cluster_id", `plan`},
 	"approval_clusters": {"cluster", "cluster_id", `'required' AS approval`},

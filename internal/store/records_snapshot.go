@@ -14,6 +14,7 @@ type Records struct {
 	Configs    map[string]fleet.Config
 	Schematics map[string]fleet.Schematic
 	VSwitches  map[string]fleet.VSwitch
+	Firewalls  map[string]fleet.Firewall // by cluster; their Network may be outdated
 	layers     map[layerKey]fleet.Layer
 	contents   map[string]fleet.Contents // by revision; immutable
 }
@@ -47,6 +48,7 @@ func (r *Records) Clone() *Records {
 	clone := *r
 	clone.Clusters, clone.Configs, clone.layers = maps.Clone(r.Clusters), maps.Clone(r.Configs), maps.Clone(r.layers)
 	clone.Schematics, clone.VSwitches = maps.Clone(r.Schematics), maps.Clone(r.VSwitches)
+	clone.Firewalls = maps.Clone(r.Firewalls)
 	return &clone
 }
 
@@ -124,6 +126,9 @@ func (s *Store) readRecords(ctx context.Context, q queryer, r *Records) (err err
 		return err
 	}
 	if r.VSwitches, err = queryByID(ctx, q, vswitchColumns, func(v fleet.VSwitch) string { return v.ID }, "vswitches"); err != nil {
+		return err
+	}
+	if r.Firewalls, err = queryByID(ctx, q, firewallColumns, func(f fleet.Firewall) string { return f.ClusterID }, "firewalls"); err != nil {
 		return err
 	}
 	if err := s.readLayers(ctx, q, r); err != nil {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"net/netip"
+	"slices"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+	"github.com/siderolabs/talos/pkg/machinery/resources/kubespan"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 )
 
@@ -41,4 +43,13 @@ func (n *Node) OwnedTaintKeys(ctx context.Context) ([]string, error) {
 		}
 	}
 	return keys, nil
+}
+
+// KubeSpanPeersUp reports whether KubeSpan has peers, and a tunnel to each.
+func (n *Node) KubeSpanPeersUp(ctx context.Context) (bool, error) {
+	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
+	if err != nil {
+		return false, n.wrapError("peers of KubeSpan", err)
+	}
+	return len(peers) > 0 && !slices.ContainsFunc(peers, func(p *kubespan.PeerStatus) bool { return p.TypedSpec().State != kubespan.PeerStateUp }), nil
 }

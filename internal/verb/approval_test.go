@@ -41,6 +41,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"server.replace":           {"": always},
 
 		"cluster.bootstrap":         {"": never},
+		"cluster.firewall":          {"": never},
 		"cluster.endpoint":          {"": never},
 		"cluster.reboot":            {"": never, quorum: always},
 		"cluster.apply":             {"": never, quorum: always},

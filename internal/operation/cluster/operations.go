@@ -14,6 +14,6 @@ type Operations struct{ *operation.Runner }
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner) *Operations {
 	o := &Operations{runner}
-	runner.Register(o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(), o.rotateCADefinition(), o.backupDefinition())
+	runner.Register(o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(), o.rotateCADefinition(), o.firewallDefinition(), o.backupDefinition())
 	return o
 }

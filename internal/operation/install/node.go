@@ -213,6 +213,9 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) er
 	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be Broken if this is a retry
 		return err
 	}
+	if err := o.WaitForFirewall(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
+		return err
+	}
 	return o.WaitForReady(ctx, run, s, o.NotReadyReason)
 }
 

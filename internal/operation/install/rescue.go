@@ -137,6 +137,9 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
+	if err := o.WaitForFirewall(ctx, run, s.Assignment.ClusterID); err != nil {
+		return err
+	}
 	if s.Provider == fleet.Manual {
 		return o.logManualAddress(ctx, run, s)
 	}

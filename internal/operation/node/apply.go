@@ -103,6 +103,11 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
+	if plan.changesNetwork() { // it may bring an address, or end KubeSpan
+		if err := o.WaitForFirewall(ctx, run, req.Cluster.ID); err != nil {
+			return err
+		}
+	}
 	if plan.FatalReason != "" {
 		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Ref()))
 	}

@@ -1,0 +1,79 @@
+package firewall
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+const (
+	// AddressHistory is how long an address of the manager counts after its last use.
+	AddressHistory = 7 * 24 * time.Hour
+	// provingTime is how long a new host may take to reach a node before its own idea of its address is doubted.
+	provingTime = 15 * time.Minute
+)
+
+// Manager holds the networks that the manager connects from.
+type Manager struct {
+	Networks []netip.Prefix
+	// Unknown says why Networks is everywhere, in a clause such as "its host is behind NAT". It is "" otherwise.
+	Unknown string
+}
+
+// LocateManager decides where the manager connects from. It names single addresses only if every host has a fixed one of its own,
+// because a wrong guess would shut the manager out of all nodes.
+func LocateManager(s fleet.FirewallSettings, addresses []fleet.ManagerAddress, now time.Time) Manager {
+	addresses = slices.DeleteFunc(slices.Clone(addresses), func(a fleet.ManagerAddress) bool { return now.Sub(a.LastAt) > AddressHistory })
+	if slices.Contains(s.Manager, WordEverywhere) {
+		return Manager{Everywhere(), "the settings say that its address changes"}
+	}
+	if len(s.Manager) > 0 {
+		return Manager{Networks: Merge(parseNetworks(s.Manager))}
+	}
+
+	var networks []netip.Prefix
+	for _, a := range addresses {
+		if reason := doubt(a, addresses, now); reason != "" {
+			return Manager{Everywhere(), reason}
+		}
+		networks = append(networks, Single(a.Local))
+	}
+	if !slices.ContainsFunc(addresses, func(a fleet.ManagerAddress) bool { return a.Seen.IsValid() }) {
+		return Manager{Everywhere(), "no node has told it its address yet"}
+	}
+	return Manager{Networks: Merge(networks)}
+}
+
+// doubt returns why an address cannot be relied on, or "".
+func doubt(a fleet.ManagerAddress, all []fleet.ManagerAddress, now time.Time) string {
+	var isProven bool
+	for _, other := range all {
+		if other.Host != a.Host || other.Local.Is4() != a.Local.Is4() || other.Local.IsPrivate() != a.Local.IsPrivate() { // another path to the nodes
+			continue
+		}
+		if other.Local != a.Local || a.Seen.IsValid() && other.Seen.IsValid() && other.Seen != a.Seen {
+			return fmt.Sprintf("its address differs between nodes or days: %s, and %s", bestAddress(a), bestAddress(other))
+		}
+		isProven = isProven || other.Seen.IsValid()
+	}
+
+	switch {
+	case a.Unstable != "":
+		return a.Unstable
+	case a.Seen.IsValid() && a.Seen != a.Local:
+		return fmt.Sprintf("it is behind NAT: it has %s, and nodes see %s", a.Local, a.Seen)
+	case !isProven && now.Sub(a.FirstAt) > provingTime:
+		return fmt.Sprintf("a replica has not reached a node from %s", a.Local)
+	}
+	return ""
+}
+
+func bestAddress(a fleet.ManagerAddress) netip.Addr {
+	if a.Seen.IsValid() {
+		return a.Seen
+	}
+	return a.Local
+}

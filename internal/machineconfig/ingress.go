@@ -1,0 +1,164 @@
+package machineconfig
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/blang/semver/v4"
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/container"
+	"github.com/siderolabs/talos/pkg/machinery/config/types/network"
+	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// ingressPrefix starts the names of the documents that hold the rules of a cluster's firewall.
+const ingressPrefix = "talos-manager-"
+
+// Before ingressLimitFixedIn, Talos hangs in its boot if its rules do not fit into one netlink message (siderolabs/talos#14001).
+// Eight documents with IPv4 and IPv6 sources fit, and so do four of 500 addresses each. KubeSpan's own chains take room too.
+const (
+	ingressLimitFixedIn  = "v1.13.9"
+	maxRuleDocuments     = 8
+	kubeSpanDocuments    = 2
+	addressesPerDocument = 500
+)
+
+// IngressMisfit returns why a node cannot have the firewall's rules beside the rest of its config, or "".
+func IngressMisfit(ingress fleet.Ingress, node fleet.NodeNetwork, talosVersion string) string {
+	version, _ := semver.ParseTolerant(talosVersion) // an unknown one counts as old
+	if len(ingress.Rules) == 0 || version.GTE(semver.MustParse(ingressLimitFixedIn[1:])) {
+		return ""
+	}
+	if IsNewerMinor("v1.6.0", talosVersion) {
+		return fmt.Sprintf("Talos %s has no firewall", talosVersion)
+	}
+
+	limit, addresses := maxRuleDocuments, 0
+	if node.KubeSpan {
+		limit -= kubeSpanDocuments
+	}
+	for _, r := range ingress.Rules {
+		addresses += len(r.From)
+	}
+	if limit -= (addresses + addressesPerDocument*4/5) / addressesPerDocument; len(ingress.Rules)+node.OtherRules <= limit {
+		return ""
+	}
+	return fmt.Sprintf("Talos %s would hang in its boot with more than %d rule documents; the firewall needs %d, and patches have %d. Talos %s has no such limit",
+		talosVersion, max(limit, 0), len(ingress.Rules), node.OtherRules, ingressLimitFixedIn)
+}
+
+func ingressDocuments(ingress fleet.Ingress) (all []talos.Document) {
+	for _, r := range ingress.Rules {
+		doc := network.NewRuleConfigV1Alpha1()
+		doc.MetaName, doc.PortSelector.Protocol = ingressPrefix+r.Name, nethelpers.ProtocolTCP
+		if r.Protocol == fleet.UDP {
+			doc.PortSelector.Protocol = nethelpers.ProtocolUDP
+		}
+		for _, p := range r.Ports {
+			doc.PortSelector.Ports = append(doc.PortSelector.Ports, network.PortRange{Lo: p.First, Hi: p.Last})
+		}
+		for _, from := range r.From {
+			doc.Ingress = append(doc.Ingress, network.IngressRule{Subnet: from})
+		}
+		all = append(all, doc)
+	}
+	return all
+}
+
+// newBlockDocument returns the default action. With "accept" and rules, Talos drops the answers of DNS and NTP.
+func newBlockDocument() talos.Document {
+	doc := network.NewDefaultActionConfigV1Alpha1()
+	doc.Ingress = nethelpers.DefaultActionBlock
+	return doc
+}
+
+func isIngressRule(doc talos.Document) bool {
+	rule, ok := doc.(*network.RuleConfigV1Alpha1)
+	return ok && strings.HasPrefix(rule.MetaName, ingressPrefix)
+}
+
+func isDefaultAction(doc talos.Document) bool {
+	_, ok := doc.(*network.DefaultActionConfigV1Alpha1)
+	return ok
+}
+
+// readIngress returns the firewall's rules in a config, and the number of other rule documents.
+func readIngress(c config.Provider) (ingress fleet.Ingress, others int) {
+	var rules []fleet.IngressRule
+	for _, d := range c.Documents() {
+		doc, ok := d.(*network.RuleConfigV1Alpha1)
+		if !ok {
+			continue
+		}
+		if !isIngressRule(doc) {
+			others++
+			continue
+		}
+		r := fleet.IngressRule{Name: strings.TrimPrefix(doc.MetaName, ingressPrefix), Protocol: fleet.Protocol(doc.Protocol().String()), From: doc.Subnets()}
+		for _, p := range doc.PortSelector.Ports {
+			r.Ports = append(r.Ports, fleet.PortRange{First: p.Lo, Last: p.Hi})
+		}
+		rules = append(rules, r)
+	}
+
+	if ingress = fleet.NewIngress(rules); len(rules) > 0 && c.NetworkRules().DefaultAction() != nethelpers.DefaultActionBlock {
+		ingress.Hash = "not blocking"
+	}
+	return ingress, others
+}
+
+// addIngress is the last step of a rendering, so that no patch changes the firewall's rules. The nodes of a role share the documents.
+func (r *rendering) addIngress(d *documents) error {
+	c, err := d.toProvider()
+	if err != nil || IngressMisfit(r.in.Ingress, networkOf(c), r.in.TalosVersion) != "" {
+		return err
+	}
+	shared, ok := r.ingress.get(r.in.Ingress.Hash)
+	if !ok {
+		for _, doc := range append(ingressDocuments(r.in.Ingress), newBlockDocument()) {
+			shared = append(shared, &sharedDocument{
+				document: doc,
+				text:     sync.OnceValues(func() ([]byte, error) { return encodeDocument(doc) }),
+				valid:    sync.OnceValue(func() bool { return isValidDocument(doc) }),
+			})
+		}
+		r.ingress.put(r.in.Ingress.Hash, shared, 1)
+	}
+
+	d.list = slices.DeleteFunc(d.list, func(have document) bool { return isIngressRule(have.Document) || isDefaultAction(have.Document) })
+	for _, doc := range shared {
+		d.list = append(d.list, document{Document: doc.document, shared: doc})
+	}
+	return nil
+}
+
+// WithIngress returns a node's machine config with only the firewall's rules changed. It has none then if they do not fit.
+// patchesBlock says whether the node's patches close all other ports without the firewall too.
+func WithIngress(text []byte, ingress fleet.Ingress, talosVersion string, patchesBlock bool) ([]byte, error) {
+	c, err := loadConfig(text)
+	if err != nil {
+		return nil, err
+	}
+	node := networkOf(c)
+	if IngressMisfit(ingress, node, talosVersion) != "" {
+		ingress = fleet.Ingress{}
+	}
+	if node.Ingress == ingress.Hash {
+		return text, nil
+	}
+
+	docs := slices.DeleteFunc(slices.Clone(c.Documents()), func(doc talos.Document) bool { return isIngressRule(doc) || isDefaultAction(doc) })
+	if docs = append(docs, ingressDocuments(ingress)...); len(ingress.Rules) > 0 || patchesBlock && node.OtherRules > 0 {
+		docs = append(docs, newBlockDocument())
+	}
+	changed, err := container.New(docs...)
+	if err != nil {
+		return nil, err
+	}
+	return encodeConfig(changed)
+}

@@ -1,0 +1,64 @@
+package machineconfig
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
+	"github.com/siderolabs/talos/pkg/machinery/resources/network"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// NetworkOf returns what the config for in means for the firewall, apart from the firewall's own rules.
+func (c *Cache) NetworkOf(ctx context.Context, in Input) (fleet.NodeNetwork, error) {
+	in.Ingress, in.SkipValidation = fleet.Ingress{}, true
+	key := in.Key()
+	if n, ok := c.networks.get(key); ok {
+		return n, nil
+	}
+	text, err := c.RenderContext(ctx, in)
+	if err != nil {
+		return fleet.NodeNetwork{}, err
+	}
+	parsed, err := loadConfig(text)
+	if err != nil {
+		return fleet.NodeNetwork{}, err
+	}
+	n := networkOf(parsed)
+	c.networks.put(key, n, 1)
+	return n, nil
+}
+
+func networkOf(c config.Provider) fleet.NodeNetwork {
+	ingress, others := readIngress(c)
+	n := fleet.NodeNetwork{Ingress: ingress.Hash, OtherRules: others, Blocks: c.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock}
+	if c.Machine() == nil {
+		return n
+	}
+	n.Addresses = staticAddresses(c)
+	if span := c.NetworkKubeSpanConfig(); span != nil && span.Enabled() {
+		n.KubeSpan, n.Tunneled = true, span.ForceRouting() && (span.Filters() == nil || len(span.Filters().ExcludeAdvertisedNetworks()) == 0)
+	}
+	if pods := c.K8sNetworkConfig(); pods != nil {
+		n.Pods = pods.PodCIDRs()
+	}
+	if !c.Machine().Type().IsControlPlane() {
+		return n
+	}
+
+	if api := c.K8sAPIServerConfig(); api != nil {
+		n.APIPort = uint16(api.APIPort())
+	}
+	if flannel := c.K8sFlannelCNIConfig(); flannel != nil {
+		n.Flannel = flannel.BackendPort().ValueOr(constants.FlannelDefaultBackendPort)
+	}
+	return n
+}
+
+// IsTunnelAddress reports whether an address exists only inside KubeSpan or SideroLink, whose traffic Talos' firewall never drops.
+func IsTunnelAddress(a netip.Addr) bool {
+	return network.IsULA(a, network.ULAKubeSpan) || network.IsULA(a, network.ULASideroLink)
+}

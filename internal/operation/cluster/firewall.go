@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// An update of the firewall has no options. Each step makes the plan anew from the records, so an update also covers what changes
+// while it runs, and one that was killed goes on from what the nodes have.
+func (o *Operations) firewallDefinition() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Firewall,
+		Steps: operation.FixedSteps(
+			workflow.Step{Name: "look at the network", Do: o.observeForFirewall, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "give the nodes their rules", Do: o.updateIngress, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "say what is open", Do: o.reportFirewall},
+		),
+	}
+}
+
+const firewallStepTimeout = 5 * time.Minute
+
+func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) error {
+	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
+	if err != nil {
+		return err
+	}
+	record, err := o.Store.Firewall(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+	if err := run.Set(ctx, operation.FirewallSettingsKey, record.Settings); err != nil || !record.Settings.On {
+		return err
+	}
+
+	switch network, err := o.ObserveClusterNetwork(ctx, c, record); {
+	case err == nil:
+		if err := o.Store.SetClusterNetwork(ctx, c.ID, network); err != nil {
+			return err
+		}
+	case record.Ingress.ControlPlanes.Hash == "":
+		return operation.UnknownNetworkError(c, err)
+	default:
+		run.Log(ctx, "Kubernetes does not answer, so the CNI and the nodes count as they were last seen")
+	}
+	if err := o.MeasureManager(ctx, c); err != nil {
+		return err
+	}
+
+	plan, err := o.LoadFirewallPlan(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+	o.ObserveNewMembers(ctx, plan)
+	return o.CheckFirewallPlan(ctx, plan)
+}
+
+// reportFirewall logs the result, and what is more open than people may expect.
+func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) error {
+	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
+	if err != nil {
+		return err
+	}
+	var behind []string
+	misfits := map[string][]string{}
+	for _, m := range plan.Members {
+		if plan.IsBehind(m) {
+			behind = append(behind, m.Name)
+		} else if reason := plan.Misfit(m); reason != "" {
+			misfits[reason] = append(misfits[reason], m.Name)
+		}
+	}
+
+	for _, reason := range slices.Sorted(maps.Keys(misfits)) {
+		run.Warn(ctx, "Talos filters nothing on %s: %s", fleet.JoinTruncated(misfits[reason], 5), reason)
+	}
+	for _, note := range plan.Notes {
+		run.Warn(ctx, "%s", note)
+	}
+	if len(behind) > 0 {
+		run.Warn(ctx, "these get their rules as soon as they answer: %s", fleet.JoinTruncated(behind, 5))
+	}
+	if plan.IsOn() {
+		run.Log(ctx, "the firewall of %s is on. To see its ports: %s", plan.Cluster.Name, fleet.Command("cluster firewall", plan.Cluster.Name))
+	} else {
+		run.Log(ctx, "the firewall of %s is off", plan.Cluster.Name)
+	}
+	return nil
+}

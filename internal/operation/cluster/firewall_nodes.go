@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	skippedKey = "skipped" // by server ID, the hash of the rules that a node has not taken
+
+	ingressPollInterval = 2 * time.Second
+	ingressNodeTimeout  = 10 * time.Minute
+)
+
+// ingressUpdate is one call of the step that gives the nodes their rules.
+type ingressUpdate struct {
+	*Operations
+	run     *workflow.Run
+	plan    operation.FirewallPlan
+	skipped map[string]string
+	isBusy  func(serverID string) bool
+}
+
+// updateIngress gives the rules to one worker on trial, then to all other workers, then to each control plane on trial. The rules of
+// a role become part of the machine configs only after its first node has kept them.
+func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run) error {
+	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
+	if err != nil {
+		return err
+	}
+	u := ingressUpdate{Operations: o, run: run, plan: plan, skipped: map[string]string{}}
+	if _, err := run.Get(skippedKey, &u.skipped); err != nil {
+		return err
+	}
+
+	for _, role := range []fleet.Role{fleet.Worker, fleet.ControlPlane} {
+		if err := u.updateRole(ctx, role); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
+	hash := u.plan.Ingress.Of(role).Hash
+	pending := slices.DeleteFunc(slices.Clone(u.plan.Members), func(m operation.FirewallMember) bool {
+		skipped, ok := u.skipped[m.ID]
+		return m.Assignment.Role != role || !u.plan.IsBehind(m) || ok && skipped == hash
+	})
+	slices.SortStableFunc(pending, func(a, b operation.FirewallMember) int { return trialRank(a) - trialRank(b) })
+
+	for done, total := 0, len(pending); len(pending) > 0; {
+		size := operation.MaxParallelQueries
+		onTrial := role == fleet.ControlPlane || u.plan.Record.Ingress.Of(role).Hash != hash
+		if onTrial {
+			size = 1
+		}
+		batch := pending[:min(size, len(pending))]
+		pending, done = pending[len(batch):], done+len(batch)
+
+		updated, err := u.updateBatch(ctx, batch, onTrial)
+		if updated {
+			err = cmp.Or(u.store(ctx, role), err)
+		}
+		if err != nil {
+			return err
+		}
+		u.run.Progress(ctx, int64(done), int64(total), "nodes")
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < firewallStepTimeout/2 {
+			return workflow.Wait("the next nodes", time.Millisecond)
+		}
+	}
+	return u.store(ctx, role)
+}
+
+// trialRank puts healthy nodes first: a trial on them says most.
+func trialRank(m operation.FirewallMember) int {
+	if m.MustAnswer() {
+		return 0
+	}
+	return 1
+}
+
+// store makes the plan's rules for a role part of the machine configs.
+func (u *ingressUpdate) store(ctx context.Context, role fleet.Role) error {
+	stored := &u.plan.Record.Ingress
+	if stored.Of(role).Hash == u.plan.Ingress.Of(role).Hash {
+		return nil
+	}
+	if stored.Workers = u.plan.Ingress.Workers; role == fleet.ControlPlane {
+		*stored = u.plan.Ingress
+	}
+	return u.Store.SetIngress(ctx, u.plan.Cluster.ID, *stored)
+}
+
+// updateBatch updates nodes in parallel, and reports whether any of them has the rules now.
+func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.FirewallMember, onTrial bool) (updated bool, err error) {
+	errs := make([]error, len(batch))
+	err = u.WithConfigsLocked(ctx, u.run, func(isBusy func(string) bool) error {
+		u.isBusy = isBusy
+		operation.ForEachParallel(len(batch), func(i int) { errs[i] = u.updateNode(ctx, batch[i], onTrial) })
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+
+	skippedBefore := len(u.skipped)
+	for i, m := range batch {
+		switch kind := fleet.KindOf(errs[i]); {
+		case errs[i] == nil:
+			updated = true
+		case kind != fleet.Unavailable && kind != fleet.Forbidden:
+			err = cmp.Or(err, errs[i])
+		case m.MustAnswer():
+			err = cmp.Or(err, u.silentNodePause(m, errs[i]))
+		default:
+			u.skipped[m.ID] = u.plan.Ingress.Of(m.Assignment.Role).Hash
+		}
+	}
+	if len(u.skipped) > skippedBefore {
+		err = cmp.Or(u.run.Set(ctx, skippedKey, u.skipped), err)
+	}
+	return updated, err
+}
+
+// silentNodePause waits for a healthy node. Without the new rules it would shut out a node that joins.
+func (u *ingressUpdate) silentNodePause(m operation.FirewallMember, err error) error {
+	return workflow.Wait("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")", u.Paced(ingressPollInterval)).WithTimeout(u.Paced(ingressNodeTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: m.Address(), Servers: []string{m.Name}}).
+		WithHint("look at the nodes: %s. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
+}

@@ -1,0 +1,87 @@
+package operation
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// ObserveClusterNetwork asks Kubernetes for the facts that a cluster's firewall depends on. It records nothing.
+func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (fleet.ClusterNetwork, error) {
+	if c.BootstrappedAt.IsZero() {
+		return fleet.ClusterNetwork{}, nil
+	}
+	members, err := r.firewallMembers(ctx, c)
+	if err != nil {
+		return fleet.ClusterNetwork{}, err
+	}
+	gone, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return fleet.ClusterNetwork{}, err
+	}
+	k, err := r.Kubernetes(ctx, c.ID)
+	if err != nil {
+		return fleet.ClusterNetwork{}, err
+	}
+	defer k.Close()
+	found, err := k.Network(ctx)
+	if err != nil {
+		return fleet.ClusterNetwork{}, err
+	}
+
+	n := fleet.ClusterNetwork{CNIs: found.CNIs, Pods: found.Pods, Published: found.Published, Private: isAllPrivate(c, found.Nodes)}
+	names, addresses := map[string]bool{}, []netip.Prefix(nil)
+	for _, m := range members {
+		names[m.Hostname()], addresses = true, append(addresses, m.Addresses...)
+	}
+	for _, s := range gone {
+		names[s.Hostname()] = true
+	}
+	for _, node := range found.Nodes {
+		if !names[node.Name] {
+			n.Strangers, addresses = append(n.Strangers, node), append(addresses, routableAddresses(node.Addresses)...)
+		}
+	}
+	if record.Settings.On && len(record.Settings.Kubernetes) > 0 {
+		n.Balancer = leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer)
+	}
+	return n, nil
+}
+
+// isAllPrivate reports whether kubelets, tunnels and etcd use only the cluster's private network.
+func isAllPrivate(c fleet.Cluster, nodes []fleet.KubernetesNode) bool {
+	private, err := netip.ParsePrefix(c.PrivateNetwork)
+	if err != nil || len(nodes) == 0 {
+		return false
+	}
+	for _, n := range nodes {
+		if len(n.InUse) == 0 || slices.ContainsFunc(n.InUse, func(a netip.Addr) bool { return !private.Contains(a) }) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(c.Health.Members, func(m fleet.EtcdMember) bool {
+		a, err := netip.ParseAddr(m.Address)
+		return err == nil && !private.Contains(a)
+	})
+}
+
+// leadsElsewhere reports whether an endpoint has an address outside the networks. It returns known if DNS does not answer.
+func leadsElsewhere(ctx context.Context, endpoint string, networks []netip.Prefix, known bool) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return known
+	}
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
+	if err != nil {
+		return known
+	}
+	return slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !firewall.Contains(networks, a) })
+}

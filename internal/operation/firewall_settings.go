@@ -1,0 +1,85 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// SetFirewall saves the settings of a cluster's firewall, and returns the update that puts them into effect. It saves nothing if
+// they are refused.
+func (r *Runner) SetFirewall(ctx context.Context, actor, clusterRef string, settings fleet.FirewallSettings) (fleet.Operation, error) {
+	plan, err := r.PreviewFirewall(ctx, clusterRef, settings)
+	if err != nil {
+		return fleet.Operation{}, err
+	}
+	c, settings := plan.Cluster, plan.Record.Settings
+	if err := r.Store.Edit(ctx, "set the firewall of "+c.Name, nil, func(e *store.Edit) error { return e.SetFirewallSettings(ctx, c.ID, settings) }); err != nil {
+		return fleet.Operation{}, err
+	}
+	if err := r.Audit(ctx, actor, verb.Firewall.Kind, "cluster", c.ID, "firewall of "+c.Name+": "+firewall.Summary(settings)); err != nil {
+		return fleet.Operation{}, err
+	}
+	return r.StartFirewallUpdate(ctx, actor, c.ID)
+}
+
+// PreviewFirewall returns the plan for unsaved settings, from a fresh look at the cluster. To switch it off needs no such look.
+func (r *Runner) PreviewFirewall(ctx context.Context, clusterRef string, settings fleet.FirewallSettings) (FirewallPlan, error) {
+	c, err := r.Store.Cluster(ctx, clusterRef)
+	if err != nil {
+		return FirewallPlan{}, err
+	}
+	record, err := r.Store.Firewall(ctx, c.ID)
+	if err != nil {
+		return FirewallPlan{}, err
+	}
+	wasOn := record.Ingress.ControlPlanes.Hash != ""
+	if record.Settings, err = firewall.Normalize(settings); err != nil {
+		return FirewallPlan{}, err
+	}
+
+	if settings.On {
+		if err := r.MeasureManager(ctx, c); err != nil {
+			return FirewallPlan{}, err
+		}
+		if network, err := r.ObserveClusterNetwork(ctx, c, record); err == nil {
+			record.Network = network
+		} else if !wasOn { // with a firewall, the change may be what brings Kubernetes back
+			return FirewallPlan{}, UnknownNetworkError(c, err)
+		}
+	}
+	plan, err := r.PlanFirewall(ctx, c, record)
+	if err != nil {
+		return plan, err
+	}
+	return plan, r.CheckFirewallPlan(ctx, plan)
+}
+
+// UnknownNetworkError returns the refusal to switch a firewall on without knowing the cluster's CNI and nodes.
+func UnknownNetworkError(c fleet.Cluster, err error) error {
+	return fleet.Errorf(fleet.Refused, "Kubernetes does not say which CNI and which nodes %s has, so the firewall could cut them off: %w", c.Name, err).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the nodes: %s", fleet.Command("cluster health", c.Name))
+}
+
+// CheckFirewallPlan refuses a plan that would shut the manager out, or that a provider cannot hold.
+func (r *Runner) CheckFirewallPlan(ctx context.Context, plan FirewallPlan) error {
+	addresses, err := r.Store.ManagerAddresses(ctx, plan.Cluster.ID)
+	if err != nil {
+		return err
+	}
+	for _, a := range addresses {
+		if a.Seen.IsValid() && r.Now().Sub(a.LastAt) < 2*measureInterval && !plan.Allows(fleet.Worker, fleet.TCP, firewall.TalosPort, a.Seen) {
+			return ShutOutError(plan.Cluster, a.Seen.String())
+		}
+	}
+	return r.checkProviderFirewalls(ctx, plan)
+}
+
+// ShutOutError returns the refusal of settings that do not name an address of the manager.
+func ShutOutError(c fleet.Cluster, address string) error {
+	return fleet.Errorf(fleet.Refused, "the manager would shut itself out of %s: nodes see it at %s, and the settings name other networks for it", c.Name, address).
+		WithHint("add that address to them, or have it measured: %s", fleet.Command("cluster firewall", c.Name, "on", "--manager", "measured"))
+}

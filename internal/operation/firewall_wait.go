@@ -1,0 +1,133 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	// FirewallActor starts the updates that keep a firewall right.
+	FirewallActor = "firewall"
+	// FirewallSettingsKey is the value in which an update notes the settings that it works on.
+	FirewallSettingsKey = "settings"
+
+	// firewallRetryDelay is long, because rules that have failed once may cut a node off again for a minute.
+	firewallRetryDelay = time.Hour
+)
+
+// WaitForFirewall pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
+// before a node gets an address, a port or a rescue system that the firewall must let in.
+func (r *Runner) WaitForFirewall(ctx context.Context, run *workflow.Run, clusterID string) error {
+	record, err := r.Store.Firewall(ctx, clusterID)
+	if err != nil || !record.Settings.On && record.Ingress.ControlPlanes.Hash == "" {
+		return err
+	}
+	last, err := r.LastFirewallUpdate(ctx, clusterID)
+	if err != nil {
+		return err
+	}
+
+	if last.ID == "" || last.State.IsFinal() {
+		if current, err := r.isFirewallCurrent(ctx, clusterID); current || err != nil {
+			return err
+		}
+		if last.State != fleet.Succeeded && last.FinishedAt.After(run.StepStarted()) {
+			return fleet.Errorf(fleet.Refused, "the firewall of the cluster must change first, and its update has stopped").
+				WithHint("see why: %s. When that is fixed: %s", fleet.Command("operation show", last.ID), RetryCommand(run))
+		}
+		if _, err := r.StartFirewallUpdate(ctx, run.Operation().Actor, clusterID); err != nil {
+			return err
+		}
+	}
+	return workflow.Wait("the firewall of the cluster to be updated", r.Paced(ChildPollInterval))
+}
+
+// KeepFirewall starts an update of a cluster's firewall if it no longer agrees with the records.
+func (r *Runner) KeepFirewall(ctx context.Context, record fleet.Firewall) error {
+	last, err := r.LastFirewallUpdate(ctx, record.ClusterID)
+	if err != nil || last.ID != "" && !last.State.IsFinal() {
+		return err
+	}
+	if last.State != fleet.Succeeded && r.Now().Sub(last.FinishedAt) < r.Paced(firewallRetryDelay) {
+		tried, err := r.Store.OperationValue(ctx, last.ID, FirewallSettingsKey)
+		if settings, _ := json.Marshal(record.Settings); err != nil || len(tried) == 0 || slices.Equal(tried, settings) {
+			return err
+		}
+	}
+	if current, err := r.isFirewallCurrent(ctx, record.ClusterID); current || err != nil {
+		return err
+	}
+	_, err = r.StartFirewallUpdate(ctx, FirewallActor, record.ClusterID)
+	return err
+}
+
+// StartFirewallUpdate returns the active update of a cluster's firewall, and starts one if there is none.
+func (r *Runner) StartFirewallUpdate(ctx context.Context, actor, clusterID string) (fleet.Operation, error) {
+	op, err := r.Enqueue(ctx, workflow.Request{Kind: verb.Firewall.Kind, ClusterID: clusterID, Actor: actor})
+	if fleet.KindOf(err) == fleet.Conflict {
+		return r.LastFirewallUpdate(ctx, clusterID)
+	}
+	return op, err
+}
+
+// LastFirewallUpdate returns the active update of a cluster's firewall, else the latest, else the zero value.
+func (r *Runner) LastFirewallUpdate(ctx context.Context, clusterID string) (fleet.Operation, error) {
+	for _, active := range []bool{true, false} { // a retried one is not the latest
+		all, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Firewall.Kind, Active: active, Limit: 1})
+		if err != nil {
+			return fleet.Operation{}, err
+		}
+		if len(all) > 0 {
+			return all[0], nil
+		}
+	}
+	return fleet.Operation{}, nil
+}
+
+// isFirewallCurrent reports whether an update would change nothing. Settings that are refused need one too: it stops, and says why.
+func (r *Runner) isFirewallCurrent(ctx context.Context, clusterID string) (bool, error) {
+	plan, err := r.LoadFirewallPlan(ctx, clusterID)
+	if err == nil && r.ObserveNewMembers(ctx, plan) {
+		plan, err = r.LoadFirewallPlan(ctx, clusterID)
+	}
+	if fleet.KindOf(err) == fleet.Refused {
+		return false, nil
+	}
+	if err != nil || !plan.IsStored() {
+		return false, err
+	}
+
+	behind := slices.DeleteFunc(slices.Clone(plan.Members), func(m FirewallMember) bool { return !plan.IsBehind(m) })
+	due := make([]bool, len(behind))
+	ForEachParallel(len(behind), func(i int) { due[i] = behind[i].MustAnswer() || r.answersAsNode(ctx, behind[i].Server) })
+	if slices.Contains(due, true) {
+		return false, nil
+	}
+	return r.areProviderFirewallsCurrent(ctx, plan)
+}
+
+func (r *Runner) answersAsNode(ctx context.Context, s fleet.Server) bool {
+	if !r.ProbeTalos(ctx, s).Configured {
+		return false
+	}
+	_, err := r.BootID(ctx, s)
+	return err == nil
+}
+
+// ObserveNewMembers queries the nodes whose addresses and rules are not recorded yet, and reports whether any has answered.
+func (r *Runner) ObserveNewMembers(ctx context.Context, plan FirewallPlan) bool {
+	unknown := slices.DeleteFunc(slices.Clone(plan.Members), func(m FirewallMember) bool { return !m.IsNode() || m.IsObserved() })
+	answered := make([]bool, len(unknown))
+	ForEachParallel(len(unknown), func(i int) {
+		_, err := r.Observe(ctx, unknown[i].Server)
+		answered[i] = err == nil
+	})
+	return slices.Contains(answered, true)
+}
