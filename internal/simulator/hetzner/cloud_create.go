@@ -45,6 +45,7 @@ func (cl *Cloud) createServer(c *cloudCall) response {
 		}
 	}
 	c.servers[v.Machine] = v
+	cl.enforceLater(v, c.firewallsOf(v)...)
 	return cl.startCreateActions(c, v, in)
 }
 
@@ -60,6 +61,8 @@ func (cl *Cloud) rejectInvalidCreate(c *cloudCall, in createRequest) (response, 
 		return invalidField("image", "is required"), true
 	case len(in.UserData) > 32<<10:
 		return invalidField("user_data", "is longer than 32 KiB"), true
+	case len(in.Firewalls) > maxFirewallsPerServer:
+		return limitExceeded("firewalls per server"), true
 	case in.PlacementGroup != 0 && c.findResource("placement_groups", in.PlacementGroup) == nil:
 		return notFound("placement group"), true
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// resource is a project object that is only stored: an SSH key, network, firewall or placement group.
+// resource is a project object other than a server: an SSH key, network, firewall or placement group.
 type resource interface {
 	meta() *resourceMeta
 	// view returns the object as the API sends it. servers are all servers of the project.
@@ -63,21 +63,6 @@ func (n *network) view(servers []*cloudServer) any {
 		IPRange: n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
 		Servers: serverIDs(servers, isAttached), LoadBalancers: []int64{},
 	}, n.Subnets}
-}
-
-type cloudFirewall struct {
-	resourceMeta
-	Rules []schema.FirewallRule
-}
-
-func (f *cloudFirewall) appliesTo(v *cloudServer) bool { return slices.Contains(v.firewallIDs, f.ID) }
-
-func (f *cloudFirewall) view(servers []*cloudServer) any {
-	appliedTo := []schema.FirewallResource{}
-	for _, id := range serverIDs(servers, f.appliesTo) {
-		appliedTo = append(appliedTo, schema.FirewallResource{Type: "server", Server: &schema.FirewallResourceServer{ID: id}})
-	}
-	return schema.Firewall{ID: f.ID, Name: f.Name, Labels: f.Labels, Created: f.Created, Rules: f.Rules, AppliedTo: appliedTo}
 }
 
 type placementGroup struct{ resourceMeta }
@@ -179,11 +164,16 @@ func (cl *Cloud) createResourceHandler(kind resourceKind) func(*cloudCall) respo
 		if c.isNameTaken(kind, in.Name) {
 			return uniquenessError("name")
 		}
-		c.resources[kind.plural] = append(c.resources[kind.plural], res)
-		body := map[string]any{kind.singular: res.view(cl.projectServers(c))}
-		if kind.plural == "firewalls" {
-			body["actions"] = []any{}
+		body := map[string]any{}
+		if f, isFirewall := res.(*cloudFirewall); isFirewall {
+			actions, errResp := cl.applyFirewall(c, f)
+			if actions == nil {
+				return errResp
+			}
+			body["actions"] = actions
 		}
+		c.resources[kind.plural] = append(c.resources[kind.plural], res)
+		body[kind.singular] = res.view(cl.projectServers(c))
 		return response{status: http.StatusCreated, body: body}
 	}
 }
@@ -216,7 +206,7 @@ func (cl *Cloud) updateResourceHandler(kind resourceKind) func(*cloudCall) respo
 
 func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) response {
 	return cl.withResource(kind, func(c *cloudCall, res resource) response {
-		if f, isFirewall := res.(*cloudFirewall); isFirewall && slices.ContainsFunc(cl.projectServers(c), f.appliesTo) {
+		if f, isFirewall := res.(*cloudFirewall); isFirewall && !cl.releaseFirewall(c, f) {
 			return cloudError(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
 		}
 		for _, v := range cl.projectServers(c) { // deleting a network or a group detaches its servers
@@ -293,22 +283,6 @@ func (n *network) findFreeIP(wantIP *string, used map[string]bool) (string, bool
 		}
 	}
 	return "", false
-}
-
-func newCloudFirewall(c *cloudCall, meta resourceMeta) (resource, response) {
-	in, errResp, ok := decodeBody[schema.FirewallCreateRequest](c)
-	if !ok {
-		return nil, errResp
-	}
-	if len(in.Rules) > 50 {
-		return nil, invalidField("rules", "too many rules")
-	}
-	f := &cloudFirewall{resourceMeta: meta, Rules: []schema.FirewallRule{}}
-	for _, r := range in.Rules {
-		r.SourceIPs, r.DestinationIPs = append([]string{}, r.SourceIPs...), append([]string{}, r.DestinationIPs...)
-		f.Rules = append(f.Rules, schema.FirewallRule(r))
-	}
-	return f, response{}
 }
 
 func newPlacementGroup(c *cloudCall, meta resourceMeta) (resource, response) {

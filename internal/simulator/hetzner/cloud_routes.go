@@ -8,7 +8,7 @@ type cloudRoute struct {
 
 // allRoutes returns the API's routes. Routes with literal segments precede routes with variables.
 func (cl *Cloud) allRoutes() []cloudRoute {
-	routes := cl.serverRoutes()
+	routes := append(cl.serverRoutes(), cl.firewallRoutes()...)
 	for _, kind := range resourceKinds() {
 		routes = append(routes, []cloudRoute{
 			{"GET", "/" + kind.plural, cl.listResourcesHandler(kind)},

@@ -26,9 +26,10 @@ type cloudServer struct {
 	iso              *schema.ISO
 	protected        bool // against delete and rebuild
 	networks         []schema.ServerPrivateNet
-	firewallIDs      []int64
-	placementGroupID int64 // 0 if none
-	ipv4ID, ipv6ID   int64 // of the primary IPs
+	firewallIDs      []int64                     // applied by ID
+	firewalls        map[*cloudFirewall]*ruleSet // in force
+	placementGroupID int64                       // 0 if none
+	ipv4ID, ipv6ID   int64                       // of the primary IPs
 	userData         string
 	rescue           *world.Rescue // set by enable_rescue
 	armedAt          time.Time     // by the API's clock
@@ -139,20 +140,17 @@ func (cl *Cloud) viewServer(c *cloudCall, v *cloudServer) serverView {
 	if g, ok := c.findResource("placement_groups", v.placementGroupID).(*placementGroup); ok {
 		s.PlacementGroup = new(g.view(cl.projectServers(c)).(schema.PlacementGroup))
 	}
-	return serverView{Server: s, PublicNet: v.publicNetView(), ServerType: v.serverType}
+	return serverView{Server: s, PublicNet: v.publicNetView(c.viewFirewalls(v)), ServerType: v.serverType}
 }
 
-func (s *cloudServer) publicNetView() publicNet {
-	p := publicNet{ServerPublicNet: schema.ServerPublicNet{FloatingIPs: []int64{}, Firewalls: []schema.ServerFirewall{}}}
+func (s *cloudServer) publicNetView(firewalls []schema.ServerFirewall) publicNet {
+	p := publicNet{ServerPublicNet: schema.ServerPublicNet{FloatingIPs: []int64{}, Firewalls: firewalls}}
 	if s.ipv4ID != 0 {
 		ip := s.IPv4.String()
 		p.IPv4 = &schema.ServerPublicNetIPv4{ID: s.ipv4ID, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
 	}
 	if s.ipv6ID != 0 {
 		p.IPv6 = &schema.ServerPublicNetIPv6{ID: s.ipv6ID, IP: s.IPv6Net.Masked().String(), DNSPtr: []schema.ServerPublicNetIPv6DNSPtr{}}
-	}
-	for _, id := range s.firewallIDs {
-		p.Firewalls = append(p.Firewalls, schema.ServerFirewall{ID: id, Status: "applied"})
 	}
 	return p
 }
@@ -191,6 +189,7 @@ func (cl *Cloud) updateServer(c *cloudCall, v *cloudServer) response {
 	}
 	if in.Labels != nil {
 		v.labels = cloneLabels(*in.Labels)
+		cl.enforceLater(v, c.firewallsOf(v)...)
 	}
 	return cl.getServer(c, v)
 }

@@ -1,12 +1,12 @@
 package hetzner
 
 import (
+	"context"
 	"net/http"
-	"slices"
 	"time"
 )
 
-// firewall is a dedicated server's firewall. It is stored and shown, but filters nothing.
+// firewall is a dedicated server's firewall.
 type firewall struct {
 	active       bool
 	filterIPv6   bool
@@ -74,7 +74,7 @@ func (r *Robot) setFirewall(c *robotCall, s *dedicatedServer) response {
 
 	f := firewall{
 		active: status == "active", filterIPv6: c.form.get("filter_ipv6") == "true",
-		whitelist: c.form.get("whitelist_hos") != "false", pendingUntil: c.now.Add(r.world.RealDuration(r.o.FirewallTime)),
+		whitelist: c.form.get("whitelist_hos") != "false",
 	}
 	var ok bool
 	if f.input, ok = parseFirewallRules(c.form.records("rules[input]")); ok {
@@ -84,7 +84,7 @@ func (r *Robot) setFirewall(c *robotCall, s *dedicatedServer) response {
 	if !ok { // observed also for too many rules, though 409 FIREWALL_RULE_LIMIT_EXCEEDED is documented
 		return invalidInput(nil, []string{"rules"})
 	}
-	s.firewall = f
+	r.changeFirewall(c, s, f)
 	resp := r.getFirewall(c, s)
 	resp.status = http.StatusAccepted
 	return resp
@@ -94,14 +94,25 @@ func (r *Robot) clearFirewall(c *robotCall, s *dedicatedServer) response {
 	if c.now.Before(s.firewall.pendingUntil) {
 		return robotErrorResponse(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
 	}
-	s.firewall = newFirewall()
-	s.firewall.pendingUntil = c.now.Add(r.world.RealDuration(r.o.FirewallTime))
+	r.changeFirewall(c, s, newFirewall())
 	resp := r.getFirewall(c, s)
 	resp.status = http.StatusAccepted
 	return resp
 }
 
-// parseFirewallRules parses the rules of one direction. It allows at most ten; each needs an action, and a protocol needs an IP version.
+// changeFirewall shows f at once, and makes it hold after FirewallTime.
+func (r *Robot) changeFirewall(c *robotCall, s *dedicatedServer, f firewall) {
+	f.pendingUntil = c.now.Add(r.world.RealDuration(r.o.FirewallTime))
+	s.SetPerimeter(&switchPort{old: s.firewall, next: f, now: r.o.Now})
+	s.firewall = f
+	r.world.Go(func(ctx context.Context) {
+		if r.world.Sleep(ctx, r.o.FirewallTime) {
+			r.world.Net.RulesChanged(s.Machine)
+		}
+	})
+}
+
+// parseFirewallRules parses the rules of one direction. It allows at most ten.
 func parseFirewallRules(records []map[string]string) ([]firewallRule, bool) {
 	all := []firewallRule{}
 	for _, rec := range records {
@@ -112,7 +123,7 @@ func parseFirewallRules(records []map[string]string) ([]firewallRule, bool) {
 			return nil
 		}
 		rule := firewallRule{field("ip_version"), field("name"), field("dst_ip"), field("src_ip"), field("dst_port"), field("src_port"), field("protocol"), field("tcp_flags"), field("action")}
-		if !slices.Contains([]string{"accept", "discard"}, rec["action"]) || rule.Protocol != nil && rule.IPVersion == nil {
+		if !rule.isValid() {
 			return nil, false
 		}
 		all = append(all, rule)

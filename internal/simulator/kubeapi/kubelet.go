@@ -3,6 +3,7 @@ package kubeapi
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -122,8 +123,15 @@ func (kl *kubelet) reportReady() {
 	if !ok || isNodeReady(n) && n.Status.NodeInfo.BootID == kl.bootID || kl.isShuttingDown() || !kl.canReachAPI() {
 		return
 	}
+	var tunnelEnd netip.Addr
+	if kl.conf.FlannelAddress != nil && kl.runsFlannel() {
+		tunnelEnd = kl.conf.FlannelAddress()
+	}
 	e, err := kl.update(nodes, "", kl.conf.Node, func(o object) error {
 		n := o.(*corev1.Node)
+		if tunnelEnd.IsValid() {
+			annotateForFlannel(n, tunnelEnd)
+		}
 		status := kl.nodeStatus()
 		n.Status.NodeInfo, n.Status.Conditions = status.NodeInfo, keepTransitionTimes(status.Conditions, n.Status.Conditions)
 		setNodeReady(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")

@@ -176,6 +176,10 @@ func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 			return other != nil && currentKey == key
 		},
 		APIServerNode: k.apiServerNodeName,
+		FlannelAddress: func() netip.Addr {
+			args, _ := flannelArgs(n.env.Clusters.runningNodes(n))
+			return n.net.Load().flannelAddress(args)
+		},
 	}
 	if n.config().K8sAPIServerCAConfig() != nil {
 		conf.TrustedCAs = n.kubeCAsPEM()
@@ -277,7 +281,7 @@ func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 	})
 	n.env.Kubernetes.ServeAPI(ctx, e.kubeStateKey, l, world.APIServer{
 		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, RootCAs: n.kubeRootCA(), AcceptedCAs: n.kubeCAsPEM(), IssuerCA: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
-		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) },
+		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) }, Flannel: flannelSpec(n.config()),
 	})
 	l.Close()
 }

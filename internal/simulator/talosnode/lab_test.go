@@ -48,11 +48,12 @@ const speed = 150 / raceSlowdown
 
 // lab is a world with Talos machines, one cluster's secrets and a config server.
 type lab struct {
-	t       *testing.T
-	world   *world.World
-	bundle  *secrets.Bundle
-	version string // of Talos
-	server  *configServer
+	t        *testing.T
+	world    *world.World
+	bundle   *secrets.Bundle
+	version  string // of Talos
+	server   *configServer
+	clusters *talosnode.Clusters
 }
 
 // configServer serves GET /config with a replaceable handler.
@@ -105,7 +106,7 @@ func newLabAtSpeed(t *testing.T, version string, speed float64) *lab {
 		t.Fatal(err)
 	}
 
-	l := &lab{t: t, world: w, bundle: bundle, version: version, server: &configServer{}}
+	l := &lab{t: t, world: w, bundle: bundle, version: version, server: &configServer{}, clusters: env.Clusters}
 	l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "not yet", 420) })
 	listener, err := w.Net.Listen("manager.sim:80")
 	if err != nil {

@@ -64,9 +64,14 @@ func (c *Clusters) CutPaths(member *world.Machine, cniPort uint16) (cut []Path) 
 	for _, n := range nodes {
 		isControlPlane[n] = n.isControlPlane()
 	}
+	args, runsFlannel := flannelArgs(nodes)
 	for _, to := range nodes {
 		s := to.net.Load().effective()
 		all, nodeIP := s.ips(), s.nodeIPs[:min(1, len(s.nodeIPs))]
+		tunnelEnd := nodeIP
+		if a := s.flannelAddress(args); runsFlannel && a.IsValid() {
+			tunnelEnd = []netip.Addr{a}
+		}
 		for _, from := range nodes {
 			need := func(needed bool, purpose string, targets []netip.Addr, protocol world.Protocol, port uint16) {
 				if needed && len(targets) > 0 && !from.canReachAt(to, targets, protocol, port) {
@@ -79,7 +84,7 @@ func (c *Clusters) CutPaths(member *world.Machine, cniPort uint16) (cut []Path) 
 			need(fromControlPlane, "kubelet", nodeIP, world.TCP, constants.KubeletPort)
 			need(toControlPlane, "kubernetes", all, world.TCP, constants.DefaultControlPlanePort)
 			need(!fromControlPlane && toControlPlane, "trustd", all, world.TCP, constants.TrustdPort)
-			need(cniPort != 0, "cni", nodeIP, world.UDP, cniPort)
+			need(cniPort != 0, "cni", tunnelEnd, world.UDP, cniPort)
 		}
 	}
 	return cut

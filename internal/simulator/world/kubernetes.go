@@ -37,6 +37,16 @@ type APIServer struct {
 	IssuerCA    []byte      // PEM CA of its own certificate
 	AcceptedCAs []byte      // PEM CAs of the kubelets it accepts
 	HasQuorum   func() bool // whether the cluster's etcd accepts writes
+	Flannel     Flannel     // created with the cluster
+}
+
+// Flannel is the CNI that Talos installs. The zero value is its default.
+type Flannel struct {
+	Disabled  bool
+	Backend   string // "": vxlan
+	Port      uint16 // 0: 4789
+	MTU       uint32 // 0: the link's
+	ExtraArgs []string
 }
 
 // Kubelet is the configuration of one kubelet.
@@ -60,6 +70,7 @@ type Kubelet struct {
 	Cores          int
 	MemoryBytes    int64
 	CanReachAPI    func() bool
+	FlannelAddress func() netip.Addr        // where Flannel's tunnel ends; nil: it does not run
 	APIServerNode  func() string            // node whose API server it uses; nil: any that accepts it
 	StaticPods     func() map[string]string // images of a control plane's static pods by name; nil: derived from its API server's version
 	SecretsVersion func(name string) int    // version of the credentials that a static pod runs with; nil: the first
