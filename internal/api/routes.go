@@ -56,6 +56,7 @@ func (a *api) routes(h huma.API) {
 	a.gateRoutes(h)
 	a.accessRoutes(h)
 	a.policyRoutes(h)
+	a.firewallRoutes(h)
 	a.approvalRoutes(h)
 	a.backupRoutes(h)
 	a.diskRoutes(h)

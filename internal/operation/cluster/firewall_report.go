@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+)
+
+const namedNodes = 5 // in a sentence about a group of nodes
+
+// FirewallReport describes a cluster's firewall. Without unsaved settings it reads only records. With them it looks at the cluster,
+// and reports what they would do. Settings that are refused are no error: the report has the reason.
+func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsaved *client.FirewallSettings) (client.Firewall, error) {
+	c, err := o.Store.Cluster(ctx, clusterRef)
+	if err != nil {
+		return client.Firewall{}, err
+	}
+	plan, refusal := o.planForReport(ctx, c, unsaved)
+	if refusal != nil && fleet.KindOf(refusal) != fleet.Refused {
+		return client.Firewall{}, refusal
+	}
+
+	r := client.Firewall{Cluster: c.Name, Settings: client.FirewallSettings(plan.Record.Settings), State: client.FirewallOff}
+	if r.Settings.On {
+		r.State = client.FirewallOn
+	}
+	r.Summary = r.State
+	if plan.IsOn() {
+		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), plan.Notes
+		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
+	}
+	if refusal != nil {
+		r.State, r.Summary = client.FirewallRefused, "refused"
+		r.Problem = &client.Problem{Text: refusal.Error(), Hint: fleet.HintOf(refusal), Kind: client.Kind(fleet.Refused)}
+	}
+
+	if unsaved != nil {
+		r.Warnings = append(r.Warnings, accessWarnings(plan)...)
+		return r, nil
+	}
+	return r, o.addFirewallProgress(ctx, &r, plan)
+}
+
+// planForReport returns a plan that has the settings also if they are refused.
+func (o *Operations) planForReport(ctx context.Context, c fleet.Cluster, unsaved *client.FirewallSettings) (operation.FirewallPlan, error) {
+	if unsaved == nil {
+		plan, err := o.LoadFirewallPlan(ctx, c.ID)
+		if err != nil || !plan.IsOn() {
+			return plan, err
+		}
+		return plan, o.CheckFirewallPlan(ctx, plan)
+	}
+
+	settings, err := firewall.Normalize(fleet.FirewallSettings(*unsaved))
+	if err != nil {
+		return operation.FirewallPlan{}, err
+	}
+	plan, err := o.PreviewFirewall(ctx, c.ID, settings)
+	plan.Record.Settings = settings
+	return plan, err
+}
+
+// addFirewallProgress says how far the saved settings are in effect.
+func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall, plan operation.FirewallPlan) error {
+	last, err := o.LastFirewallUpdate(ctx, plan.Cluster.ID)
+	if err != nil {
+		return err
+	}
+	if r.State == client.FirewallRefused {
+		r.Summary = "on, but the settings are refused, so the nodes keep the rules that they have"
+		return nil
+	}
+
+	var behind []string
+	if last.ID != "" || plan.IsOn() {
+		for _, m := range plan.Members {
+			if plan.IsBehind(m) {
+				behind = append(behind, m.Name)
+			}
+		}
+	}
+	if len(behind) > 0 {
+		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: behind, Says: "Not updated yet: " + fleet.JoinTruncated(behind, namedNodes) + "."})
+	}
+
+	switch {
+	case last.ID != "" && !last.State.IsFinal():
+		r.State, r.Summary, r.Operation = client.FirewallUpdating, r.State+", being updated", last.ID
+	case last.ID != "" && last.State != fleet.Succeeded:
+		r.State, r.Summary, r.Operation = client.FirewallStopped, r.State+", but its update has stopped", last.ID
+		r.Problem = &client.Problem{Text: cmp.Or(last.Error, "the update was cancelled"), Hint: last.Hint, Kind: client.Kind(fleet.Refused)}
+	case len(behind) > 0 || !plan.IsStored():
+		r.State, r.Summary = client.FirewallPending, r.State+", but not in effect everywhere yet"
+	}
+	return nil
+}
+
+// firewallServices returns a row for each service, and one for all other ports. A service of both roles has one row.
+func firewallServices(plan firewall.Plan) (rows []client.FirewallService) {
+	const controlPlanes, workers, allNodes = "control planes", "workers", "all nodes"
+	row := func(s firewall.Service, on string) client.FirewallService {
+		return client.FirewallService{Name: s.Title, On: on, Ports: s.PortsText(), From: s.Who, Own: s.Own}
+	}
+	for _, s := range plan.ControlPlanes {
+		rows = append(rows, row(s, controlPlanes))
+	}
+	for _, s := range plan.Workers {
+		if i := slices.Index(rows, row(s, controlPlanes)); i >= 0 {
+			rows[i].On = allNodes
+		} else {
+			rows = append(rows, row(s, workers))
+		}
+	}
+	return append(rows, client.FirewallService{Name: "SSH and all else", On: allNodes, From: "closed"})
+}
+
+func managerNetworks(m firewall.Manager) (all []string) {
+	if m.Unknown != "" {
+		return nil
+	}
+	for _, p := range m.Networks {
+		all = append(all, firewall.FormatNetwork(p))
+	}
+	return all
+}
+
+// unfilteredNodes groups the nodes that get none of Talos' rules by the reason.
+func unfilteredNodes(plan operation.FirewallPlan) (groups []client.FirewallNodes) {
+	byReason := map[string][]string{}
+	for _, m := range plan.Members {
+		if reason := plan.Misfit(m); reason != "" {
+			byReason[reason] = append(byReason[reason], m.Name)
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		says := fmt.Sprintf("Talos filters nothing on %s: %s.", fleet.JoinTruncated(byReason[reason], namedNodes), reason)
+		groups = append(groups, client.FirewallNodes{Servers: byReason[reason], Unfiltered: true, Reason: reason, Says: says})
+	}
+	return groups
+}
