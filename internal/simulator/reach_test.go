@@ -1,6 +1,7 @@
 package simulator_test
 
 import (
+	"net"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -47,4 +48,31 @@ func TestRulesDoNotFollowAChangedAddress(t *testing.T) {
 			t.Errorf("the largest packets are %d and %d", public, private)
 		}
 	})
+}
+
+func TestAnExposedMachineSeesTheAddressOfARealSocket(t *testing.T) {
+	s, err := simulator.New(simulator.Options{World: world.Options{Expose: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	m := s.AddCloud("token", "a")
+	addr := netip.AddrPortFrom(m.IPv4, 50000).String()
+	l, err := s.World.Net.Listen(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	accepted, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+	if seen := m.Accepted(); len(seen) != 1 || seen[0].From.String() != c.LocalAddr().String() {
+		t.Errorf("the machine sees %v, the client is %s", seen, c.LocalAddr())
+	}
 }

@@ -41,7 +41,7 @@ func (f firewall) allows(protocol world.Protocol, from netip.Addr, port uint16) 
 
 // loadsIn reports whether a Talos version can load the rules. Before 1.13.9 the kernel's answers overflow Talos' netlink
 // buffer: it holds 17 sets of addresses, one for each document and family, and KubeSpan's chains take four of them.
-// Source: siderolabs/talos#14001, and Talos' compiler run against a kernel.
+// The figures come from running Talos' rule compiler against a kernel.
 func (f firewall) loadsIn(version string, kubeSpan bool) bool {
 	var minor, patch int
 	if _, err := fmt.Sscanf(version, "v1.%d.%d", &minor, &patch); err != nil || minor > 13 || minor == 13 && patch >= 9 {
