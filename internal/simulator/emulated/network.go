@@ -48,10 +48,8 @@ func (m *Machine) connect(ctx context.Context, monitor *monitor, port int) (net.
 	if err != nil {
 		return nil, err
 	}
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-
-	for {
+	// A guest that is up responds at once. Asking QEMU that often while it boots would add a fifth to the cost of the boot.
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
 		table, err := queryUsernet(monitor)
 		if err != nil {
 			conn.Close()
@@ -66,7 +64,7 @@ func (m *Machine) connect(ctx context.Context, monitor *monitor, port int) (net.
 			return conn, nil
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			conn.Close()
 			return nil, context.Cause(ctx)
