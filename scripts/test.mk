@@ -1,6 +1,6 @@
 # The jobs of make test, and what each needs. Jobs that wait much come first, and the others fill the end.
 # To run one job: bash scripts/test.sh JOB.
-jobs = emulated race-demo tools web commands operations race protocols emulated-disks units lint
+jobs = lint emulated race-demo tools web commands operations race protocols emulated-disks units mixed
 .PHONY: all packages compile machine-parts $(jobs)
 all: $(jobs)
 
@@ -13,6 +13,7 @@ go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 25m
 emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestAnEmulatedMachineBootsWithAnOwnExtension|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
 
 # The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from raced_demos.
+# A test that runs with the detector does not run again without it.
 raced_demos = TestTheDemoSurvivesInjectedFaults|TestAServiceAnswersWhileEachNodeIsUpgraded
 raced = $(addprefix ./internal/,access bootconfig kube provider/hcloud provider/robot talos workflow)
 mixed = ./client $(addprefix ./internal/,api imagecache patches reconcile store web)
@@ -26,16 +27,15 @@ export GORACE = clear_shadow_mmap_threshold=1073741824
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 plain = $(filter-out $(raced),$(tested))
 operations = $(filter ./internal/operation%,$(plain))
-web = $(filter ./internal/web%,$(plain))
 commands = ./internal/cli ./cmd/talos-manager
-protocols = $(addprefix ./internal/,app drill rescue simulator/talosnode)
+protocols = $(addprefix ./internal/,app drill rescue simulator/talosnode web/webtest)
 
 packages:
 	bash scripts/setup.sh
 
-# Jobs that start together would each compile what they share.
+# Jobs that start together would each compile what they share. Unlike go build, this links no programs.
 compile:
-	time go build ./...
+	time go list -export ./... >/dev/null
 
 machine-parts: packages
 	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
@@ -45,14 +45,21 @@ tools: machine-parts compile
 	cd tools/web && npm ci --silent --no-audit --no-fund
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do bash tools/$$tool/build.sh || exit; done
 
+# It has no timeouts, so it can make do with the processor time that waiting tests leave.
 lint: packages compile
-	time bash scripts/lint.sh
+	time nice -n 19 bash scripts/lint.sh
 
 # These need none of the tools.
 units: packages compile
-	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(web) $(commands) $(operations) $(protocols),$(plain))
+	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(mixed) $(commands) $(operations) $(protocols),$(plain))
 
-web commands operations protocols: tools
+mixed: packages compile
+	$(go_test) -skip '$(concurrent)' $(filter-out ./internal/web,$(mixed))
+
+web: tools
+	$(go_test) -skip '$(concurrent)' ./internal/web
+
+commands operations protocols: tools
 	$(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: packages

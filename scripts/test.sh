@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # make test: runs the jobs of scripts/test.mk. Four run at a time on two cores, because many tests wait for half of their time.
+# The fifth is the linter, which runs when they all wait.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,4 +19,4 @@ if [ -w /dev/shm ] && ! grep -q " /dev/shm .*noexec" /proc/mounts && [ "$(df --o
 	trap 'rm -rf "$TMPDIR"' EXIT
 fi
 
-make -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=4 "$@"
+make -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=5 "$@"
