@@ -1,0 +1,51 @@
+package firewall
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func TestSettingsAreReadAsPeopleWriteThem(t *testing.T) {
+	got, err := Normalize(fleet.FirewallSettings{
+		Kubernetes: []string{" 192.0.2.0/24,\r\n2001:DB8::9/128", "192.0.2.0/24"}, Talos: []string{"Nobody"}, Manager: []string{"measured"},
+		Ports: []string{"Web", "", "nodeports from 192.0.2.9/32", "db : TCP/5433, 5432  from cluster, 10.0.0.0/8 on all", "dns:udp 53 from everywhere on workers"},
+	})
+	want := fleet.FirewallSettings{
+		Kubernetes: []string{"192.0.2.0/24", "2001:db8::9"},
+		Ports:      []string{"web: tcp 80,443", "nodeports: tcp+udp 30000-32767 from 192.0.2.9", "db: tcp 5432-5433 from cluster,10.0.0.0/8 on all", "dns: udp 53"},
+	}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	if again, err := Normalize(got); err != nil || !reflect.DeepEqual(again, want) {
+		t.Errorf("a second time: %+v, %v", again, err)
+	}
+}
+
+func TestBadSettingsAreRefusedWithTheCause(t *testing.T) {
+	type settings = fleet.FirewallSettings
+	for want, s := range map[string]settings{
+		"write 10.0.0.9 or 10.0.0.0/24":  {Talos: []string{"10.0.0.9/24"}},
+		`"office" is no address`:         {Talos: []string{"office"}},
+		`"0.0.0.0" is no address`:        {Kubernetes: []string{"0.0.0.0"}},
+		`"nobody" is no address`:         {Manager: []string{"nobody"}},
+		"cannot stand beside others":     {Kubernetes: []string{"everywhere", "192.0.2.9"}},
+		"the limit is 100":               {Talos: slices.Repeat([]string{"192.0.2.9"}, 101)},
+		"is not understood":              {Ports: []string{"tunnel: gre 1"}},
+		`"70000" is no port`:             {Ports: []string{"big: tcp 70000"}},
+		`"443-80" is no port`:            {Ports: []string{"back: tcp 443-80"}},
+		"is not a DNS label":             {Ports: []string{"<b>: tcp 80"}},
+		"have the name web":              {Ports: []string{"web", "web: tcp 8080"}},
+		"is longer than":                 {Ports: []string{strings.Repeat("a", 1<<20)}},
+		`does not know the CNI "weave"`: {CNI: "weave"},
+	} {
+		_, err := Normalize(s)
+		if fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" || !strings.Contains(err.Error()+fleet.HintOf(err), want) {
+			t.Errorf("got %v (%s), want %q", err, fleet.HintOf(err), want)
+		}
+	}
+}
