@@ -29,14 +29,14 @@ func BenchmarkFleet(b *testing.B) {
 		for _, n := range sizes {
 			columns = append(columns, measureFleet(b, binary, filepath.Join(dir, strconv.Itoa(n)), n))
 		}
-		fmt.Print(formatTable(sizes, columns))
+		fmt.Print(formatTable(fmt.Sprintf("servers (%d of them are being installed)", concurrentInstalls), sizes, columns))
 	}
 }
 
 // formatTable prints a row per measurement, with the growth from the first column to the last.
-func formatTable(sizes []int, columns [][]measurement) string {
+func formatTable(heading string, sizes []int, columns [][]measurement) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%-72s", fmt.Sprintf("servers (%d of them are being installed)", concurrentInstalls))
+	fmt.Fprintf(&out, "%-72s", heading)
 	for _, n := range sizes {
 		fmt.Fprintf(&out, "%9d", n)
 	}

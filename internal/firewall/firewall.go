@@ -24,7 +24,8 @@ type Facts struct {
 	APIPort uint16 // of Kubernetes
 	Flannel uint16 // the VXLAN port, if Talos installs Flannel
 	// KubeSpan is set if any node has it or is about to. Tunneled is set if all traffic between nodes takes it, and will go on to.
-	KubeSpan, Tunneled bool
+	KubeSpan, Tunneled   bool
+	ControlPlanesRunPods bool // so they serve the own ports of workers too
 }
 
 // Member is a server that is a node, or is becoming one.

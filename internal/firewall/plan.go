@@ -161,7 +161,7 @@ func (p *planner) addOwnPort(port ownPort) {
 		if port.on != "controlplanes" {
 			p.Workers = append(p.Workers, s)
 		}
-		if port.on != "" || !hasWorkers { // then the control planes run the pods
+		if port.on != "" || !hasWorkers || p.facts.ControlPlanesRunPods {
 			p.addToControlPlanes(s)
 		}
 	}

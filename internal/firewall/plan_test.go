@@ -102,6 +102,10 @@ func TestTalosLetsInWhatTheClusterNeedsAndNothingElse(t *testing.T) {
 			controlPlane: "tcp 6443 <- all; " + talos + "tcp 2379-2380 <- C; tcp 50001 <- C W; tcp 9100,10250 <- C W P; " + flannel,
 		},
 		{
+			name: "control planes that run pods serve them too", settings: fleet.FirewallSettings{Ports: []string{"https"}}, change: func(f *Facts) { f.ControlPlanesRunPods = true },
+			controlPlane: "tcp 443,6443 <- all; " + talos + "tcp 2379-2380 <- C; tcp 50001 <- C W; " + kubelet + flannel,
+		},
+		{
 			name: "without workers the control planes serve them", settings: fleet.FirewallSettings{Ports: []string{"web"}}, change: func(f *Facts) { f.Members = f.Members[:3] },
 			controlPlane: "tcp 80,443,6443 <- all; " + talos + "tcp 2379-2380,50001 <- C; tcp 10250 <- C P; udp 4789 <- C",
 		},
@@ -129,7 +133,7 @@ func TestTalosLetsInWhatTheClusterNeedsAndNothingElse(t *testing.T) {
 
 func TestPlansThatWouldNotHoldAreRefused(t *testing.T) {
 	for want, network := range map[string]fleet.ClusterNetwork{
-		"uses IP-in-IP":                   {CNIs: []fleet.CNI{{Name: fleet.Calico, Unsupported: "IP-in-IP"}}},
+		"uses IP-in-IP":                    {CNIs: []fleet.CNI{{Name: fleet.Calico, Unsupported: "IP-in-IP"}}},
 		"load balancer hides who connects": {Balancer: true},
 	} {
 		facts := bareFacts()
@@ -139,6 +143,38 @@ func TestPlansThatWouldNotHoldAreRefused(t *testing.T) {
 		}
 		if plan, err := NewPlan(fleet.FirewallSettings{Kubernetes: []string{"192.0.2.1"}}, facts); err != nil || plan.IsOn() {
 			t.Errorf("%s: it cannot be switched off: %v", want, err)
+		}
+	}
+}
+
+func TestTheRulesOfAThousandNodesStaySmall(t *testing.T) {
+	scattered := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{198, 18, byte(i / 50), byte(i % 50 * 4)}) }
+	for _, c := range []struct {
+		name    string
+		address func(int) netip.Addr
+		change  func(*Facts)
+		most    int // networks in all rules of a control plane
+	}{
+		{"a private network", scattered, func(f *Facts) { f.Private, f.Network.Private = prefixes("10.0.0.0/16")[0], true }, 13},
+		{"KubeSpan", scattered, func(f *Facts) { f.KubeSpan, f.Tunneled = true, true }, 9},
+		{"neighbours", func(i int) netip.Addr { return netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}) }, func(*Facts) {}, 43},
+		{"public addresses far apart cannot share a network", scattered, func(*Facts) {}, 3025},
+	} {
+		facts := bareFacts()
+		for i := range 1000 {
+			facts.Members = append(facts.Members, Member{fleet.Worker, []netip.Prefix{Single(c.address(i))}})
+		}
+		c.change(&facts)
+		plan, err := NewPlan(fleet.FirewallSettings{On: true}, facts)
+		networks := 0
+		for _, r := range plan.Ingress().ControlPlanes.Rules {
+			networks += len(r.From)
+		}
+		if err != nil || networks == 0 || networks > c.most {
+			t.Errorf("%s: %d networks, want at most %d; %v", c.name, networks, c.most, err)
+		}
+		if plan.Allows(fleet.ControlPlane, fleet.TCP, KubeletPort, netip.MustParseAddr("198.18.3.233")) {
+			t.Errorf("%s: a neighbour is let in", c.name)
 		}
 	}
 }

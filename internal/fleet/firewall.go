@@ -104,6 +104,7 @@ type NodeNetwork struct {
 	OtherRules int            `json:"otherRules,omitempty"` // the number of rule documents that come from patches
 	Blocks     bool           `json:"blocks,omitempty"`     // it closes all ports that no rule opens
 	APIPort    uint16         `json:"apiPort,omitempty"`    // of Kubernetes, on a control plane
+	Untainted  bool           `json:"untainted,omitempty"`  // a control plane that runs ordinary pods
 	Pods       []netip.Prefix `json:"pods,omitempty"`
 	Flannel    uint16         `json:"flannel,omitempty"` // the VXLAN port, if Talos installs Flannel
 }

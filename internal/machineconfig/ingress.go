@@ -19,7 +19,7 @@ import (
 // ingressPrefix starts the names of the documents that hold the rules of a cluster's firewall.
 const ingressPrefix = "talos-manager-"
 
-// Before ingressLimitFixedIn, Talos hangs in its boot if its rules do not fit into one netlink message (siderolabs/talos#14001).
+// Before ingressLimitFixedIn, Talos hangs in its boot if its rules do not fit into one netlink message.
 // Eight documents with IPv4 and IPv6 sources fit, and so do four of 500 addresses each. KubeSpan's own chains take room too.
 const (
 	ingressLimitFixedIn  = "v1.13.9"

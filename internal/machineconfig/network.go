@@ -49,6 +49,7 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 		return n
 	}
 
+	n.Untainted = configuredTaints(c)[constants.LabelNodeRoleControlPlane] == ""
 	if api := c.K8sAPIServerConfig(); api != nil {
 		n.APIPort = uint16(api.APIPort())
 	}

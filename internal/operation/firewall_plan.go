@@ -153,6 +153,7 @@ func (p *FirewallPlan) collectFacts() {
 		f.Members = append(f.Members, firewall.Member{Role: m.Assignment.Role, Addresses: m.Addresses})
 		f.Pods = firewall.Merge(slices.Concat(f.Pods, m.Wanted.Pods, m.Running.Pods))
 		f.APIPort, f.Flannel = cmp.Or(f.APIPort, m.Running.APIPort), cmp.Or(f.Flannel, m.Wanted.Flannel)
+		f.ControlPlanesRunPods = f.ControlPlanesRunPods || m.Wanted.Untainted || m.Running.Untainted
 		f.KubeSpan = f.KubeSpan || m.Wanted.KubeSpan || m.Running.KubeSpan
 		f.Network.Private = f.Network.Private && slices.ContainsFunc(m.Addresses, f.Private.Overlaps)
 	}

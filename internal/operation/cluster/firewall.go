@@ -19,7 +19,8 @@ func (o *Operations) firewallDefinition() operation.Definition {
 		Verb: verb.Firewall,
 		Steps: operation.FixedSteps(
 			workflow.Step{Name: "look at the network", Do: o.observeForFirewall, Timeout: firewallStepTimeout},
-			workflow.Step{Name: "give the nodes their rules", Do: o.updateIngress, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "give the nodes their rules", Do: o.updateAnsweringNodes, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "wait for silent nodes", Do: o.updateRemainingNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "say what is open", Do: o.reportFirewall},
 		),
 	}

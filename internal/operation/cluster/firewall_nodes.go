@@ -26,16 +26,26 @@ type ingressUpdate struct {
 	plan    operation.FirewallPlan
 	skipped map[string]string
 	isBusy  func(serverID string) bool
+	insists bool // it waits for healthy nodes that do not answer
+}
+
+// updateAnsweringNodes waits for no silent node: it may be silent because the others do not let it in yet.
+func (o *Operations) updateAnsweringNodes(ctx context.Context, run *workflow.Run) error {
+	return o.updateIngress(ctx, run, false)
+}
+
+func (o *Operations) updateRemainingNodes(ctx context.Context, run *workflow.Run) error {
+	return o.updateIngress(ctx, run, true)
 }
 
 // updateIngress gives the rules to one worker on trial, then to all other workers, then to each control plane on trial. The rules of
 // a role become part of the machine configs only after its first node has kept them.
-func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run, insist bool) error {
 	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
 	}
-	u := ingressUpdate{Operations: o, run: run, plan: plan, skipped: map[string]string{}}
+	u := ingressUpdate{Operations: o, run: run, plan: plan, skipped: map[string]string{}, insists: insist}
 	if _, err := run.Get(skippedKey, &u.skipped); err != nil {
 		return err
 	}
@@ -52,7 +62,7 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	hash := u.plan.Ingress.Of(role).Hash
 	pending := slices.DeleteFunc(slices.Clone(u.plan.Members), func(m operation.FirewallMember) bool {
 		skipped, ok := u.skipped[m.ID]
-		return m.Assignment.Role != role || !u.plan.IsBehind(m) || ok && skipped == hash
+		return m.Assignment.Role != role || !u.plan.IsBehind(m) || ok && skipped == hash && !u.waitsFor(m)
 	})
 	slices.SortStableFunc(pending, func(a, b operation.FirewallMember) int { return trialRank(a) - trialRank(b) })
 
@@ -79,6 +89,8 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	}
 	return u.store(ctx, role)
 }
+
+func (u *ingressUpdate) waitsFor(m operation.FirewallMember) bool { return u.insists && m.MustAnswer() }
 
 // trialRank puts healthy nodes first: a trial on them says most.
 func trialRank(m operation.FirewallMember) int {
@@ -112,20 +124,20 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 		return false, err
 	}
 
-	skippedBefore := len(u.skipped)
+	skips := false
 	for i, m := range batch {
 		switch kind := fleet.KindOf(errs[i]); {
 		case errs[i] == nil:
 			updated = true
 		case kind != fleet.Unavailable && kind != fleet.Forbidden:
 			err = cmp.Or(err, errs[i])
-		case m.MustAnswer():
+		case u.waitsFor(m):
 			err = cmp.Or(err, u.silentNodePause(m, errs[i]))
 		default:
-			u.skipped[m.ID] = u.plan.Ingress.Of(m.Assignment.Role).Hash
+			u.skipped[m.ID], skips = u.plan.Ingress.Of(m.Assignment.Role).Hash, true
 		}
 	}
-	if len(u.skipped) > skippedBefore {
+	if skips {
 		err = cmp.Or(u.run.Set(ctx, skippedKey, u.skipped), err)
 	}
 	return updated, err
