@@ -25,6 +25,7 @@ type Cluster struct {
 	PrivateNetwork          string       `json:"privateNetwork,omitempty"`
 	PrivateMTU              int          `json:"privateMTU,omitempty"`
 	DiskPolicy              string       `json:"diskPolicy,omitempty"`
+	Firewall                bool         `json:"firewall,omitempty" doc:"its firewall is switched on"`
 	Servers                 ServerCounts `json:"servers"`
 	Condition               *Condition   `json:"condition,omitempty" doc:"summary of its health"`
 	Vitals                  *Vitals      `json:"vitals,omitempty" doc:"state at the last check; absent: not checked yet"`
@@ -59,6 +60,7 @@ type NewCluster struct {
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
 	DiskPolicy        string `json:"diskPolicy,omitempty"`
 	Secrets           string `json:"secrets,omitempty" writeOnly:"true" doc:"secrets of an existing cluster to take over: secrets.yaml of talosctl gen secrets, or the machine config of a control plane, whose versions, networks and settings are imported too; absent: generated"`
+	Firewall          bool   `json:"firewall,omitempty" doc:"switch its firewall on, so that its nodes open only the ports that are needed; not together with secrets"`
 }
 
 // ClusterChange is a partial update of a cluster. Nil fields stay unchanged. New versions take effect on a running cluster only

@@ -88,3 +88,8 @@ func (c *Client) PreviewFirewall(ctx context.Context, cluster string, s Firewall
 func (c *Client) SetFirewall(ctx context.Context, cluster string, s FirewallSettings) (o Operation, err error) {
 	return o, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/firewall", cluster), nil, s, &o)
 }
+
+// CheckFirewall tries the ports of a cluster's nodes from the manager, and the paths between the nodes.
+func (c *Client) CheckFirewall(ctx context.Context, cluster string) (check FirewallCheck, err error) {
+	return check, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/firewall/check", cluster), nil, nil, &check)
+}

@@ -98,7 +98,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 			screen += u.run(c)
 		}
 	}
-	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `Cluster first is healthy`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
+	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `firewall +on`, `Cluster first is healthy`, `open ports`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
 		if !regexp.MustCompile(want).MatchString(screen) {
 			t.Errorf("%s is missing:\n%s", want, screen)
 		}
@@ -106,6 +106,9 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	if strings.Contains(screen, u.lab.token) {
 		t.Error("the token is on the screen")
 	}
+
+	u.expect("talos-manager cluster firewall first on --port web --yes --wait && talos-manager cluster firewall first", 0, "firewall: on", "web workers tcp 80,443")
+	u.expect("talos-manager up --firewall=false", 2, "is for a new cluster")
 
 	// The computer restarts, and the user has switched to another context.
 	u.killManager()

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
@@ -140,6 +141,10 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 	if err != nil {
 		return nil, err
 	}
+	firewalls, err := a.store.Firewalls(ctx)
+	if err != nil {
+		return nil, err
+	}
 
 	out := make([]client.Cluster, 0, len(all))
 	for _, c := range all {
@@ -157,6 +162,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 			Servers:   client.ServerCounts{ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			FormerAuthorities: fleet.CertificateFingerprints([]byte(c.FormerCAs)),
+			Firewall:          slices.ContainsFunc(firewalls, func(f fleet.Firewall) bool { return f.ClusterID == c.ID && f.Settings.On }),
 		}
 		field.Copy(&v, c)
 		out = append(out, v)

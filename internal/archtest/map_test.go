@@ -81,7 +81,7 @@ var allowedImports = map[string][]string{
 	"internal/access":            {"/client", "fleet", "rights", "signon", "store", "wait"},
 	"internal/audit":             {"/client", "fleet", "patches", "rights", "store"},
 	"internal/patches":           {"fleet", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "redact", "rights", "store"},
-	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "rights", "sops", "store", "verb"},
+	"internal/manage":            {"/client", "agekey", "backup", "condition", "expression", "extension", "field", "firewall", "fleet", "fleetfile", "imagefactory", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/recipe", "machineconfig/takeover", "patches", "provider", "redact", "rights", "sops", "store", "verb"},
 	"internal/manage/managetest": {"/client", "extension", "fleet", "imagefactory", "machineconfig", "manage", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
 	"internal/operation/etcd":    {"fleet", "kube", "store", "talos"},
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},

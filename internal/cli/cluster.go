@@ -15,7 +15,7 @@ import (
 
 func (p *program) clusterCommand() *cobra.Command {
 	return p.newGroupCommand("cluster", "Talos and Kubernetes clusters", "", append(p.verbCommands("cluster"),
-		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterApproval(), p.clusterDelete())...)
+		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterFirewall(), p.clusterApproval(), p.clusterDelete())...)
 }
 
 func (p *program) clusterCreate() *cobra.Command {
@@ -26,7 +26,7 @@ assign servers to it and install them.
 To take over a cluster that runs already, give the machine config of one of its control planes: its endpoint, versions, networks
 and settings are taken over, too. Then find its nodes with cluster adopt.`,
 		Example: `  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
-  talos-manager cluster create prod --endpoint https://api.example.com:6443
+  talos-manager cluster create prod --endpoint https://api.example.com:6443 --firewall
   talos-manager cluster create test --endpoint https://203.0.113.10:6443 --talos-version v1.14.1 --secrets @secrets.yaml
   talos-manager cluster create home --secrets @controlplane.yaml`,
 		Args: expectArgs("NAME"),
@@ -63,6 +63,9 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 func (p *program) printClusterCreated(v client.Cluster, imported bool) {
 	if !imported {
 		p.notef("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
+		if !v.Firewall {
+			p.notef("to close the ports that it does not need: %s", fleet.Command("cluster firewall", v.Name, "on"))
+		}
 		return
 	}
 	p.printList("taken over from the machine config", v.TakenOver)
@@ -115,6 +118,12 @@ func (p *program) clusterShow() *cobra.Command {
 					return err
 				}
 			}
+			firewall := client.Firewall{Summary: client.FirewallOff}
+			if p.output == "table" && v.Firewall {
+				if firewall, err = c.Firewall(ctx, v.ID); err != nil {
+					return err
+				}
+			}
 			return p.show(v, func(t *table) {
 				t.field("name", v.Name)
 				t.field("id", v.ID)
@@ -128,6 +137,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("schematic", cmp.Or(refName(v.Schematic), "plain"))
 				t.field("vSwitch", refName(v.VSwitch))
 				t.structFields(v)
+				t.field("firewall", firewall.Summary)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("bootstrapped", cmp.Or(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
 				fmt.Fprintln(t.w)

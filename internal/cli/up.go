@@ -23,13 +23,14 @@ const defaultClusterName = "first"
 
 // upFlags hold the answers to the questions of up.
 type upFlags struct {
-	stdin                  credentialsInput
-	user                   string
-	servers, controlPlanes []string
-	answers                []string
-	diskPolicy             string
-	yes                    bool
-	timeout                time.Duration
+	stdin                   credentialsInput
+	user                    string
+	servers, controlPlanes  []string
+	answers                 []string
+	diskPolicy              string
+	yes                     bool
+	firewall, namesFirewall bool
+	timeout                 time.Duration
 }
 
 // upRun is one run of up. It keeps no state between runs: each one reads from the manager what is left to do.
@@ -71,6 +72,9 @@ stays open, the exit code is 11.`,
 			if len(args) > 0 {
 				u.cluster.Name = args[0]
 			}
+			if u.flags.namesFirewall = cmd.Flags().Changed("firewall"); !u.flags.namesFirewall {
+				u.flags.firewall = u.isInteractive() && !u.flags.yes // only a person who sees the proposal gets it
+			}
 			if err := u.checkFlags(); err != nil {
 				return err
 			}
@@ -92,6 +96,7 @@ func (o *upFlags) add(cmd *cobra.Command) {
 	f.StringSliceVar(&o.controlPlanes, "control-planes", nil, "servers that become control planes; default: by their names, else the first one or three")
 	f.StringArrayVar(&o.answers, "answer", nil, "answer to an install's question: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which chooses that disk and deletes its data")
 	f.StringVar(&o.diskPolicy, "disk-policy", "", "what new installs overwrite without a question: clean-only, wipe-ours or wipe-all")
+	f.BoolVar(&o.firewall, "firewall", false, "give a new cluster a firewall that closes the ports it does not need; the question proposes it, --yes alone does not")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before the servers restart")
 	f.DurationVar(&o.timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the installs continue. The default is no limit")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
@@ -156,6 +161,9 @@ func (u *upRun) run(ctx context.Context) error {
 		return u.listClusters(clusters)
 	}
 	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
+	if u.cluster.ID != "" && u.flags.namesFirewall && u.flags.firewall != u.cluster.Firewall {
+		return &usageError{text: "up: --firewall is for a new cluster, and " + u.cluster.Name + " exists", hint: "leave it out, and use the command cluster firewall"}
+	}
 
 	installs, err := u.startInstalls(ctx)
 	if err != nil {
@@ -236,6 +244,9 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		fmt.Fprintf(t.w, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t.w, "  look at it\t%s\n", u.client.URL())
 		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s --servers NAME\n", u.cluster.Name)
+		if u.cluster.Firewall {
+			fmt.Fprintf(t.w, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
+		}
 		if u.local != nil {
 			fmt.Fprintf(t.w, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
 			fmt.Fprintf(t.w, "Until then, only this computer has the cluster's keys: back up the data folder.\n")

@@ -239,6 +239,9 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	}
 	list("control planes", namesOf(w.withRole(client.ControlPlane, w.toInstall())))
 	list("workers", namesOf(w.withRole(client.Worker, w.toInstall())))
+	if u.cluster.ID == "" && u.flags.firewall {
+		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
+	}
 	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
 
 	paragraphs := []string{"These servers restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w), deliveryNote}
@@ -288,7 +291,7 @@ func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
 		return err
 	}
 	if u.cluster.ID == "" {
-		if u.cluster, err = u.client.CreateCluster(ctx, client.NewCluster{Name: u.cluster.Name, Endpoint: u.cluster.Endpoint}); err != nil {
+		if u.cluster, err = u.client.CreateCluster(ctx, client.NewCluster{Name: u.cluster.Name, Endpoint: u.cluster.Endpoint, Firewall: u.flags.firewall}); err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,7 @@ type Fleet struct {
 	Accounts   []Account   `doc:"A login at a provider, or a group of servers that are added by address."`
 	Schematics []Schematic `doc:"The extensions and kernel arguments of an image, in the format of the image factory."`
 	Configs    []Config    `doc:"Named patches and variables that several clusters and servers can use."`
-	Clusters   []Cluster   `doc:"A cluster with its versions, patches, policy, gates and backups."`
+	Clusters   []Cluster   `doc:"A cluster with its versions, patches, policy, gates, backups and firewall."`
 	Rules      []Rule      `doc:"Labels and taints for the nodes that match."`
 	Servers    []Server    `doc:"A server's cluster, role, disk and own patches."`
 	Notifiers  []Notifier  `doc:"A channel for alerts."`
@@ -116,7 +116,7 @@ type Config struct {
 	Layer
 }
 
-// Cluster is a cluster with its layers, policy, gates and backup plan.
+// Cluster is a cluster with its layers, policy, gates, backup plan and firewall.
 type Cluster struct {
 	Header
 	Endpoint          string `json:"endpoint" doc:"https://HOST:6443 of the Kubernetes API"`
@@ -137,6 +137,7 @@ type Cluster struct {
 	Policy        *client.Policy            `json:"policy,omitempty" doc:"what it does by itself in maintenance windows"`
 	Gates         map[string]client.NewGate `json:"gates,omitempty" doc:"conditions that a roll-out waits for before each node, by name"`
 	Backups       *Backups                  `json:"backups,omitempty" doc:"where and how often it is backed up"`
+	Firewall      *client.FirewallSettings  `json:"firewall,omitempty" doc:"who may reach its nodes; a change reaches them at once"`
 }
 
 // Backups is the backup plan of a cluster.

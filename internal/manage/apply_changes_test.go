@@ -3,6 +3,9 @@ package manage_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func TestAManualAccountIsPrunedWithItsLastServer(t *testing.T) {
@@ -55,5 +58,32 @@ func TestAFileKeepsTheIssuerWhileItChangesTheEndpoint(t *testing.T) {
 	l.apply("{kind: Cluster, name: prod, endpoint: 'https://203.0.113.8:6443', issuer: 'https://203.0.113.9:6443'}")
 	if issuer := l.prod().Issuer; issuer != "https://203.0.113.9:6443" {
 		t.Errorf("the issuer is %q", issuer)
+	}
+}
+
+func TestAFirewallBelongsToTheFilesOnlyOnceTheyHadIt(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	const cluster = "kind: Cluster\nname: shop\nendpoint: https://203.0.113.7:6443\n"
+	c := ok(l.CreateCluster(t.Context(), "ada", client.NewCluster{Name: "shop", Endpoint: "https://203.0.113.7:6443", Firewall: true}))(t)
+	assertSaved := func(reason string, want fleet.FirewallSettings) {
+		t.Helper()
+		if got := ok(l.Store.Firewall(t.Context(), c.ID))(t).Settings; !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: the settings are %+v, want %+v", reason, got, want)
+		}
+	}
+
+	l.apply(cluster)
+	assertSaved("no file had it", fleet.FirewallSettings{On: true})
+	l.assertRefused("host bits", files(cluster+"firewall:\n  on: true\n  talos: [10.0.0.9/24]"), ":6", "may mean one address or a whole network")
+	l.apply(cluster + "firewall: {on: true, kubernetes: [everywhere], ports: [web]}")
+	assertSaved("a file has it", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
+
+	if p := l.apply(cluster); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Text, "switched off at once") {
+		t.Errorf("its removal has the warnings %+v", p.Warnings)
+	}
+	assertSaved("the file has lost it", fleet.FirewallSettings{})
+	if p := l.apply(cluster + "firewall: {ports: [web]}"); len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0].Text, "stays off") {
+		t.Errorf("settings without on have the warnings %+v", p.Warnings)
 	}
 }

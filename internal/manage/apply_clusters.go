@@ -95,6 +95,7 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
 		a.stageGates(c, doc.Gates),
 		a.stageBackups(c, doc.Backups),
+		a.stageFirewall(c, doc.Firewall),
 	)
 }
 

@@ -21,10 +21,20 @@ func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewC
 	if err != nil {
 		return c, err
 	}
-	if c, err = m.Store.CreateCluster(ctx, c); err != nil {
+	text := "created " + c.Name + " at " + c.Endpoint
+	err = m.Store.Edit(ctx, "create cluster "+c.Name, nil, func(e *store.Edit) (err error) {
+		if c, err = e.CreateCluster(ctx, c); err != nil || !n.Firewall {
+			return err
+		}
+		return e.SetFirewallSettings(ctx, c.ID, fleet.FirewallSettings{On: true})
+	})
+	if err != nil {
 		return c, err
 	}
-	return c, m.Store.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint)
+	if n.Firewall {
+		text += ", with a firewall"
+	}
+	return c, m.Store.Audit(ctx, actor, "cluster.create", "cluster", c.ID, text)
 }
 
 // newCluster validates the request and builds the cluster, generating secrets if the request has none. It writes nothing.
@@ -32,6 +42,10 @@ func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewC
 func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
 	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
 	field.Copy(&c, n)
+	if n.Firewall && n.Secrets != "" {
+		return c, fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already, and a firewall could close ports that they use", n.Name).
+			WithHint("create it without the firewall, and switch that on afterwards: then you see what closes")
+	}
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)
 	}

@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -205,6 +206,9 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 
 	for _, g := range x.gates[c.ID] {
 		doc.Gates[g.Name] = gateSettings(g)
+	}
+	if s := client.FirewallSettings(x.firewalls[c.ID]); !reflect.ValueOf(s).IsZero() {
+		doc.Firewall = &s
 	}
 	if p := x.backups[c.ID]; p.Destination != "" {
 		doc.Backups = &fleetfile.Backups{

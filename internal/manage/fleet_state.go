@@ -18,9 +18,10 @@ type fleetState struct {
 	notifiers map[string]fleet.Notifier
 	rules     []fleet.Rule // in their order
 
-	policies map[string]fleet.Policy // this and the next two are by the cluster's ID
-	gates    map[string][]fleet.Gate
-	backups  map[string]fleet.BackupPlan
+	policies  map[string]fleet.Policy // this and the next three are by the cluster's ID
+	gates     map[string][]fleet.Gate
+	backups   map[string]fleet.BackupPlan
+	firewalls map[string]fleet.FirewallSettings
 
 	parts map[string]map[string]fleet.FilePart // by the record's ID, then by path
 }
@@ -77,7 +78,13 @@ func (m *Manager) loadClusterSettings(ctx context.Context, st *fleetState) (err 
 			return err
 		}
 	}
-	return nil
+
+	firewalls, err := m.Store.Firewalls(ctx)
+	st.firewalls = map[string]fleet.FirewallSettings{}
+	for _, f := range firewalls {
+		st.firewalls[f.ClusterID] = f.Settings
+	}
+	return err
 }
 
 func keyBy[T any](all []T, key func(T) string) map[string]T {
@@ -103,7 +110,7 @@ func (st *fleetState) clone() *fleetState {
 	return &fleetState{
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
-		parts: maps.Clone(st.parts),
+		firewalls: maps.Clone(st.firewalls), parts: maps.Clone(st.parts),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
@@ -152,6 +153,7 @@ func (b *fleetBuilder) build() {
 		b.setPolicy(name)
 		b.setGates(name)
 		b.setBackups(name)
+		b.setFirewall(name)
 		b.run(name)
 	}
 	b.addRules()
@@ -304,6 +306,21 @@ func (b *fleetBuilder) setPolicy(cluster string) {
 		Apply: b.flip("apply"), Approve: b.flip("approve"), Nodes: pick(b, "nodes", 0, 3), Canary: pick(b, "canary", "", "role=worker,location=fsn1"),
 		CanaryCluster: pick(b, "canary cluster", append([]string{""}, b.clusters...)...), Soak: pick(b, "soak", "", "72h", "90m", "1h0m30s"),
 	}))
+}
+
+func (b *fleetBuilder) setFirewall(cluster string) {
+	if !b.flip("firewall") {
+		return
+	}
+	s, err := firewall.Normalize(fleet.FirewallSettings{
+		On: b.flip("on"), Kubernetes: pick(b, "Kubernetes API", nil, []string{"nobody"}, []string{"203.0.113.0/24", "2001:db8::9"}),
+		Talos: pick(b, "Talos' API", nil, []string{"everywhere"}, []string{"198.51.100.7"}), Manager: pick(b, "manager", nil, []string{"everywhere"}),
+		Ports: pickSome(b, "ports", 2, "web", "123: udp 53 from cluster on all"), CNI: pick(b, "CNI", "", "cilium"), TalosOnly: b.flip("Talos only"),
+	})
+	b.must(nil, err)
+	c, err := b.Store.Cluster(b.Context(), cluster)
+	b.must(nil, err)
+	b.must(nil, b.Store.Edit(b.Context(), "set a firewall", nil, func(e *store.Edit) error { return e.SetFirewallSettings(b.Context(), c.ID, s) }))
 }
 
 func (b *fleetBuilder) setGates(cluster string) {

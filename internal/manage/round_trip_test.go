@@ -37,12 +37,14 @@ var recordFields = map[reflect.Type]struct{ settings, state string }{
 		"Name Endpoint Issuer TalosVersion KubernetesVersion WantedTalos WantedKubernetes ConfigForm ConfigID SchematicID VSwitchID PrivateNetwork PrivateMTU DiskPolicy Secrets",
 		"ID KubernetesUpgrade AcceptedSecrets FormerCAs CreatedAt BootstrapServerID BootstrappedAt Health",
 	},
-	reflect.TypeFor[fleet.Assignment](): {"ClusterID Role ConfigID Hostname PrivateIP InstallDisk DiskPolicy EphemeralDisk SchematicID Draft", ""},
-	reflect.TypeFor[fleet.Policy]():     {"Channel Windows TimeZone Freeze Apply Approve Nodes Canary CanaryCluster Soak", "ClusterID Revision Progress"},
-	reflect.TypeFor[fleet.Gate]():       {"Name Check Kind Namespace Object Selector Expression URL Status StableFor Timeout", "ClusterID CreatedAt"},
-	reflect.TypeFor[fleet.BackupPlan](): {"Destination Region KeyID Secret Recipient Interval Keep KeepFor", "ClusterID KeyMadeAt KeySavedAt"},
-	reflect.TypeFor[fleet.Notifier]():   {"Name Kind Address QuietHours TimeZone UrgentOnly", "ID CreatedAt Problem ProblemAt"},
-	reflect.TypeFor[fleet.Rule]():       {"Name ClusterID Match Labels Taints Off", "ID CreatedAt"},
+	reflect.TypeFor[fleet.Assignment]():       {"ClusterID Role ConfigID Hostname PrivateIP InstallDisk DiskPolicy EphemeralDisk SchematicID Draft", ""},
+	reflect.TypeFor[fleet.Policy]():           {"Channel Windows TimeZone Freeze Apply Approve Nodes Canary CanaryCluster Soak", "ClusterID Revision Progress"},
+	reflect.TypeFor[fleet.Firewall]():         {"Settings", "ClusterID Network Ingress"},
+	reflect.TypeFor[fleet.FirewallSettings](): {"On Kubernetes Talos Ports Manager CNI TalosOnly", ""},
+	reflect.TypeFor[fleet.Gate]():             {"Name Check Kind Namespace Object Selector Expression URL Status StableFor Timeout", "ClusterID CreatedAt"},
+	reflect.TypeFor[fleet.BackupPlan]():       {"Destination Region KeyID Secret Recipient Interval Keep KeepFor", "ClusterID KeyMadeAt KeySavedAt"},
+	reflect.TypeFor[fleet.Notifier]():         {"Name Kind Address QuietHours TimeZone UrgentOnly", "ID CreatedAt Problem ProblemAt"},
+	reflect.TypeFor[fleet.Rule]():             {"Name ClusterID Match Labels Taints Off", "ID CreatedAt"},
 }
 
 func TestEveryFieldOfARecordIsInFilesOrIsState(t *testing.T) {
@@ -278,12 +280,15 @@ func (b *fleetBuilder) addClusterRecords(set recordSet, all *store.Records, c fl
 	b.must(nil, err)
 	gates, err := b.Store.Gates(b.Context(), c.ID)
 	b.must(nil, err)
+	firewall, err := b.Store.Firewall(b.Context(), c.ID)
+	b.must(nil, err)
 
 	key, form := set.keys[c.ID], c.ConfigFormVersion()
 	c.ConfigForm, c.DiskPolicy = form[:len("v1.14")], cmp.Or(c.DiskPolicy, fleet.CleanOnly) // other spellings mean the same
 	set.add(key, c)
 	set.add(key+" policy", policy)
 	set.add(key+" backups", backups)
+	set.add(key+" firewall", firewall.Settings)
 	for _, g := range gates {
 		set.add(key+" gate "+g.Name, g)
 	}

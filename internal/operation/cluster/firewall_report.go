@@ -15,6 +15,13 @@ import (
 
 const namedNodes = 5 // in a sentence about a group of nodes
 
+// The values of client.FirewallService.On.
+const (
+	onControlPlanes = "control planes"
+	onWorkers       = "workers"
+	onAllNodes      = "all nodes"
+)
+
 // FirewallReport describes a cluster's firewall. Without unsaved settings it reads only records. With them it looks at the cluster,
 // and reports what they would do. Settings that are refused are no error: the report has the reason.
 func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsaved *client.FirewallSettings) (client.Firewall, error) {
@@ -35,6 +42,13 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 	if plan.IsOn() {
 		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), plan.Notes
 		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
+	}
+	if refusal == nil && plan.IsOn() {
+		providers, err := o.ProviderFirewalls(ctx, plan)
+		if err != nil && fleet.KindOf(err) != fleet.Refused {
+			return r, err
+		}
+		r.Providers, refusal = groupProviderFirewalls(providers), err
 	}
 	if refusal != nil {
 		r.State, r.Summary = client.FirewallRefused, "refused"
@@ -104,21 +118,20 @@ func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall
 
 // firewallServices returns a row for each service, and one for all other ports. A service of both roles has one row.
 func firewallServices(plan firewall.Plan) (rows []client.FirewallService) {
-	const controlPlanes, workers, allNodes = "control planes", "workers", "all nodes"
 	row := func(s firewall.Service, on string) client.FirewallService {
 		return client.FirewallService{Name: s.Title, On: on, Ports: s.PortsText(), From: s.Who, Own: s.Own}
 	}
 	for _, s := range plan.ControlPlanes {
-		rows = append(rows, row(s, controlPlanes))
+		rows = append(rows, row(s, onControlPlanes))
 	}
 	for _, s := range plan.Workers {
-		if i := slices.Index(rows, row(s, controlPlanes)); i >= 0 {
-			rows[i].On = allNodes
+		if i := slices.Index(rows, row(s, onControlPlanes)); i >= 0 {
+			rows[i].On = onAllNodes
 		} else {
-			rows = append(rows, row(s, workers))
+			rows = append(rows, row(s, onWorkers))
 		}
 	}
-	return append(rows, client.FirewallService{Name: "SSH and all else", On: allNodes, From: "closed"})
+	return append(rows, client.FirewallService{Name: "SSH and all else", On: onAllNodes, From: "closed"})
 }
 
 func managerNetworks(m firewall.Manager) (all []string) {
@@ -143,5 +156,29 @@ func unfilteredNodes(plan operation.FirewallPlan) (groups []client.FirewallNodes
 		says := fmt.Sprintf("Talos filters nothing on %s: %s.", fleet.JoinTruncated(byReason[reason], namedNodes), reason)
 		groups = append(groups, client.FirewallNodes{Servers: byReason[reason], Unfiltered: true, Reason: reason, Says: says})
 	}
+	return groups
+}
+
+// groupProviderFirewalls returns each set of rules once, with its servers.
+func groupProviderFirewalls(all []operation.ProviderFirewall) (groups []client.ProviderFirewall) {
+	providers := map[fleet.Provider]string{fleet.HetznerRobot: "Robot's firewall", fleet.HetznerCloud: "The Cloud's firewall"}
+	roles := map[fleet.Role]string{fleet.ControlPlane: onControlPlanes, fleet.Worker: onWorkers}
+	for _, f := range all {
+		if !f.IsOn() {
+			continue
+		}
+		g := client.ProviderFirewall{Title: providers[f.Member.Provider] + " on " + roles[f.Member.Assignment.Role], Notes: f.Notes}
+		for _, rule := range f.Rules {
+			g.Rules = append(g.Rules, rule.Name+": "+rule.String())
+		}
+		i := slices.IndexFunc(groups, func(other client.ProviderFirewall) bool {
+			return other.Title == g.Title && slices.Equal(other.Rules, g.Rules)
+		})
+		if i < 0 {
+			i, groups = len(groups), append(groups, g)
+		}
+		groups[i].Servers = append(groups[i].Servers, f.Member.Name)
+	}
+	slices.SortStableFunc(groups, func(a, b client.ProviderFirewall) int { return cmp.Compare(a.Title, b.Title) })
 	return groups
 }

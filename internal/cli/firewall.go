@@ -1,0 +1,190 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// firewallCommand is one run of cluster firewall.
+type firewallCommand struct {
+	*program
+	flags             *pflag.FlagSet
+	ports, removed    []string
+	dryRun, confirmed bool
+	wait              waitFlags
+}
+
+func (p *program) clusterFirewall() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "firewall CLUSTER [on|off|check]", Short: "Show, change or check which ports of a cluster are open",
+		Long: `Show which ports of a cluster's nodes are open to whom.
+"on" closes all ports that are not needed, in Talos and at the provider. What nodes need among each other stays open. Flags change
+only what they name. The command shows what will close, and asks; then each change goes to one node first, on trial. No node reboots.
+"off" opens all ports again, and keeps the settings.
+"check" tries the ports of the nodes and the paths between them. Its exit code is 6 if it finds a fault.`,
+		Example: `  talos-manager cluster firewall prod
+  talos-manager cluster firewall prod on --port web --talos 203.0.113.0/24 --wait
+  talos-manager cluster firewall prod on --port 'metrics: tcp 9100 from cluster on all' --remove-port web --dry-run
+  talos-manager cluster firewall prod check
+  talos-manager cluster firewall prod off --yes`,
+		Args: expectArgs("CLUSTER", "[ACTION]"),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			if len(args) == 1 {
+				return []cobra.Completion{"on", "off", "check"}, cobra.ShellCompDirectiveNoFileComp
+			}
+			return p.completeArgs(clusterNames, false)(cmd, args, word)
+		},
+	}
+	f := &firewallCommand{program: p, flags: cmd.Flags(), wait: waitFlags{single: true}}
+	f.addFlags(cmd)
+	cmd.RunE = p.withClient(f.run)
+	return cmd
+}
+
+func (f *firewallCommand) addFlags(cmd *cobra.Command) {
+	f.flags.StringArrayVar(&f.ports, "port", nil, "open an own port on workers, or replace the one of that name: 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
+		"and 'on controlplanes' or 'on all'; or just http, https, web or nodeports")
+	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "close the own port of this name")
+	addStructFlags(cmd, client.FirewallSettings{})
+	f.flags.BoolVarP(&f.confirmed, "yes", "y", false, "do not ask")
+	addDryRunFlag(cmd, &f.dryRun, "only show what would be open and closed (or --plan)")
+	f.wait.addFlags(cmd)
+
+	completeFlagValues(cmd, "port", "http", "https", "web", "nodeports")
+	completeFlagValues(cmd, "kubernetes", "everywhere", "nobody")
+	completeFlagValues(cmd, "talos", "everywhere", "nobody")
+	completeFlagValues(cmd, "manager", "everywhere", "measured")
+	must(cmd.RegisterFlagCompletionFunc("remove-port", f.completeOwnPorts))
+}
+
+func (f *firewallCommand) completeOwnPorts(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return f.completeArgs(func(ctx context.Context, c *client.Client) ([]string, error) {
+		if len(args) == 0 {
+			return nil, nil
+		}
+		saved, err := c.Firewall(ctx, args[0])
+		return mapSlice(saved.Settings.Ports, ownPortName), err
+	}, false)(cmd, nil, word)
+}
+
+func (f *firewallCommand) run(ctx context.Context, c *client.Client, args []string) error {
+	cluster, action := args[0], strings.Join(args[1:], "")
+	if err := f.checkAction(action); err != nil {
+		return err
+	}
+	if action == "check" {
+		return f.checkFirewall(ctx, c, cluster)
+	}
+	saved, err := c.Firewall(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	if action == "" {
+		return f.showFirewall(saved)
+	}
+
+	settings, err := f.changedSettings(saved.Settings)
+	if err != nil {
+		return err
+	}
+	settings.On = action == "on"
+	return f.change(ctx, c, cluster, settings)
+}
+
+// checkAction refuses flags that the action would ignore.
+func (f *firewallCommand) checkAction(action string) error {
+	switch given := f.givenFilters(); {
+	case !slices.Contains([]string{"", "on", "off", "check"}, action):
+		return &usageError{text: fmt.Sprintf("cluster firewall: what is %q?", action), hint: "use on, off or check; without a word, it shows the firewall"}
+	case action != "on" && action != "off" && len(given) > 0:
+		return &usageError{text: "cluster firewall: " + given[0] + " is for a change", hint: "write on or off after the name of the cluster"}
+	}
+	return nil
+}
+
+// changedSettings returns the saved settings with the changes of the flags.
+func (f *firewallCommand) changedSettings(s client.FirewallSettings) (client.FirewallSettings, error) {
+	ports, names := s.Ports, mapSlice(s.Ports, ownPortName)
+	for _, name := range f.removed {
+		if !slices.Contains(names, name) {
+			return s, fleet.Errorf(fleet.NotFound, "the firewall has no own port %q", name).WithHint("it has %s", cmp.Or(strings.Join(names, ", "), "none"))
+		}
+	}
+	readStructFlags(f.flags, &s)
+
+	dropped := append(mapSlice(f.ports, ownPortName), f.removed...)
+	s.Ports = append(slices.DeleteFunc(ports, func(port string) bool { return slices.Contains(dropped, ownPortName(port)) }), f.ports...)
+	return s, nil
+}
+
+// ownPortName returns "web" for "web: tcp 80" and for "web from cluster".
+func ownPortName(port string) string {
+	name, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimSpace(port), ":", " "), " ")
+	return strings.ToLower(name)
+}
+
+func (f *firewallCommand) change(ctx context.Context, c *client.Client, cluster string, settings client.FirewallSettings) error {
+	preview, err := c.PreviewFirewall(ctx, cluster, settings)
+	if err != nil {
+		return err
+	}
+	var refusal error
+	if problem := preview.Problem; problem != nil {
+		refusal = &client.Error{Kind: problem.Kind, Message: problem.Text, Hint: problem.Hint}
+	}
+	if f.dryRun {
+		return cmp.Or(f.show(preview, func(t *table) { writeFirewallRules(t, preview) }), refusal)
+	}
+	if refusal != nil {
+		return refusal
+	}
+
+	if err := f.confirm(ctx, preview); err != nil {
+		return err
+	}
+	return f.startOperations(ctx, c, []string{cluster}, f.wait, func(ctx context.Context, ref string) (client.Operation, error) {
+		return c.SetFirewall(ctx, ref, preview.Settings)
+	})
+}
+
+// confirm shows what will be open and what closes, and asks. With --yes it only warns.
+func (f *firewallCommand) confirm(ctx context.Context, preview client.Firewall) error {
+	t := &table{w: newTableWriter(f.err)}
+	if f.confirmed {
+		writeFirewallWarnings(t, preview.Warnings)
+		return t.w.Flush()
+	}
+	writeFirewallRules(t, preview)
+	fmt.Fprintln(t.w)
+	if err := t.w.Flush(); err != nil {
+		return err
+	}
+
+	switch {
+	case !f.isInteractive():
+		return fleet.Errorf(fleet.Refused, "the firewall of %s would change, and nobody is at a terminal to confirm it", preview.Cluster).WithHint("add --yes if you want that")
+	case preview.Settings.On:
+		return f.confirmYes(ctx, "Close all other ports of "+preview.Cluster+"?")
+	}
+	return f.confirmYes(ctx, "Open all ports of "+preview.Cluster+"?")
+}
+
+func (p *program) checkFirewall(ctx context.Context, c *client.Client, cluster string) error {
+	check, err := c.CheckFirewall(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	if err := p.show(check, func(t *table) { writeFirewallCheck(t, check) }); err != nil || len(check.Faults) == 0 {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, formatCount(len(check.Faults), "fault"))
+}
