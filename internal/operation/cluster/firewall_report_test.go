@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+)
+
+func planWithPorts(t *testing.T, ports ...string) (plan operation.FirewallPlan) {
+	t.Helper()
+	facts := firewall.Facts{Manager: firewall.Manager{Networks: firewall.Everywhere()}, Members: []firewall.Member{{Role: fleet.Worker}}}
+	var err error
+	if plan.Plan, err = firewall.NewPlan(fleet.FirewallSettings{On: true, Ports: ports}, facts); err != nil {
+		t.Fatal(err)
+	}
+	plan.Ingress = plan.Plan.Ingress()
+	return plan
+}
+
+func TestTheSuggestedOwnPortsOpenWhatIsPublished(t *testing.T) {
+	t.Parallel()
+	published := []fleet.PublishedPort{
+		{Owner: "service shop/web", Protocol: fleet.TCP, Port: 443},
+		{Owner: "service shop/web", Protocol: fleet.TCP, Port: 30080},
+		{Owner: "service shop/web", Protocol: fleet.UDP, Port: 443},
+		{Owner: "pod shop/1.2", Protocol: fleet.TCP, Port: 8080},
+	}
+	plan := planWithPorts(t, "web")
+	plan.Record.Network.Published = published
+	got, want := publishedPortWarnings(plan), []client.FirewallWarning{
+		{Text: "Closed, but published by pod shop/1.2: tcp 8080.", Ports: []string{"port: tcp 8080"}},
+		{Text: "Closed, but published by service shop/web: tcp 30080 and udp 443.", Ports: []string{"web-2: tcp 30080", "web-3: udp 443"}},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v\nwant %+v", got, want)
+	}
+
+	plan = planWithPorts(t, "web", got[0].Ports[0], got[1].Ports[0], got[1].Ports[1])
+	plan.Record.Network.Published = published
+	if left := publishedPortWarnings(plan); len(left) > 0 {
+		t.Errorf("still closed: %+v", left)
+	}
+}
+
+func TestThreeHundredNodesWithoutRulesAreOneSentence(t *testing.T) {
+	t.Parallel()
+	plan := planWithPorts(t)
+	for i := range 301 {
+		plan.Members = append(plan.Members, operation.FirewallMember{
+			Server: fleet.Server{Name: fmt.Sprint("w-", i), TalosVersion: "v1.13.8"}, Running: fleet.NodeNetwork{OtherRules: 8},
+		})
+	}
+	plan.Members[0].TalosVersion = "v1.13.9"
+	groups := unfilteredNodes(plan)
+	if len(groups) != 1 || len(groups[0].Servers) != 300 || !strings.Contains(groups[0].Says, "w-5 and 295 more: Talos v1.13.8 would hang") {
+		t.Errorf("got %+v", groups)
+	}
+}
