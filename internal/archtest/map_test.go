@@ -75,7 +75,7 @@ var allowedImports = map[string][]string{
 	"internal/signon/signontest":     {},
 	"internal/snapshot":              {"fleet"},
 	"internal/sops":                  {"agekey", "fleet"},
-	"internal/store":                 {"fleet", "rights", "seal", "wait", "workflow"},
+	"internal/store":                 {"fleet", "provider", "rights", "seal", "wait", "workflow"},
 	"internal/store/storetest":       {"fleet", "freeport", "seal", "skip", "store", "wait"},
 	// use cases
 	"internal/access":            {"/client", "fleet", "rights", "signon", "store", "wait"},
@@ -87,7 +87,7 @@ var allowedImports = map[string][]string{
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},
 	"internal/operation":         {"firewall", "fleet", "imagefactory", "installer", "kube", "machineconfig", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb", "workflow"},
 	// subpackages with one group of operations each
-	"internal/operation/cluster": {"/client", "backup", "firewall", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "patches", "snapshot", "store", "talos", "verb", "workflow"},
+	"internal/operation/cluster": {"/client", "backup", "firewall", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "patches", "provider", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
 	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "rights", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {

@@ -2,17 +2,17 @@ package operation
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
-
-// areProviderFirewallsCurrent reports, from the records, whether the providers have the plan's rules for all servers.
-func (r *Runner) areProviderFirewallsCurrent(context.Context, FirewallPlan) (bool, error) {
-	return true, nil
-}
-
-// checkProviderFirewalls refuses a plan that a provider's firewall cannot hold.
-func (r *Runner) checkProviderFirewalls(context.Context, FirewallPlan) error { return nil }
 
 // ProviderFirewall is the firewall that a member should have at its provider. It has no rules for a server that was added by
 // address, and with TalosOnly.
@@ -21,18 +21,176 @@ type ProviderFirewall struct {
 	Member   FirewallMember
 	Phase    firewall.Phase
 	InEffect bool // the provider was last seen to have these rules
+
+	Wanted provider.Firewall // the rules as the driver takes them
+	Hash   string            // of Wanted
+	Record store.ProviderFirewall
 }
 
 // ProviderFirewalls returns the provider's firewall of each member, in the order of plan.Members. It calls no provider.
-func (r *Runner) ProviderFirewalls(_ context.Context, plan FirewallPlan) (all []ProviderFirewall, err error) {
+func (r *Runner) ProviderFirewalls(ctx context.Context, plan FirewallPlan) ([]ProviderFirewall, error) {
+	all, _, err := r.CompareProviderFirewalls(ctx, plan)
+	return all, err
+}
+
+// CompareProviderFirewalls is like ProviderFirewalls. It also returns the records of the servers that must get their original
+// firewall back.
+func (r *Runner) CompareProviderFirewalls(ctx context.Context, plan FirewallPlan) (all []ProviderFirewall, obsolete []store.ProviderFirewall, err error) {
+	records, err := r.Store.ProviderFirewalls(ctx, plan.Cluster.ID)
+	if err != nil {
+		return nil, nil, err
+	}
+	stopped, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: plan.Cluster.ID, Latest: true, StillRelevant: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	recordOf, latest := map[string]store.ProviderFirewall{}, map[string]fleet.Operation{}
+	for _, record := range records {
+		recordOf[record.ServerID] = record
+	}
+	for _, op := range stopped {
+		latest[op.ServerID] = op
+	}
+
+	compiled, kept := map[providerSituation]ProviderFirewall{}, map[string]bool{}
 	for _, m := range plan.Members {
-		f := ProviderFirewall{Member: m}
-		if !plan.Record.Settings.TalosOnly {
-			if f.ProviderRules, err = plan.ForProvider(m.Provider, firewall.Situation{Role: m.Assignment.Role, IPv6Only: m.IPv4 == ""}); err != nil {
-				return nil, err
+		situation := situationOf(m.Server, m.phase(latest[m.ID]))
+		f, ok := compiled[situation]
+		if !ok {
+			if f, err = plan.compileFor(situation); err != nil {
+				return nil, nil, err
 			}
+			compiled[situation] = f
+		}
+		f.Member, f.Record = m, recordOf[m.ID]
+		kept[m.ID] = f.IsOn() && f.Record.ClusterID == plan.Cluster.ID
+		f.InEffect = !f.IsOn() && f.Record.Revision == 0 || kept[m.ID] && f.Record.Change == nil && f.Record.Hash == f.Hash
+		if kept[m.ID] && len(f.Record.Others) > 0 {
+			f.Notes = append(slices.Clip(f.Notes), "Cloud firewalls add up. What these open is open too, unless Talos closes it: "+fleet.JoinTruncated(f.Record.Others, 4)+".")
 		}
 		all = append(all, f)
 	}
-	return all, nil
+	return all, slices.DeleteFunc(records, func(record store.ProviderFirewall) bool { return kept[record.ServerID] }), nil
+}
+
+// providerSituation holds all that a server's rules depend on, besides the plan.
+type providerSituation struct {
+	firewall.Situation
+	provider fleet.Provider // "" if the server has no firewall
+}
+
+func situationOf(s fleet.Server, phase firewall.Phase) providerSituation {
+	situation := providerSituation{Situation: firewall.Situation{Role: s.Assignment.Role, Phase: phase, IPv6Only: s.IPv4 == ""}}
+	if s.MissingAt.IsZero() && s.Address() != "" {
+		situation.provider = s.Provider
+	}
+	return situation
+}
+
+func (p *FirewallPlan) compileFor(s providerSituation) (f ProviderFirewall, err error) {
+	if !p.Record.Settings.TalosOnly {
+		f.ProviderRules, err = p.ForProvider(s.provider, s.Situation)
+	}
+	f.Phase, f.Wanted = s.Phase, driverFirewall(s.provider, f.ProviderRules)
+	f.Hash = f.Wanted.Hash()
+	return f, err
+}
+
+// maxDetectionDelay is how long it may take until a node is found to be down.
+const maxDetectionDelay = 10 * time.Minute
+
+// phase decides who needs SSH. A rescue for people opens it to them at once, so that they can log in when it is over.
+func (m *FirewallMember) phase(latest fleet.Operation) firewall.Phase {
+	sinceRescue := m.StateSince.Sub(latest.FinishedAt)
+	isBack := m.State == fleet.Ready && sinceRescue > 0 || m.State == fleet.Unhealthy && sinceRescue > maxDetectionDelay
+	switch kind := m.Operation.Kind; {
+	case kind == verb.Rescue.Kind, verb.LeftInRescue(latest) && !isBack:
+		return firewall.InRescue
+	case kind == verb.RecoverUUID.Kind, kind == verb.Boot.Kind && m.State != fleet.Ready:
+		return firewall.Installing
+	case m.IsNode(), m.IsUnadopted() && kind != verb.Install.Kind:
+		return firewall.Running
+	}
+	return firewall.Installing
+}
+
+// robotRulePrefix marks the manager's rules at Robot, which has no labels.
+const robotRulePrefix = "tm-"
+
+// IsPeoplesFirewall reports whether a firewall at Robot is switched on and has rules that no manager wrote.
+func IsPeoplesFirewall(f provider.Firewall) bool {
+	return f.On && slices.ContainsFunc(f.In, func(r provider.FirewallRule) bool { return !strings.HasPrefix(r.Name, robotRulePrefix) })
+}
+
+// driverFirewall returns rules as a driver takes them.
+func driverFirewall(p fleet.Provider, rules firewall.ProviderRules) provider.Firewall {
+	f := provider.Firewall{On: rules.IsOn(), OpenIPv6: rules.OpenIPv6}
+	for _, r := range rules.Rules {
+		rule := provider.FirewallRule{Name: r.Name, Protocol: string(r.Protocol)}
+		if r.Ports.Last > 0 {
+			rule.Ports = r.Ports.String()
+		}
+		for _, n := range r.From {
+			rule.From = append(rule.From, n.String())
+		}
+		if p == fleet.HetznerRobot {
+			rule = robotRule(rule, r)
+		}
+		f.In = append(f.In, rule)
+	}
+	return f
+}
+
+// robotRule adapts a rule to Robot. It names "all" by the IP version alone, and takes no protocol in a rule for both versions.
+func robotRule(rule provider.FirewallRule, r firewall.ProviderRule) provider.FirewallRule {
+	rule.Name = fmt.Sprintf("%s%.24s", robotRulePrefix, r.Name)
+	if r.Ack {
+		rule.TCPFlags = "ack"
+	}
+	switch from := r.From[0]; {
+	case firewall.IsEverywhere(r.From):
+		rule.Protocol, rule.From = "", nil
+	case from.Addr().Is6():
+		rule.IPVersion, rule.From = "ipv6", nil
+	case from.Bits() == 0:
+		rule.IPVersion, rule.From = "ipv4", nil
+	default:
+		rule.IPVersion = "ipv4"
+	}
+	return rule
+}
+
+// areProviderFirewallsCurrent reports, from the records, whether the providers have the plan's rules for all servers. A server that
+// has left the cluster does not count: KeepProviderFirewalls gives it its firewall back.
+func (r *Runner) areProviderFirewallsCurrent(ctx context.Context, plan FirewallPlan) (bool, error) {
+	all, err := r.ProviderFirewalls(ctx, plan)
+	if fleet.KindOf(err) == fleet.Refused {
+		return false, nil
+	}
+	return !slices.ContainsFunc(all, func(f ProviderFirewall) bool { return !f.InEffect }), err
+}
+
+// checkProviderFirewalls refuses a plan that a provider's firewall cannot hold. For a cluster without members, it looks at the
+// servers that will be the first.
+func (r *Runner) checkProviderFirewalls(ctx context.Context, plan FirewallPlan) error {
+	if len(plan.Members) == 0 {
+		servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: plan.Cluster.ID, WithoutFacts: true})
+		if err != nil {
+			return err
+		}
+		for _, s := range servers {
+			plan.Members = append(plan.Members, FirewallMember{Server: s})
+		}
+	}
+
+	checked := map[providerSituation]bool{}
+	for _, m := range plan.Members {
+		if s := situationOf(m.Server, firewall.Running); !checked[s] {
+			if _, err := plan.compileFor(s); err != nil {
+				return err
+			}
+			checked[s] = true
+		}
+	}
+	return nil
 }

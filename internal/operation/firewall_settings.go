@@ -55,7 +55,11 @@ func (r *Runner) PreviewFirewall(ctx context.Context, clusterRef string, setting
 	if err != nil {
 		return plan, err
 	}
-	return plan, r.CheckFirewallPlan(ctx, plan)
+	if err := r.CheckFirewallPlan(ctx, plan); err != nil {
+		return plan, err
+	}
+	err = r.previewRobotFirewalls(ctx, &plan)
+	return plan, err
 }
 
 // UnknownNetworkError returns the refusal to switch a firewall on without knowing the cluster's CNI and nodes.

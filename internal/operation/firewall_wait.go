@@ -25,6 +25,9 @@ const (
 // WaitForFirewall pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
 // before a node gets an address, a port or a rescue system that the firewall must let in.
 func (r *Runner) WaitForFirewall(ctx context.Context, run *workflow.Run, clusterID string) error {
+	if err := r.restoreIfNoMember(ctx, run.Operation()); err != nil {
+		return err
+	}
 	record, err := r.Store.Firewall(ctx, clusterID)
 	if err != nil || !record.Settings.On && record.Ingress.ControlPlanes.Hash == "" {
 		return err

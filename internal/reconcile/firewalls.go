@@ -19,7 +19,7 @@ func (r *Reconciler) KeepFirewalls(ctx context.Context) error {
 		return err
 	}
 
-	var errs []error
+	errs := []error{r.Operations.KeepProviderFirewalls(ctx)}
 	for _, c := range clusters {
 		var err error
 		if i := slices.IndexFunc(firewalls, func(f fleet.Firewall) bool { return f.ClusterID == c.ID }); i >= 0 {

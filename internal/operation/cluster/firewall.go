@@ -18,11 +18,14 @@ func (o *Operations) firewallDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Firewall,
 		Steps: operation.FixedSteps(
+			workflow.Step{Name: "take back rules at the providers", Do: o.clearProviderRules, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "look at the network", Do: o.observeForFirewall, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "give the nodes their rules", Do: o.updateAnsweringNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "wait for silent nodes", Do: o.updateRemainingNodes, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "give the providers their rules", Do: o.updateProviderRules, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "say what is open", Do: o.reportFirewall},
 		),
+		OnFail: o.takeBackProviderRules, OnCancel: o.takeBackProviderRules,
 	}
 }
 

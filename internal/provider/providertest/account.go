@@ -61,6 +61,7 @@ type Rescue struct {
 type Provider struct {
 	Open              func(t *testing.T, servers int) Account
 	PublishesHostKeys bool // the rescue system's host keys are published
+	StatelessFirewall bool // its rules are those of Robot
 }
 
 // NewKey generates a key pair and returns the public key.

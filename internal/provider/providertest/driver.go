@@ -42,6 +42,8 @@ func TestDriver(t *testing.T, p Provider) {
 		{"a server that is off is offered power alone", testResetWhileOff},
 		{"a server is switched off, once", testPowerOff},
 		{"host keys are those of the boot that was asked for", testHostKeys},
+		{"a firewall is set, changed for one server, and taken away", testFirewall},
+		{"the firewall of a server that is gone needs no change", testFirewallOfUnknownServer},
 		{"an ended context ends a call", testCancelledContext},
 	} {
 		t.Run(c.promise, func(t *testing.T) { c.test(t, p) })

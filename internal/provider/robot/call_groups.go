@@ -18,6 +18,7 @@ func (d *Driver) CallGroups() []provider.CallGroup {
 		{http.MethodPost, "/key", "Uploads of the SSH key"},
 		{http.MethodGet, "/reset/1", "Questions how a server restarts"},
 		{http.MethodGet, "/boot/1/rescue", "Rescue system: asked and armed"},
+		{http.MethodGet, "/firewall/1", "Firewalls: asked and changed"},
 		{http.MethodGet, "/vswitch", "Questions about vSwitches"},
 		{http.MethodGet, "/key", "Questions about SSH keys"},
 		{http.MethodGet, "/ip/1", "Questions about IP addresses"},

@@ -23,7 +23,7 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	providertest.TestDriver(t, providertest.Provider{PublishesHostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
+	providertest.TestDriver(t, providertest.Provider{PublishesHostKeys: true, StatelessFirewall: true, Open: func(t *testing.T, n int) providertest.Account {
 		return newSim(t, n, hetzner.RobotOptions{}).account()
 	}})
 }

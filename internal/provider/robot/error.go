@@ -159,7 +159,7 @@ func classifyError(e *APIError) (fleet.Kind, string) {
 		return fleet.Invalid, ""
 	case "SERVER_NOT_FOUND":
 		return fleet.NotFound, "check at https://robot.hetzner.com/server whether the account still has it"
-	case "BOOT_NOT_AVAILABLE", "RESET_NOT_AVAILABLE", "WOL_NOT_AVAILABLE":
+	case "BOOT_NOT_AVAILABLE", "RESET_NOT_AVAILABLE", "WOL_NOT_AVAILABLE", "FIREWALL_NOT_AVAILABLE", "FIREWALL_PORT_NOT_FOUND":
 		return fleet.Invalid, "Robot does not offer this for this server: ask Hetzner support"
 	case "RESET_MANUAL_ACTIVE":
 		return fleet.Refused, "wait for the mail from Hetzner, then try again"
