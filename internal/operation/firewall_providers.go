@@ -119,7 +119,8 @@ const robotRulePrefix = "tm-"
 
 // IsPeoplesFirewall reports whether a firewall at Robot is switched on and has rules that no manager wrote.
 func IsPeoplesFirewall(f provider.Firewall) bool {
-	return f.On && slices.ContainsFunc(f.In, func(r provider.FirewallRule) bool { return !strings.HasPrefix(r.Name, robotRulePrefix) })
+	isPeoples := func(r provider.FirewallRule) bool { return !strings.HasPrefix(r.Name, robotRulePrefix) }
+	return f.On && (len(f.In) == 0 || slices.ContainsFunc(f.In, isPeoples))
 }
 
 // driverFirewall returns rules as a driver takes them.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -117,6 +119,19 @@ func TestProvidersGetTheirRulesAndTheOriginalsBack(t *testing.T) {
 			t.Error("a change by hand was not put right")
 		}
 
+		// An update has ended with rules in effect that shut the manager out, and could not take them back.
+		record, err := l.Store.ProviderFirewall(t.Context(), l.ServerID(t, "worker-1"))
+		record.Change = &store.FirewallChange{Old: worker.Firewall, New: provider.Firewall{On: true}, Answered: true}
+		if err := cmp.Or(err, l.Store.SaveProviderFirewall(t.Context(), &record)); err != nil {
+			t.Fatal(err)
+		}
+		setByHand(t, l, "worker-1", record.Change.New)
+		l.Sim.Robot.Inject(hetzner.Fault{Path: "/firewall/*", Status: 503})
+		l.WaitSuccess(t, startFirewallUpdate(t, l, "test", on).ID)
+		if got := atProvider(t, l, "worker-1"); got.Hash() != worker.Hash() {
+			t.Errorf("after an unfinished change, worker-1 has %+v", got)
+		}
+
 		l.WaitSuccess(t, startFirewallUpdate(t, l, "test", talosOnly).ID)
 		wantOriginals(t, l)
 	})
@@ -156,6 +171,24 @@ func TestAProviderGetsTheOldRulesAgain(t *testing.T) {
 		// A silent node proves nothing, and gets its rules.
 		l.UnreachableIP.Store(l.Server(t, "control-plane-1").IPv4)
 		l.WantLog(t, l.WaitSuccess(t, startFirewallUpdate(t, l, "test", on).ID), "control-plane-1 has its rules at the provider. It did not answer")
+	})
+}
+
+func TestTheRulesOfADeletedClusterDoNotBlockARescue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		l.StartEngine(t, workflow.Options{})
+		l.CreateCluster(t, []string{"worker-1"}, nil)
+		setByHand(t, l, "worker-1", provider.Firewall{On: true})
+		if err := l.Store.SaveProviderFirewall(t.Context(), &store.ProviderFirewall{ServerID: l.ServerID(t, "worker-1"), ClusterID: "deleted", Original: peoplesRules}); err != nil {
+			t.Fatal(err)
+		}
+
+		l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+		if got := atProvider(t, l, "worker-1"); !reflect.DeepEqual(got.Firewall, peoplesRules) {
+			t.Errorf("it has %+v", got)
+		}
 	})
 }
 
