@@ -81,7 +81,13 @@ func NewKey(t *testing.T) ssh.PublicKey {
 // eventually polls check for up to ten seconds, and fails the test if it stays false.
 func eventually(t *testing.T, what string, check func() bool) {
 	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
+	eventuallyEvery(t, 5*time.Millisecond, what, check)
+}
+
+// eventuallyEvery is like eventually, for a check that must not use up a budget.
+func eventuallyEvery(t *testing.T, interval time.Duration, what string, check func() bool) {
+	t.Helper()
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for end := time.After(10 * time.Second); !check(); {
 		select {

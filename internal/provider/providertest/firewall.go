@@ -3,6 +3,7 @@ package providertest
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
@@ -23,7 +24,7 @@ func testFirewall(t *testing.T, p Provider) {
 		if err := d.SetFirewall(t.Context(), "owner", ids, f); !errors.Is(err, provider.ErrFirewallPending) {
 			t.Fatalf("a change begins with %v", err)
 		}
-		eventually(t, "the firewall", func() bool {
+		eventuallyEvery(t, 50*time.Millisecond, "the firewall", func() bool {
 			err := d.SetFirewall(t.Context(), "owner", ids, f)
 			if !errors.Is(err, provider.ErrFirewallPending) {
 				must(t, err)
