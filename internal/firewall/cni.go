@@ -49,12 +49,15 @@ func (p *planner) addCNIs() {
 	for _, cni := range p.cnis() {
 		known := knownCNIs[cni.Name]
 		add := func(s Service) {
-			if s.Title, s.Internal = known.title, p.private; len(s.Ports) > 0 {
+			if s.Title, s.Internal = known.title, p.private; len(s.Ports) > 0 && !p.hasService(s) {
 				p.addToAll(s)
 			}
 		}
 		if cni.ReplacesProxy {
 			p.note("%s serves NodePorts before Talos' rules see them. Only a provider's firewall closes them.", known.title)
+		}
+		if p.facts.KubeSpan && cni.WireGuard && slices.ContainsFunc(known.wireGuard, func(r fleet.PortRange) bool { return r.Contains(KubeSpanPort) }) {
+			p.note("%s's WireGuard and KubeSpan both want UDP port %d, so one of them fails. Give %[1]s another port, or switch its WireGuard off.", known.title, KubeSpanPort)
 		}
 		if p.Tunneled {
 			add(Service{Name: cni.Name + "-pods", Protocol: fleet.TCP, Ports: known.fromPods, Who: "pods", Pods: p.pods})
@@ -74,6 +77,11 @@ func (p *planner) addCNIs() {
 		add(Service{Name: cni.Name, Protocol: fleet.TCP, Ports: known.control, Who: "nodes", Nodes: p.peers})
 		add(Service{Name: cni.Name + "-pods", Protocol: fleet.TCP, Ports: known.fromPods, Who: "nodes, pods", Nodes: p.peers, Pods: p.pods})
 	}
+}
+
+// hasService reports whether the plan has the service. A CNI that sends packets in two ways is listed twice.
+func (p *planner) hasService(s Service) bool {
+	return slices.ContainsFunc(p.Workers, func(other Service) bool { return other.Name == s.Name && other.PortsText() == s.PortsText() })
 }
 
 // checkCNIs refuses a CNI that Talos' rules would break.

@@ -35,7 +35,7 @@ func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, rec
 		return fleet.ClusterNetwork{}, err
 	}
 
-	n := fleet.ClusterNetwork{CNIs: found.CNIs, Pods: found.Pods, Published: found.Published, Private: isAllPrivate(c, found.Nodes)}
+	n := fleet.ClusterNetwork{CNIs: found.CNIs, Pods: found.Pods, Private: isAllPrivate(c, found.Nodes)}
 	names, addresses := map[string]bool{}, []netip.Prefix(nil)
 	for _, m := range members {
 		names[m.Hostname()], addresses = true, append(addresses, m.Addresses...)
@@ -52,6 +52,19 @@ func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, rec
 		n.Balancer = leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer)
 	}
 	return n, nil
+}
+
+// publishedPorts returns the ports of the nodes that services and pods listen on. That is too costly to keep in the records.
+func (r *Runner) publishedPorts(ctx context.Context, c fleet.Cluster) ([]fleet.PublishedPort, error) {
+	if c.BootstrappedAt.IsZero() {
+		return nil, nil
+	}
+	k, err := r.Kubernetes(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	return k.PublishedPorts(ctx)
 }
 
 // isAllPrivate reports whether kubelets, tunnels and etcd use only the cluster's private network.

@@ -41,12 +41,14 @@ func (r *Runner) PreviewFirewall(ctx context.Context, clusterRef string, setting
 		return FirewallPlan{}, err
 	}
 
+	var publishedErr error
 	if settings.On {
 		if err := r.MeasureManager(ctx, c); err != nil {
 			return FirewallPlan{}, err
 		}
 		if network, err := r.ObserveClusterNetwork(ctx, c, record); err == nil {
 			record.Network = network
+			record.Network.Published, publishedErr = r.publishedPorts(ctx, c)
 		} else if !wasOn { // with a firewall, the change may be what brings Kubernetes back
 			return FirewallPlan{}, UnknownNetworkError(c, err)
 		}
@@ -54,6 +56,9 @@ func (r *Runner) PreviewFirewall(ctx context.Context, clusterRef string, setting
 	plan, err := r.PlanFirewall(ctx, c, record)
 	if err != nil {
 		return plan, err
+	}
+	if publishedErr != nil {
+		plan.Notes = append(plan.Notes, "Kubernetes has not listed its services and pods, so ports that they publish may be closed without a warning.")
 	}
 	if err := r.CheckFirewallPlan(ctx, plan); err != nil {
 		return plan, err
