@@ -72,7 +72,7 @@ func (c *cluster) runIfChanged(syncedVersion *uint64, controller func(), inputs 
 // kill nodes.
 func (c *cluster) monitorNodes() {
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
-		if !c.tickAndCheckHeartbeatExpired(n.Name) || findNodeCondition(n, corev1.NodeReady).Status == corev1.ConditionUnknown {
+		if ready := findNodeCondition(n, corev1.NodeReady); !c.tickAndCheckHeartbeatExpired(n.Name) || ready == nil || ready.Status == corev1.ConditionUnknown {
 			continue
 		}
 		updateTyped(c, nodes, n, func(n *corev1.Node) {

@@ -44,10 +44,14 @@ func (n *node) dial(ctx context.Context, network, addr string) (net.Conn, error)
 		if !ok {
 			source = n.primaryAddress()
 		}
-		return n.world.Net.DialOver(ctx, n.machine, source, listener.String(), func(f world.Flow) bool {
+		conn, err := n.world.Net.DialOver(ctx, n.machine, source, listener.String(), func(f world.Flow) bool {
 			f.To = to
 			return n.delivers(other, f)
 		})
+		if err != nil {
+			return nil, err
+		}
+		return &pathConn{Conn: conn, from: n, to: other, target: to.Addr()}, nil
 	}
 	if n.env.Outside != nil && !n.world.Net.Contains(addr) {
 		if err := n.machine.AwaitDialOut(ctx, addr); err != nil {
