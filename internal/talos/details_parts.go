@@ -124,7 +124,7 @@ type KubeSpanPeer struct {
 	Handshake             time.Time
 }
 
-func (n *Node) readNetworkDetails(ctx context.Context, details *Details) error {
+func (n *Node) readLinks(ctx context.Context, details *Details) error {
 	links, err := listResources[*network.LinkStatus](ctx, n)
 	if err != nil {
 		return n.wrapError("network", err)
@@ -143,7 +143,13 @@ func (n *Node) readNetworkDetails(ctx context.Context, details *Details) error {
 		}
 		details.Links = append(details.Links, link)
 	}
+	return nil
+}
 
+func (n *Node) readNetworkDetails(ctx context.Context, details *Details) error {
+	if err := n.readLinks(ctx, details); err != nil {
+		return err
+	}
 	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
 	for _, p := range peers {
 		s := p.TypedSpec()

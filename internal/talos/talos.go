@@ -1,5 +1,5 @@
 // Package talos is a client for the gRPC API of Talos nodes, also in maintenance mode, built on Siderolabs' own client. One Node
-// is one connection to one machine. Nothing is proxied through another node, so an answer always comes from the machine that was
+// is one connection to one machine. Only the probes of paths are proxied, so any other answer comes from the machine that was
 // addressed. The package only makes calls: it decides nothing, waits for nothing, and never bootstraps or applies unless asked.
 package talos
 

@@ -5,15 +5,20 @@
 package cluster
 
 import (
+	"sync"
+
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 // Operations extends the shared Runner with the operations of this package.
-type Operations struct{ *operation.Runner }
+type Operations struct {
+	*operation.Runner
+	checks sync.Map // a *checkQueue by cluster ID
+}
 
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner) *Operations {
-	o := &Operations{runner}
+	o := &Operations{Runner: runner}
 	runner.Register(o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(), o.rotateCADefinition(), o.firewallDefinition(), o.backupDefinition())
 	return o
 }

@@ -1,0 +1,39 @@
+package talos
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+
+	"github.com/cosi-project/runtime/pkg/resource/meta"
+	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/siderolabs/talos/pkg/machinery/client"
+)
+
+// Links returns the node's links. With peers, it also returns those of KubeSpan: one for each other node.
+func (n *Node) Links(ctx context.Context, withPeers bool) ([]Link, []KubeSpanPeer, error) {
+	var details Details
+	read := n.readLinks
+	if withPeers {
+		read = n.readNetworkDetails
+	}
+	err := read(ctx, &details)
+	return details.Links, details.Peers, err
+}
+
+// CallThrough has a control plane pass a call with a short answer on to another node. Talos reuses a connection that it has.
+func (n *Node) CallThrough(ctx context.Context, other netip.Addr) error {
+	_, err := n.c.Version(client.WithNode(ctx, other.String()))
+	return n.wrapError("call to "+other.String(), err)
+}
+
+// CallThroughLarge is CallThrough with an answer that fills many packets, and holds no secret: the list of Talos' resource types.
+func (n *Node) CallThroughLarge(ctx context.Context, other netip.Addr) error {
+	_, err := safe.StateListAll[*meta.ResourceDefinition](client.WithNode(ctx, other.String()), n.c.COSI)
+	return n.wrapError("large call to "+other.String(), err)
+}
+
+// IsHandshakeTimeout reports whether a TCP connection was made and TLS then got no answer. gRPC says so only in words.
+func IsHandshakeTimeout(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "authentication handshake failed: context deadline exceeded")
+}
