@@ -171,6 +171,7 @@ func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 	u.expect(up, 0, "Cluster prod is healthy: 2 nodes", "Added context admin@prod-2", "use-context work")
 	u.expectReadyNodes("a", "b")
 	u.expect("kubectl config view", 0, "server: https://"+taken+" name: prod ", "name: work")
+	u.expect("talos-manager cluster firewall prod", 0, "firewall: off")
 	u.expectInstalls(2)
 	if late.BootCount() > 1 {
 		t.Error("--servers all took a server that was rented after the cluster had begun")

@@ -43,12 +43,12 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), plan.Notes
 		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
 	}
-	if refusal == nil && plan.IsOn() {
-		providers, err := o.ProviderFirewalls(ctx, plan)
-		if err != nil && fleet.KindOf(err) != fleet.Refused {
-			return r, err
+	var providers []operation.ProviderFirewall
+	if refusal == nil {
+		if providers, refusal = o.ProviderFirewalls(ctx, plan); refusal != nil && fleet.KindOf(refusal) != fleet.Refused {
+			return r, refusal
 		}
-		r.Providers, refusal = groupProviderFirewalls(providers), err
+		r.Providers = groupProviderFirewalls(providers)
 	}
 	if refusal != nil {
 		r.State, r.Summary = client.FirewallRefused, "refused"
@@ -59,7 +59,7 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 		r.Warnings = append(r.Warnings, accessWarnings(plan)...)
 		return r, nil
 	}
-	return r, o.addFirewallProgress(ctx, &r, plan)
+	return r, o.addFirewallProgress(ctx, &r, plan, providers)
 }
 
 // planForReport returns a plan that has the settings also if they are refused.
@@ -82,7 +82,7 @@ func (o *Operations) planForReport(ctx context.Context, c fleet.Cluster, unsaved
 }
 
 // addFirewallProgress says how far the saved settings are in effect.
-func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall, plan operation.FirewallPlan) error {
+func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall, plan operation.FirewallPlan, providers []operation.ProviderFirewall) error {
 	last, err := o.LastFirewallUpdate(ctx, plan.Cluster.ID)
 	if err != nil {
 		return err
@@ -93,11 +93,9 @@ func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall
 	}
 
 	var behind []string
-	if last.ID != "" || plan.IsOn() {
-		for _, m := range plan.Members {
-			if plan.IsBehind(m) {
-				behind = append(behind, m.Name)
-			}
+	for _, f := range providers { // one for each member
+		if (last.ID != "" || plan.IsOn()) && (plan.IsBehind(f.Member) || !f.InEffect) {
+			behind = append(behind, f.Member.Name)
 		}
 	}
 	if len(behind) > 0 {
