@@ -122,7 +122,8 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expect("talos-manager up second", 4, "there is no free server")
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
 
-	// The manager loses its data. A new one must leave the running nodes alone.
+	// The manager loses its data. A new one must leave the running nodes alone. A Cloud firewall would keep it from their rescue systems.
+	u.expect("talos-manager cluster firewall first off --yes --wait", 0)
 	u.killManager()
 	u.expect("rm -r .local && talos-manager up", 4, "is not in "+u.dataDir, "talos-manager context remove local")
 	u.expect("talos-manager context remove local && export HCLOUD_TOKEN="+u.lab.token, 0)

@@ -163,6 +163,9 @@ func (f *firewallCommand) confirm(ctx context.Context, preview client.Firewall) 
 		writeFirewallWarnings(t, preview.Warnings)
 		return t.w.Flush()
 	}
+	preview.Providers = mapSlice(preview.Providers, func(p client.ProviderFirewall) client.ProviderFirewall {
+		return client.ProviderFirewall{Notes: p.Notes} // their rules would push the table off the screen
+	})
 	writeFirewallRules(t, preview)
 	fmt.Fprintln(t.w)
 	if err := t.w.Flush(); err != nil {

@@ -51,17 +51,32 @@ func writeFirewallRules(t *table, f client.Firewall) {
 		t.sentence("note", note)
 	}
 	writeFirewallNodes(t, f.Nodes)
-	for _, provider := range f.Providers {
+	writeProviderFirewalls(t, f.Providers)
+	writeFirewallWarnings(t, f.Warnings)
+}
+
+// writeProviderFirewalls writes each set of rules, and then each of their notes once.
+func writeProviderFirewalls(t *table, providers []client.ProviderFirewall) {
+	var notes []string
+	for _, provider := range providers {
+		notes = append(notes, provider.Notes...)
+		if len(provider.Rules) == 0 {
+			continue
+		}
 		fmt.Fprintln(t.w)
 		t.sentence("", provider.Title+" ("+summarizeNames(provider.Servers)+")")
-		for _, line := range slices.Concat(provider.Rules, mapSlice(provider.Notes, func(note string) string { return "note: " + note })) {
-			fmt.Fprintf(t.w, "  %s\n", strings.ReplaceAll(wrapText(stripControlChars(line), maxTextWidth-4), "\n", "\n    "))
+		for _, rule := range provider.Rules {
+			fmt.Fprintf(t.w, "  %s\n", strings.ReplaceAll(wrapText(stripControlChars(rule), maxTextWidth-4), "\n", "\n    "))
 		}
 	}
-	if len(f.Providers) > 0 && len(f.Warnings) > 0 {
+	if len(providers) > 0 {
 		fmt.Fprintln(t.w)
 	}
-	writeFirewallWarnings(t, f.Warnings)
+	for i, note := range notes {
+		if slices.Index(notes, note) == i {
+			t.sentence("note", note)
+		}
+	}
 }
 
 func writeFirewallNodes(t *table, groups []client.FirewallNodes) {
@@ -101,9 +116,9 @@ func writeFirewallCheck(t *table, check client.FirewallCheck) {
 	}
 	if len(check.Paths) > 0 {
 		t.sentence("", "Paths between nodes. MTU, for nodes/pods, is derived. LARGE is what was measured with packets of that size.")
-		t.row("FROM", "TO", "VIA", "REACH", "MTU", "LARGE")
+		t.row("VIA", "REACH", "MTU", "LARGE", "FROM -> TO")
 		for _, p := range check.Paths {
-			t.row(p.From.Label, p.To.Label, p.Via, p.Reach+", "+p.ReachBasis, formatMTU(p.MTU)+"/"+formatMTU(p.PodMTU), markFault(p.Large, p.Fault))
+			t.row(p.Via, markFault(p.Reach+", "+p.ReachBasis, p.Fault), formatMTU(p.MTU)+"/"+formatMTU(p.PodMTU), p.Large, p.From.Label+" -> "+p.To.Label)
 		}
 		fmt.Fprintln(t.w)
 	}
@@ -112,7 +127,7 @@ func writeFirewallCheck(t *table, check client.FirewallCheck) {
 		t.sentence("note", note)
 	}
 	for _, fault := range check.Faults {
-		t.sentence("fault", fault.Text)
+		t.sentence("fault (!)", fault.Text)
 		t.sentence("hint", fault.Hint)
 	}
 	if len(check.Faults) == 0 {
@@ -122,7 +137,7 @@ func writeFirewallCheck(t *table, check client.FirewallCheck) {
 
 func markFault(text string, isFault bool) string {
 	if isFault {
-		return text + " (fault)"
+		return text + " !"
 	}
 	return text
 }

@@ -170,7 +170,7 @@ func groupProviderFirewalls(all []operation.ProviderFirewall) (groups []client.P
 			g.Rules = append(g.Rules, rule.Name+": "+rule.String())
 		}
 		i := slices.IndexFunc(groups, func(other client.ProviderFirewall) bool {
-			return other.Title == g.Title && slices.Equal(other.Rules, g.Rules)
+			return other.Title == g.Title && slices.Equal(other.Rules, g.Rules) && slices.Equal(other.Notes, g.Notes)
 		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, g)
