@@ -77,7 +77,6 @@ func (a *api) routes(h huma.API) {
 
 	a.schematicRoutes(h)
 	a.extensionRoutes(h)
-
 	a.ruleRoutes(h)
 	a.fleetRoutes(h)
 	a.operationRoutes(h)

@@ -25,6 +25,7 @@ var (
 		`^# Recipe ([a-z0-9-]+) for Talos`:      "earlier releases named a patch's recipe only in this comment",
 		`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*`:  "names of disks",
 		`^/proc/(\d+|self`:                      "names of files",
+		`[a-z](?:[-a-z0-9]{0,22}`:               "derives a name for an own port from that of a service or pod",
 		`[^a-z0-9]+`:                            "derives a name from an address",
 		`'[^']*'|"[^"]*"`:                       "the words of an example in a help text",
 		`\bFILE\b`:                              "a placeholder in a command",

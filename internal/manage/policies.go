@@ -90,7 +90,7 @@ func (m *Manager) checkNotCanary(ctx context.Context, canary fleet.Cluster) erro
 			return fleet.Errorf(fleet.Refused, "the policy of a cluster that is not yours waits for %s", canary.Name).WithHint("ask an administrator of all clusters to change it")
 		default:
 			return fleet.Errorf(fleet.Refused, "the policy of cluster %s waits for %s", c.Name, canary.Name).
-				WithHint("change it first: %s", fleet.Command("cluster policy", c.Name, "--canary-cluster", ""))
+				WithHint("change it first: %s", fleet.Command("cluster policy", c.Name, "--canary-cluster", "''"))
 		}
 	}
 	return nil
