@@ -25,6 +25,9 @@ func faultKey(f fleet.Fault) string {
 func nodeKey(serverID string) string { return "node/" + serverID }
 
 func operationKey(op fleet.Operation) string {
+	if op.Kind == verb.Firewall.Kind { // it is tried again every hour
+		return "operation/firewall/" + op.ClusterID
+	}
 	key := "operation/" + op.ID + "/" + op.Step
 	if op.FinishedAt.IsZero() {
 		return key

@@ -24,6 +24,9 @@ type Snapshot struct {
 	Latest   map[string]*fleet.Operation // the newest operation of each of Servers
 	ShutDown map[string]bool             // IDs of the operations in Latest that switch their server off
 	Alone    []AloneRun
+
+	// Firewalls has the IDs of the clusters whose firewall is on, each with the manager's address that it shuts out, or "".
+	Firewalls map[string]string
 }
 
 // OffSince returns since when each node that is known to be off has been down, by server ID. The states of servers lag behind it.

@@ -135,6 +135,23 @@ func (d *diagnosis) describeFirewall(c *Cause, faults []fleet.Fault, nodes []str
 	c.Kind, c.Fact, c.Since = KindFirewall, "Talos Manager has not reached "+subject, faults[0].Since
 	c.Meaning = "Kubernetes sees nothing wrong, so a firewall probably blocks Talos Manager. Open port 50000 for it."
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+	d.nameFirewall(c)
+}
+
+// nameFirewall adds the cluster's own firewall to a cause about nodes that the manager does not reach.
+func (d *diagnosis) nameFirewall(c *Cause) {
+	address, isOn := d.Firewalls[d.cluster.ID]
+	if !isOn {
+		return
+	}
+	show := newRemedy("Look at the firewall", "", fleet.Command("cluster firewall", d.cluster.Name))
+	if address == "" {
+		c.Remedies = append(c.Remedies, show)
+		return
+	}
+	c.Meaning = "The cluster's firewall does not let in " + address + ", a new address of Talos Manager. The cluster may be healthy. " +
+		"Run Talos Manager at an address that is let in: it then adds the new one."
+	c.Remedies = append([]Remedy{show}, c.Remedies...)
 }
 
 func (d *diagnosis) describeDisks(c *Cause, faults []fleet.Fault, nodes []string) {

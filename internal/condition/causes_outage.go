@@ -141,6 +141,7 @@ func (d *diagnosis) unreachableCause(roots []downNode, effects []fleet.Fault) Ca
 	c.Impact, c.Fact = "does not answer", "Talos Manager has not reached any of its nodes"
 	c.Meaning = "The cluster may be healthy. Check the network and the firewall between it and Talos Manager before you restart a server."
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+	d.nameFirewall(&c)
 	return c
 }
 

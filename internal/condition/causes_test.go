@@ -132,6 +132,15 @@ func TestCauses(t *testing.T) {
 		}},
 		{"the manager is cut off, and one control plane is lost", func(s *scene) { s.cutOff("cp-1") }},
 		{"the manager is cut off, and two control planes are lost", func(s *scene) { s.cutOff("cp-1", "cp-2") }},
+		{"the manager has a new address, which the cluster's firewall shuts out", func(s *scene) {
+			s.cutOff()
+			s.Firewalls = map[string]string{"prod": "198.51.100.9"}
+		}},
+		{"a node of a cluster with a firewall does not answer the manager", func(s *scene) {
+			s.node("w-1", fleet.Ready, nil)
+			s.fault("w-1", fleet.FaultTalos, fleet.FaultDetail{Code: fleet.Firewalled})
+			s.Firewalls = map[string]string{"prod": ""}
+		}},
 		{"a control plane is off, and another reboots", func(s *scene) { s.loseQuorumDuring(verb.Reboot) }},
 		{"a control plane is off, and another is replaced", func(s *scene) { s.loseQuorumDuring(verb.Replace) }},
 		{"a control plane is off, and another starts the rescue system", func(s *scene) { s.loseQuorumDuring(verb.Rescue) }},

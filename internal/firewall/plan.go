@@ -28,7 +28,7 @@ func NewPlan(s fleet.FirewallSettings, f Facts) (Plan, error) {
 		return Plan{}, nil
 	}
 	own, err := parseOwnPorts(s.Ports)
-	if err := cmp.Or(err, checkCNIs(f), checkBalancer(s, f)); err != nil {
+	if err := cmp.Or(err, checkCNIs(f), CheckBalancer(s, f)); err != nil {
 		return Plan{}, err
 	}
 
@@ -167,8 +167,8 @@ func (p *planner) addOwnPort(port ownPort) {
 	}
 }
 
-// checkBalancer refuses to limit the Kubernetes API behind a load balancer, which hides the address of every client.
-func checkBalancer(s fleet.FirewallSettings, f Facts) error {
+// CheckBalancer refuses to limit the Kubernetes API behind a load balancer, which hides the address of every client.
+func CheckBalancer(s fleet.FirewallSettings, f Facts) error {
 	if len(s.Kubernetes) == 0 || !f.Network.Balancer {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package machineconfig
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -161,4 +162,22 @@ func WithIngress(text []byte, ingress fleet.Ingress, talosVersion string, patche
 		return nil, err
 	}
 	return encodeConfig(changed)
+}
+
+// IsFirewallDocument reports whether a document is one of the rules of a cluster's firewall.
+func IsFirewallDocument(kind, name string) bool {
+	return kind == network.RuleConfigKind && strings.HasPrefix(name, ingressPrefix)
+}
+
+// TrimIngress returns a rendered config without the firewall's documents, which are its last. They change by themselves, so a hash
+// of people's settings must not cover them.
+func TrimIngress(rendered []byte, ingress fleet.Ingress) []byte {
+	if len(ingress.Rules) == 0 {
+		return rendered
+	}
+	first := "\n---\napiVersion: v1alpha1\nkind: " + network.RuleConfigKind + "\nname: " + ingressPrefix + ingress.Rules[0].Name + "\n"
+	if i := bytes.LastIndex(rendered, []byte(first)); i >= 0 {
+		return rendered[:i+1]
+	}
+	return rendered
 }

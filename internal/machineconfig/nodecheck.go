@@ -43,7 +43,10 @@ type checkOutcome struct {
 // check runs all node-specific checks on a valid config.
 func (n *Node) check(c config.Provider, in *Input) (outcome checkOutcome) {
 	outcome.add(n.checkSubnets(c))
-	outcome.add(n.checkFirewall(c))
+	if has, _ := readIngress(c); has.Hash == "" || has.Hash != in.Ingress.Hash { // no patch closes what the cluster's firewall opens
+		outcome.add(n.checkFirewall(c))
+	}
+	outcome.warnings = append(outcome.warnings, ruleDocumentWarnings(c, in)...)
 	outcome.warnings = append(outcome.warnings, n.uplinkWarnings(c, in)...)
 	outcome.add(n.checkVolumes(c, in))
 	outcome.warnings = append(outcome.warnings, n.workerWarnings(c, in.TalosVersion)...)

@@ -113,6 +113,9 @@ func findIncompatibility(config []byte, from, to string) string {
 	if err != nil {
 		return "" // the node runs this config
 	}
+	if why := ruleLimitReason(c, to); why != "" && ruleLimitReason(c, from) == "" {
+		return why
+	}
 	before := startupProblems(c, from)
 	for _, p := range startupProblems(c, to) {
 		if !slices.Contains(before, p) {

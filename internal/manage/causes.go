@@ -59,6 +59,11 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 	if out.Stopped, err = s.Operations(ctx, stopped); err != nil {
 		return out, err
 	}
+	retried, err := loadRetriedFirewallUpdates(ctx, s)
+	if err != nil {
+		return out, err
+	}
+	out.Stopped = append(out.Stopped, retried...)
 	if clusterID != "" { // filtered here, because the database would read the cluster's whole history instead
 		out.Stopped = slices.DeleteFunc(out.Stopped, func(op fleet.Operation) bool { return op.ClusterID != clusterID })
 	} else if out.Accounts, err = s.FailingAccounts(ctx); err != nil {
@@ -76,6 +81,9 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 		return out, err
 	}
 	if out.Latest, err = s.LatestOperations(ctx, slices.Collect(maps.Keys(out.Servers))...); err != nil {
+		return out, err
+	}
+	if out.Firewalls, err = loadFirewallStates(ctx, s, out.Now); err != nil {
 		return out, err
 	}
 	out.ShutDown, err = findShutdowns(ctx, s, out.Latest)

@@ -29,6 +29,9 @@ func (c *dataCopy) checkRecords(ctx context.Context, s *store.Store, last map[st
 	if err := c.checkDiskKeys(ctx, s, records.Layers(""), last["KMS_LISTEN"]); err != nil {
 		return err
 	}
+	if err := c.checkFirewalls(ctx, s, records, p); err != nil {
+		return err
+	}
 	c.checkPatches(records.Layers(""), last)
 	if old := last["HOST"]; old != "" && !strings.EqualFold(withScheme(old), p.URL) {
 		c.warnf("Nodes that pulled their machine config ask %s again after a reset, unless they were upgraded since. "+

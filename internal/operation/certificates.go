@@ -41,12 +41,29 @@ type closedPorts struct{ since sync.Map }
 
 const closedPortTTL = time.Hour
 
-// KubeletCertificateExpiry returns when the kubelet's certificate expires. known is false if its port is unreachable.
+// KubeletCertificateExpiry returns when the kubelet's certificate expires. known is false if it cannot be read.
 func (r *Runner) KubeletCertificateExpiry(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
 	return r.certificateExpiry(ctx, s, KubeletPort)
 }
 
+// certificateExpiry asks Talos for the kubelet's certificate if its port is closed to the manager, as with the cluster's firewall.
 func (r *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
+	if until, known = r.servedCertificateExpiry(ctx, s, port); known || port != KubeletPort {
+		return until, known
+	}
+	node, err := r.Connect(ctx, s)
+	if err != nil {
+		return until, false
+	}
+	defer node.Close()
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		until, err = node.KubeletCertificateExpiry(ctx)
+		return err
+	})
+	return until, err == nil
+}
+
+func (r *Runner) servedCertificateExpiry(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
 	addr := s.Address() + ":" + port
 	if since, closed := r.closedPorts.since.Load(addr); closed && r.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false

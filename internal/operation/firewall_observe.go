@@ -14,12 +14,13 @@ import (
 
 // ObserveClusterNetwork asks Kubernetes for the facts that a cluster's firewall depends on. It records nothing.
 func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (fleet.ClusterNetwork, error) {
-	if c.BootstrappedAt.IsZero() {
-		return fleet.ClusterNetwork{}, nil
-	}
 	members, err := r.firewallMembers(ctx, c)
 	if err != nil {
 		return fleet.ClusterNetwork{}, err
+	}
+	if c.BootstrappedAt.IsZero() {
+		balancer, err := r.isBehindBalancer(ctx, c, record, members)
+		return fleet.ClusterNetwork{Balancer: balancer}, err
 	}
 	gone, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
@@ -36,22 +37,64 @@ func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, rec
 	}
 
 	n := fleet.ClusterNetwork{CNIs: found.CNIs, Pods: found.Pods, Private: isAllPrivate(c, found.Nodes)}
-	names, addresses := map[string]bool{}, []netip.Prefix(nil)
+	names := map[string]bool{}
 	for _, m := range members {
-		names[m.Hostname()], addresses = true, append(addresses, m.Addresses...)
+		names[m.Hostname()] = true
 	}
 	for _, s := range gone {
 		names[s.Hostname()] = true
 	}
 	for _, node := range found.Nodes {
 		if !names[node.Name] {
-			n.Strangers, addresses = append(n.Strangers, node), append(addresses, routableAddresses(node.Addresses)...)
+			n.Strangers = append(n.Strangers, node)
 		}
 	}
-	if record.Settings.On && len(record.Settings.Kubernetes) > 0 {
-		n.Balancer = leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer)
+	record.Network.Strangers = n.Strangers
+	n.Balancer, err = r.isBehindBalancer(ctx, c, record, members)
+	return n, err
+}
+
+// isBehindBalancer reports whether the Kubernetes API is limited to some networks, and its endpoint is no server of the cluster. A
+// server that is dead, has left or is not installed yet is no balancer: the firewall must go on while it is replaced.
+func (r *Runner) isBehindBalancer(ctx context.Context, c fleet.Cluster, record fleet.Firewall, members []FirewallMember) (bool, error) {
+	if !record.Settings.On || len(record.Settings.Kubernetes) == 0 {
+		return false, nil
 	}
-	return n, nil
+	var addresses []netip.Prefix
+	for _, m := range members {
+		addresses = append(addresses, m.Addresses...)
+	}
+	for _, node := range record.Network.Strangers {
+		addresses = append(addresses, routableAddresses(node.Addresses)...)
+	}
+	if !leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer) {
+		return false, nil
+	}
+
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+	for _, s := range servers {
+		if s.Assignment.ClusterID == c.ID || s.Installed.ClusterID == c.ID {
+			addresses = append(addresses, (&FirewallMember{Server: s}).collectAddresses()...)
+		}
+	}
+	return len(addresses) > 0 && leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer), err
+}
+
+// CheckFirewallAllowsEndpoint refuses a new endpoint that the cluster's firewall would shut out.
+func (r *Runner) CheckFirewallAllowsEndpoint(ctx context.Context, c fleet.Cluster, endpoint string) error {
+	record, err := r.Store.Firewall(ctx, c.ID)
+	if err != nil || !record.Settings.On {
+		return err
+	}
+	members, err := r.firewallMembers(ctx, c)
+	if err != nil {
+		return err
+	}
+	c.Endpoint, record.Network.Balancer = endpoint, false
+	if record.Network.Balancer, err = r.isBehindBalancer(ctx, c, record, members); err != nil {
+		return err
+	}
+	return firewall.CheckBalancer(record.Settings, firewall.Facts{Cluster: c.Name, Network: record.Network})
 }
 
 // publishedPorts returns the ports of the nodes that services and pods listen on. That is too costly to keep in the records.

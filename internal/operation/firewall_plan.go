@@ -57,7 +57,12 @@ func (r *Runner) PlanFirewall(ctx context.Context, c fleet.Cluster, record fleet
 		return p, err
 	}
 
-	p.collectFacts()
+	gone, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return p, err
+	}
+
+	p.collectFacts(gone)
 	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, r.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)
 	p.Ingress = p.Plan.Ingress()
@@ -144,7 +149,7 @@ func routableAddresses(addresses []netip.Addr) (all []netip.Prefix) {
 	return all
 }
 
-func (p *FirewallPlan) collectFacts() {
+func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
 	f := firewall.Facts{Cluster: p.Cluster.Name, Network: p.Record.Network}
 	if private, err := netip.ParsePrefix(p.Cluster.PrivateNetwork); err == nil {
 		f.Private = private.Masked()
@@ -166,7 +171,8 @@ func (p *FirewallPlan) collectFacts() {
 		f.Members = append(f.Members, member)
 	}
 	for _, m := range p.Cluster.Health.Members {
-		if a, err := netip.ParseAddr(m.Address); err == nil && !m.Learner {
+		isGone := slices.ContainsFunc(gone, func(s fleet.Server) bool { return s.HasAddress(m.Address) })
+		if a, err := netip.ParseAddr(m.Address); err == nil && !m.Learner && !isGone {
 			f.Members = append(f.Members, firewall.Member{Role: fleet.ControlPlane, Addresses: routableAddresses([]netip.Addr{a})})
 		}
 	}
@@ -193,8 +199,13 @@ func (p *FirewallPlan) Misfit(m FirewallMember) string {
 // IsBehind reports whether a node is not known to have the plan's rules.
 func (p *FirewallPlan) IsBehind(m FirewallMember) bool {
 	wanted := p.Ingress.Of(m.Assignment.Role).Hash
-	if wanted == "" || p.Misfit(m) != "" {
-		wanted = m.Wanted.Ingress // "", unless patches hold the documents of another manager
+	switch {
+	case wanted == "" || p.Misfit(m) != "":
+		if wanted = ""; m.Running.Ingress == m.Wanted.Ingress { // patches may hold the documents of another manager
+			wanted = m.Wanted.Ingress
+		}
+	case !m.MustAnswer() && m.Running.Ingress == "" && machineconfig.IngressMisfit(p.Ingress.Of(m.Assignment.Role), m.Running, machineconfig.LastTalosWithRuleLimit) != "":
+		return false // until it is Ready, an upgrade may fall back to a Talos that hangs with these rules
 	}
 	return m.IsNode() && (m.Running.Ingress != wanted || !m.IsObserved() && (p.IsOn() || p.Record.Ingress.ControlPlanes.Hash != ""))
 }

@@ -20,6 +20,8 @@ const (
 
 	// firewallRetryDelay is long, because rules that have failed once may cut a node off again for a minute.
 	firewallRetryDelay = time.Hour
+	// rescuePatience is how long the boot of a rescue system waits for the firewall. It may be what repairs the node that holds it up.
+	rescuePatience = 3 * time.Minute
 )
 
 // WaitForFirewall pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
@@ -37,11 +39,17 @@ func (r *Runner) WaitForFirewall(ctx context.Context, run *workflow.Run, cluster
 		return err
 	}
 
+	hasStopped := last.State != fleet.Succeeded && last.FinishedAt.After(run.StepStarted())
+	if run.Operation().Kind == verb.Rescue.Kind && (hasStopped || r.Now().Sub(run.StepStarted()) > r.Paced(rescuePatience)) {
+		run.Warn(ctx, "the update of the cluster's firewall has not finished, so the provider's firewall may still close SSH")
+		return nil
+	}
+
 	if last.ID == "" || last.State.IsFinal() {
 		if current, err := r.isFirewallCurrent(ctx, clusterID); current || err != nil {
 			return err
 		}
-		if last.State != fleet.Succeeded && last.FinishedAt.After(run.StepStarted()) {
+		if hasStopped {
 			return fleet.Errorf(fleet.Refused, "the firewall of the cluster must change first, and its update has stopped").
 				WithHint("see why: %s. When that is fixed: %s", fleet.Command("operation show", last.ID), RetryCommand(run))
 		}
@@ -49,7 +57,11 @@ func (r *Runner) WaitForFirewall(ctx context.Context, run *workflow.Run, cluster
 			return err
 		}
 	}
-	return workflow.Wait("the firewall of the cluster to be updated", r.Paced(ChildPollInterval))
+	reason := "the firewall of the cluster to be updated"
+	if last.State == fleet.Waiting {
+		reason += ", which waits for " + last.WaitingFor
+	}
+	return workflow.Wait(reason, r.Paced(ChildPollInterval))
 }
 
 // KeepFirewall starts an update of a cluster's firewall if it no longer agrees with the records.
@@ -64,7 +76,7 @@ func (r *Runner) KeepFirewall(ctx context.Context, record fleet.Firewall) error 
 			return err
 		}
 	}
-	if current, err := r.isFirewallCurrent(ctx, record.ClusterID); current || err != nil {
+	if current, err := r.isFirewallCurrent(ctx, record.ClusterID); current && last.State != fleet.Failed || err != nil { // a success ends the alert
 		return err
 	}
 	_, err = r.StartFirewallUpdate(ctx, FirewallActor, record.ClusterID)

@@ -12,8 +12,9 @@ type Trial struct {
 	Until          time.Time `json:"until"`
 	OperationID    string    `json:"operation"` // the operation that started it
 	Patch          string    `json:"patch,omitempty"`
-	Layer          string    `json:"layer,omitempty"`   // display name of the layer that gets the patch if it is kept
-	ChangesNetwork bool      `json:"network,omitempty"` // so it may have cut the node off
+	Layer          string    `json:"layer,omitempty"`    // display name of the layer that gets the patch if it is kept
+	ChangesNetwork bool      `json:"network,omitempty"`  // so it may have cut the node off
+	ByFirewall     bool      `json:"firewall,omitempty"` // the firewall tries its rules, and alone decides on them
 }
 
 func trialKey(serverID string) string { return "trial." + serverID }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
@@ -19,6 +20,7 @@ type NodeDiff struct {
 	// settings unchanged.
 	FatalReason string
 
+	ingress  fleet.Ingress
 	redactor *diff.Redactor
 	check    func(context.Context, *fleet.Observed) (CheckResult, error)
 }
@@ -45,7 +47,7 @@ func (ls *Layers) DiffNode(ctx context.Context, s fleet.Server, running []byte, 
 		return NodeDiff{}, err
 	}
 
-	d := NodeDiff{redactor: snap.redactorFor(&cfg, s)}
+	d := NodeDiff{ingress: cfg.Input.Ingress, redactor: snap.redactorFor(&cfg, s)}
 	d.check = func(ctx context.Context, observed *fleet.Observed) (CheckResult, error) {
 		s.Observed = observed
 		return snap.checkRedacted(ctx, ls.Renderer, s)
@@ -64,6 +66,11 @@ func (ls *Layers) DiffNode(ctx context.Context, s fleet.Server, running []byte, 
 	return d, err
 }
 
+// WantedHash returns a hash of Wanted that stays the same when the firewall changes its rules.
+func (d *NodeDiff) WantedHash() string {
+	return hashText(machineconfig.TrimIngress(d.Wanted, d.ingress))
+}
+
 // CheckObserved checks the config from the records against a fresh observation of the node.
 func (d *NodeDiff) CheckObserved(ctx context.Context, observed fleet.Observed) (CheckResult, error) {
 	return d.check(ctx, &observed)
@@ -80,6 +87,11 @@ func (d *NodeDiff) MatchesWanted(config []byte) (bool, error) {
 
 // CountDifferences returns the number of fields in which a node's running config differs from the config it would get.
 func (r *Renderer) CountDifferences(cfg ServerConfig, running []byte) (fields int, err error) {
+	if in := cfg.Input; in.Ingress.Hash != "" { // the firewall corrects its own rules
+		if updated, err := machineconfig.WithIngress(running, in.Ingress, in.TalosVersion, true); err == nil {
+			running = updated
+		}
+	}
 	wanted, err := diff.PreserveInstall(running, cfg.YAML, cfg.Input.Variables["hostname"])
 	if err == nil {
 		wanted, _, err = diff.WithoutFatalChanges(running, wanted)

@@ -7,14 +7,16 @@ import (
 	"encoding/hex"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 // Hash returns the hex SHA-256 of the config's text.
 func (c ServerConfig) Hash() string { return hashText(c.YAML) }
 
-// HashWithoutImage is like Hash, but leaves out the installer image, which an apply never changes.
+// HashWithoutImage is like Hash, but leaves out the installer image, which an apply never changes, and the firewall's rules, which
+// need none.
 func (c ServerConfig) HashWithoutImage() string {
-	return hashText(bytes.ReplaceAll(c.YAML, []byte(c.Input.InstallImage), nil))
+	return hashText(bytes.ReplaceAll(machineconfig.TrimIngress(c.YAML, c.Input.Ingress), []byte(c.Input.InstallImage), nil))
 }
 
 // RunsOn reports whether a node was last seen to run the config. Earlier releases record only its Hash.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -69,7 +70,7 @@ func (r *Reconciler) addOperationsToHours(ctx context.Context, hours *condition.
 			subjectID = op.ClusterID
 		}
 		isUpgrade := op.State == fleet.Succeeded && (part == "Talos" || part == "Kubernetes")
-		isByPerson := op.Actor != "talos-manager" && op.Actor != fleet.PolicyActor
+		isByPerson := op.Actor != "talos-manager" && op.Actor != fleet.PolicyActor && op.Actor != operation.FirewallActor
 		switch {
 		case subjectID == "":
 		case isUpgrade:

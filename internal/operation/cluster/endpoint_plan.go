@@ -29,7 +29,10 @@ func (o *Operations) loadEndpointRequest(ctx context.Context, clusterRef string,
 		return cluster, options, err
 	}
 	options.Endpoint = strings.TrimSuffix(strings.TrimSpace(options.Endpoint), "/")
-	return cluster, options, fleet.CheckEndpoint(cluster.Name, options.Endpoint)
+	if err := fleet.CheckEndpoint(cluster.Name, options.Endpoint); err != nil {
+		return cluster, options, err
+	}
+	return cluster, options, o.CheckFirewallAllowsEndpoint(ctx, cluster, options.Endpoint)
 }
 
 func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster, options EndpointOptions) (q fleet.Question, err error) {

@@ -147,5 +147,5 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 func (u *ingressUpdate) silentNodePause(m operation.FirewallMember, err error) error {
 	return workflow.Wait("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")", u.Paced(ingressPollInterval)).WithTimeout(u.Paced(ingressNodeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: m.Address(), Servers: []string{m.Name}}).
-		WithHint("look at the nodes: %s. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
+		WithHint("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
 }

@@ -83,6 +83,9 @@ func (u *ingressUpdate) prepareChange(ctx context.Context, m operation.FirewallM
 	if c.running, err = machineconfig.WithIngress(running, ingress, c.version, m.Wanted.Blocks); err != nil {
 		return err
 	}
+	if err := c.checkSurvivesRollback(ctx); err != nil {
+		return err
+	}
 	if c.boots = c.running; bytes.Equal(running, persistent) {
 		return nil
 	}
@@ -92,6 +95,19 @@ func (u *ingressUpdate) prepareChange(ctx context.Context, m operation.FirewallM
 	c.isStaged = true
 	c.boots, err = machineconfig.WithIngress(persistent, ingress, c.version, m.Wanted.Blocks)
 	return err
+}
+
+// checkSurvivesRollback holds back rules that are too many for an old Talos, while the node may go back to its previous one by itself.
+func (c ingressChange) checkSurvivesRollback(ctx context.Context) error {
+	const old = machineconfig.LastTalosWithRuleLimit
+	if machineconfig.RuleLimitReason(c.running, old) == "" || machineconfig.RuleLimitReason(c.before, old) != "" {
+		return nil
+	}
+	boot, err := c.node.BootInfo(ctx)
+	if err != nil || !boot.CanRollBack {
+		return err
+	}
+	return fleet.Errorf(fleet.Unavailable, "it may still go back to its previous Talos")
 }
 
 // checkManagerAllowed asks the node for the manager's address, and stops before rules that leave it out.
@@ -117,7 +133,7 @@ func (u *ingressUpdate) tryRules(ctx context.Context, m operation.FirewallMember
 	if err := talos.WithProbeTimeout(ctx, c.node.EnsurePersistentConfig); err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: u.Now().Add(u.Paced(talos.TryTimeout + ingressCallTimeout)), OperationID: u.run.ID(), ChangesNetwork: true}
+	trial := operation.Trial{Until: u.Now().Add(u.Paced(talos.TryTimeout + ingressCallTimeout)), OperationID: u.run.ID(), ChangesNetwork: true, ByFirewall: true}
 	if err := u.RecordTrial(ctx, m.ID, trial); err != nil {
 		return err
 	}

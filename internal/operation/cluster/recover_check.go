@@ -240,7 +240,7 @@ func (survey memberSurvey) joinRefs(names []string) string {
 }
 
 // checkNoOtherOperation refuses while another operation is active on the cluster or one of its control planes. It may be waiting
-// for the quorum and would resume in the middle of the recovery.
+// for the quorum and would resume in the middle of the recovery. An update of the firewall needs no quorum, and starts by itself.
 func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSurvey) error {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{Active: true, ClusterID: survey.Cluster.ID})
 	if err != nil {
@@ -248,7 +248,7 @@ func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSur
 	}
 	for _, op := range all {
 		plane := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.ID == op.ServerID })
-		if op.Kind == verb.Recover.Kind || op.ServerID != "" && !plane {
+		if op.Kind == verb.Recover.Kind || op.Kind == verb.Firewall.Kind || op.ServerID != "" && !plane {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).

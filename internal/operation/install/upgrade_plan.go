@@ -137,6 +137,8 @@ func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed st
 		installed, why = "older than v1.10", "Talos is upgraded minor by minor"
 	case machineconfig.IsNewerMinor(installed, wanted):
 		why = "nodes are never taken back to an older minor"
+	case machineconfig.RuleLimitReason(rendered.YAML, installed) != "" && machineconfig.RuleLimitReason(rendered.YAML, wanted) == "":
+		why = "it would hang in its boot with so many firewall rules"
 	case !machineconfig.IsNewerMinor(wanted, installed):
 		return nil
 	case len(machineconfig.UpgradeMinors(installed, wanted)) > 1:

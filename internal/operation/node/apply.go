@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -71,8 +69,6 @@ func loadApplyState(run *workflow.Run) (state applyState, err error) {
 	return state, err
 }
 
-func (plan *applyPlan) wantedHash() string { return fmt.Sprintf("%x", sha256.Sum256(plan.Wanted)) }
-
 // checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
 // stops its pods.
 func (o *Operations) checkApplyAndNodeName(ctx context.Context, req operation.Request) error {
@@ -103,7 +99,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if plan.changesNetwork() { // it may bring an address, or end KubeSpan
+	if !plan.isNoop() && !plan.Diff.NetworkChanges().Empty() { // it may bring an address, or end KubeSpan, also on trial
 		if err := o.WaitForFirewall(ctx, run, req.Cluster.ID); err != nil {
 			return err
 		}
@@ -135,7 +131,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	return run.Set(ctx, applyKey, applyState{
-		Reboots: plan.reboots, ComparedHash: plan.wantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
+		Reboots: plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
 		Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready,
 	})
 }
@@ -172,7 +168,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	switch {
 	case err != nil:
 		return o.waitIfUnavailable(req, err)
-	case req.Actor == fleet.PolicyActor && plan.mode != "" && plan.wantedHash() != state.ComparedHash: // no approval or canary covers it
+	case req.Actor == fleet.PolicyActor && plan.mode != "" && plan.WantedHash() != state.ComparedHash: // no approval or canary covers it
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and the policy does not send them untested", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.reboots && !state.Reboots && plan.mode != "":
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -121,12 +122,16 @@ func (r *installerRun) checkSafeToRollBack(s fleet.Server, bootInfo talos.BootIn
 // checkRollbackConfig refuses to boot a Talos that rejects the machine config on the node's disk. An older Talos that finds an
 // unknown setting ends up with no config at all, and is unreachable.
 func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, versions rollbackVersions) error {
-	if versions.To == "" {
-		return nil
-	}
 	_, persistent, err := o.MachineConfigs(ctx, s)
 	if err != nil {
 		return talosUnreachableError(s, err)
+	}
+	if why := machineconfig.RuleLimitReason(persistent, cmp.Or(versions.To, machineconfig.LastTalosWithRuleLimit)); why != "" && machineconfig.RuleLimitReason(persistent, versions.From) == "" {
+		return fleet.Errorf(fleet.Refused, "%s cannot go back to %s: %s", s.Name, cmp.Or(versions.To, "a Talos whose version is not known"), why).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("take rule documents out of its patches and apply that, or switch the cluster's firewall off until it is back")
+	}
+	if versions.To == "" {
+		return nil
 	}
 	why := machineconfig.IncompatibilityReason(persistent, versions.From, versions.To)
 	if why == "" {

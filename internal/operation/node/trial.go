@@ -81,8 +81,8 @@ func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, re
 }
 
 func (o *Operations) checkTrialActive(ctx context.Context, req operation.Request) error {
-	_, trying, err := o.ActiveTrial(ctx, req.Server.ID)
-	if err != nil || trying {
+	trial, trying, err := o.ActiveTrial(ctx, req.Server.ID)
+	if err != nil || trying && !trial.ByFirewall {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TryTimeout)).
@@ -94,6 +94,9 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
+	}
+	if trial, trying, err := o.ActiveTrial(ctx, req.Server.ID); err != nil || trying && trial.ByFirewall { // it began after people's had ended
+		return o.checkTrialActive(ctx, req)
 	}
 	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {

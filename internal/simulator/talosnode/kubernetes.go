@@ -21,9 +21,9 @@ type kubeRuntime struct {
 	specs         controllerSpecs
 
 	mu             sync.Mutex
-	registeredKey  string           // cluster that the kubelet is registered with
-	certificate    *tls.Certificate // the kubelet's, for this boot
-	servingKey     string           // cluster whose API server runs here
+	registeredKey  string                          // cluster that the kubelet is registered with
+	certificate    atomic.Pointer[tls.Certificate] // the kubelet's, for this boot
+	servingKey     string                          // cluster whose API server runs here
 	cancelPods     context.CancelFunc
 	podsDone       chan struct{}
 	status         *nodeStatus // as last read from Kubernetes

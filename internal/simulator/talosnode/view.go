@@ -215,7 +215,8 @@ func (n *node) newHost() *host.Host {
 			return ""
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
-		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
+		Files:       func() []host.File { return append(n.nodeFiles(), n.kube.certificateFiles()...) },
+		Services:    n.processes, Pods: n.kube.runningPods, ImageExists: imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
 		DownloadImage: n.downloadImage,
 		TimeServers:   func() []string { return []string{"time.cloudflare.com"} },
 		Logs:          n.logs, Dmesg: n.dmesg,

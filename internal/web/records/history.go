@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -61,8 +62,8 @@ func (s *Site) loadOperationEntries(ctx context.Context, f HistoryFilter) (entri
 	if err != nil {
 		return nil, err
 	}
-	ops = slices.DeleteFunc(ops, func(op fleet.Operation) bool { // scheduled backups
-		return op.Actor == fleet.PolicyActor && op.State == fleet.Succeeded && verb.ByKind(op.Kind).ReadOnly
+	ops = slices.DeleteFunc(ops, func(op fleet.Operation) bool { // scheduled backups, and the upkeep of firewalls
+		return op.State == fleet.Succeeded && (op.Actor == fleet.PolicyActor && verb.ByKind(op.Kind).ReadOnly || op.Actor == operation.FirewallActor)
 	})
 	ops = ops[:min(len(ops), f.Limit)]
 

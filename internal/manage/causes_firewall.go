@@ -1,0 +1,53 @@
+package manage
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/firewall"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// addressInUseFor is how long after its last record an address of the manager is taken to be in use. It is recorded every hour.
+const addressInUseFor = 2 * time.Hour
+
+// loadRetriedFirewallUpdates returns the failed updates that a new one is repeating. Their alerts last until one succeeds.
+func loadRetriedFirewallUpdates(ctx context.Context, s *store.Store) (failed []fleet.Operation, err error) {
+	active, err := s.Operations(ctx, store.OperationFilter{Kind: verb.Firewall.Kind, Active: true})
+	for _, op := range active {
+		before, err := s.Operations(ctx, store.OperationFilter{ClusterID: op.ClusterID, Kind: op.Kind, Before: op.ID, Limit: 1})
+		if err != nil {
+			return nil, err
+		}
+		if len(before) > 0 && before[0].State == fleet.Failed {
+			failed = append(failed, before[0])
+		}
+	}
+	return failed, err
+}
+
+// loadFirewallStates returns condition.Snapshot.Firewalls.
+func loadFirewallStates(ctx context.Context, s *store.Store, now time.Time) (map[string]string, error) {
+	firewalls, err := s.Firewalls(ctx)
+	states := map[string]string{}
+	for _, f := range firewalls {
+		if f.Ingress.ControlPlanes.Hash == "" {
+			continue
+		}
+		addresses, err := s.ManagerAddresses(ctx, f.ClusterID)
+		if err != nil {
+			return nil, err
+		}
+		states[f.ClusterID] = ""
+		for _, a := range addresses {
+			hasReached := slices.ContainsFunc(addresses, func(b fleet.ManagerAddress) bool { return b.Host == a.Host && b.Local == a.Local && b.Seen.IsValid() })
+			if !hasReached && now.Sub(a.LastAt) < addressInUseFor && !firewall.AdmitsManager(f.Ingress, a.Local) {
+				states[f.ClusterID] = a.Local.String()
+			}
+		}
+	}
+	return states, err
+}
