@@ -71,16 +71,16 @@ func tryPath(ctx context.Context, p *checkedPath) {
 	p.reach, p.basis, p.large = client.ReachYes, client.BasisMeasured, client.LargePass
 
 	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThrough(ctx, target) })
+	p.tunnelIsDown = err != nil && peerOf(p.from, p.to).State == "down" // then an old connection may still look established
 	switch {
 	case err == nil:
 		if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThroughLarge(ctx, target) }); err != nil {
 			p.large = client.LargeLost
 		}
-	case talos.IsHandshakeTimeout(err) || p.isConnected(ctx): // the first message of TLS already fills a packet
+	case !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || p.isConnected(ctx)): // the first message of TLS already fills a packet
 		p.large = client.LargeLost
 	default:
 		p.reach, p.large, p.isExplained = client.ReachNo, client.CheckNotTried, !p.to.answers
-		p.tunnelIsDown = peerOf(p.from, p.to).State == "down"
 	}
 }
 
@@ -225,7 +225,7 @@ func (c *firewallCheck) addPathFaults(from, to client.NodeGroup, r pathResult) {
 	case r.TunnelLimit > 0:
 		c.addFault(c.mtuHint(r), "large packets %s %s: KubeSpan has an MTU above %d", lost, between, r.TunnelLimit)
 	case r.large == client.LargeLost:
-		c.addFault(fleet.Advicef("if a second check says the same, the network carries less than these links send. Lower mtu in their patch. To see them: %s", fleet.Command("node network", to.Names[0])),
+		c.addFault(fleet.Advicef("if a second check says the same, and no firewall has changed since, the network carries less than the links send. Lower mtu in their patch. To see them: %s", fleet.Command("node network", to.Names[0])),
 			"a connection opens %s, but large packets get no answer", between)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -214,5 +215,14 @@ func TestACheckFindsAWrongMTUAndItsSetting(t *testing.T) {
 		l.want("fault: large packets are lost from control-plane-1 to worker-1 (KubeSpan over public): KubeSpan has an MTU above 1420", "recipe apply kubespan --layer cluster/prod --set mtu=1420")
 		kubeSpan("1420")
 		l.want("control-plane-1 to worker-1, KubeSpan over public: yes measured, 1420 1370, pass")
+
+		l.SetPatch(t, "no-udp", "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: no-udp\nportSelector: {protocol: udp, ports: [51820]}\ningress: [{subnet: 198.51.100.7/32}]\n")
+		for _, name := range nodes { // an operation would wait for the worker to be Ready again
+			rendered, err := l.Ops.Renderer.MachineConfig(ctx, l.Server(t, name))
+			l.must(nil, err)
+			l.WithNode(t, name, func(n *talos.Node) error { return n.ApplyConfig(ctx, rendered.YAML, talos.ApplyNow) })
+		}
+		time.Sleep(time.Second)
+		l.want("fault: KubeSpan is down from control-plane-1 to worker-1")
 	})
 }
