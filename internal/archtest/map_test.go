@@ -108,7 +108,7 @@ var allowedImports = map[string][]string{
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},
 	"internal/web/servers":    {"/client", "access", "condition", "field", "fleet", "logs", "manage", "mirror", "operation", "operation/install", "patches", "store", "talos", "web/page", "web/progress", "web/records"},
 	"internal/web/actions":    {"/client", "access", "extension", "field", "fleet", "httpd", "machineconfig", "operation", "operation/rollout", "store", "verb", "web/page", "web/records"},
-	"internal/web/clusters":   {"/client", "access", "condition", "field", "fleet", "manage", "operation", "operation/cluster", "operation/etcd", "operation/rollout", "patches", "rights", "store", "verb", "web/page", "web/progress", "web/records"},
+	"internal/web/clusters":   {"/client", "access", "condition", "field", "firewall", "fleet", "manage", "operation", "operation/cluster", "operation/etcd", "operation/rollout", "patches", "rights", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/backups":    {"access", "agekey", "backup", "fleet", "restoretest", "store", "verb", "web/page", "web/records"},
 	"internal/web/settings":   {"/client", "access", "field", "fleet", "machineconfig", "operation/install", "rights", "store", "web/page", "web/records"},
 	"internal/web/installs":   {"/client", "access", "field", "fleet", "machineconfig", "manage", "operation", "operation/install", "rights", "store", "verb", "web/page", "web/progress", "web/records"},

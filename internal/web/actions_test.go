@@ -51,7 +51,7 @@ func newLabWithNodes(t *testing.T, names ...string) *lab {
 	log, mux := slog.New(slog.DiscardHandler), http.NewServeMux()
 	web.Routes(mux, web.Deps{Version: "test", Manager: nodes.Manager, Operations: nodes.Ops, Reconciler: nodes.Reconciler, Access: logins, Log: log})
 
-	l := &lab{sim: nodes.Sim, store: nodes.Store, server: httptest.NewServer(httpd.WithBrowserSecurity(mux))}
+	l := &lab{nodes: nodes, sim: nodes.Sim, store: nodes.Store, server: httptest.NewServer(httpd.WithBrowserSecurity(mux))}
 	t.Cleanup(l.server.Close)
 	l.browser = l.newBrowser(t)
 	l.login(t, password)

@@ -42,4 +42,26 @@ func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
 		}
 		l.updateOperation(t, path.Base(b.Path()), workflow.Change{State: fleet.Cancelled, Finished: new(time.Now()), Release: true}) // or it hides the next offer
 	}
+
+	clickThroughFirewall(t, l, b)
+}
+
+// clickThroughFirewall visits the pages of a firewall that only a form leads to, and switches it on.
+func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
+	t.Helper()
+	b.Emulate(webtest.Options{Phone: true})
+	b.Navigate(l.showFaultyCheck(t, l.nodes.ClusterRecord(t)))
+	b.WaitForText("1 fault", "Change the cluster…", "Set the firewall…", "disagrees with the rules", "1400 bytes", "1350 between pods", "derived")
+	assertFitsScreen(b, t, true)
+	b.CheckAccessibility()
+
+	b.ClickText("Switch on…")
+	b.Click(`input[value^="web:"]`)
+	b.ClickText("Show what changes")
+	b.WaitForText("tcp 80,443", "SSH and all else")
+	assertFitsScreen(b, t, true)
+	b.CheckAccessibility()
+	b.ClickText("Switch on the firewall")
+	b.WaitForText("Update the firewall of prod")
+	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -41,6 +42,7 @@ type lab struct {
 	store   *store.Store
 	server  *httptest.Server
 	browser *http.Client
+	nodes   *operationtest.Lab // set instead of app by newLabWithNodes
 }
 
 func newLab(t testing.TB) *lab {

@@ -147,6 +147,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/rules/{id}/on":          page.Show("update-rule", s.configs.RuleSwitchPage(false)),
 		"/rules/{id}/off":         page.Show("update-rule", s.configs.RuleSwitchPage(true)),
 	}
+	maps.Copy(all, s.firewallPages())
 	for path, route := range s.verbs.Pages() {
 		if _, ok := all[path]; !ok { // a page that an area writes by hand replaces the generated one
 			all[path] = route
@@ -159,6 +160,14 @@ func (s *site) pages() map[string]page.PageRoute {
 		}
 	}
 	return all
+}
+
+func (s *site) firewallPages() map[string]page.PageRoute {
+	return map[string]page.PageRoute{
+		"/clusters/{ref}/firewall":     page.Show("show-firewall", s.clusters.LoadFirewallPage),
+		"/clusters/{ref}/firewall/on":  page.Show("set-firewall", s.clusters.LoadFirewallFormPage),
+		"/clusters/{ref}/firewall/off": page.Show("set-firewall", s.clusters.LoadFirewallOffPage),
+	}
 }
 
 // layerPathPrefixes returns the paths of layers. Configs and the layers of clusters, roles and servers all have the same pages.
@@ -309,6 +318,9 @@ func (s *site) clusterActions() map[string]page.FormRoute {
 		"POST /clusters/{ref}/etcd/disarm":         page.Do("disarm-etcd", s.clusters.DisarmEtcdAlarms),
 		"POST /clusters/{ref}/etcd/remove":         page.Do("remove-etcd-member", s.clusters.RemoveEtcdMember),
 		"POST /clusters/{ref}/approval":            page.Do("set-approval", s.clusters.SetApproval),
+		"POST /clusters/{ref}/firewall/on":         page.Do("set-firewall", s.clusters.SetFirewall),
+		"POST /clusters/{ref}/firewall/off":        page.Do("set-firewall", s.clusters.SwitchFirewallOff),
+		"POST /clusters/{ref}/firewall/check":      page.Do("check-firewall", s.clusters.CheckFirewall),
 		"POST /clusters/{ref}/gates":               page.Do("set-gate", s.clusters.SetGate),
 		"POST /clusters/{ref}/gates/{name}/remove": page.Do("remove-gate", s.clusters.RemoveGate),
 		"POST /clusters/{ref}/policy":              page.Do("set-policy", s.clusters.SetPolicy),

@@ -111,6 +111,7 @@ func (s *Site) CreateCluster(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadListPage, err)
 	}
 	n.Secrets = string(text)
+	n.Firewall = field.IsTrue(r.PostFormValue("firewall")) && text == nil // the box is ticked from the start, and would refuse secrets
 	c, taken, err := s.Manager.TakeOverCluster(r.Context(), access.Actor(r.Context()), n, strings.TrimSpace(r.PostFormValue("suggested")))
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadListPage, err)

@@ -74,6 +74,7 @@ func clusterPageHits(c fleet.Cluster) []hit {
 	return []hit{
 		{Icon: "cluster", Title: "History of " + c.Name, Href: base + "/history", Keywords: "roll-outs rollouts outages changes"},
 		{Icon: "cluster", Title: "Backups of " + c.Name, Href: base + "/backups", Keywords: "snapshots etcd s3 bucket"},
+		{Icon: "cluster", Title: "Firewall of " + c.Name, Href: base + "/firewall", Keywords: "ports open closed check reach mtu"},
 		{Icon: "cluster", Title: "Access to " + c.Name, Href: base + "/access", Keywords: "talosconfig secrets certificates credentials"},
 		{Icon: "settings", Title: "Settings of " + c.Name, Href: base + "/settings", Keywords: "mtu vswitch schematic versions"},
 		{Icon: "settings", Title: "Automatic upgrades of " + c.Name, Href: base + "/settings#cluster-policy", Keywords: "policy maintenance window"},

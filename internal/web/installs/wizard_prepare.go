@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/rights"
@@ -116,7 +117,7 @@ func (s *Site) createCluster(r *http.Request, firstPlane fleet.Server) (fleet.Cl
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	n := client.NewCluster{
 		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
-		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"),
+		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"), Firewall: field.IsTrue(value("firewall")),
 	}
 	if n.Endpoint == "" {
 		n.Endpoint = "https://" + net.JoinHostPort(firstPlane.Address(), "6443")

@@ -38,6 +38,9 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 	cluster, err := s.Store.Cluster(ctx, op.ClusterID)
 	if err == nil {
 		next.Back = append(next.Back, page.Option{Value: "/clusters/" + cluster.ID, Name: cluster.Name})
+		if v.Kind == verb.Firewall.Kind {
+			next.Back = []page.Option{{Value: "/clusters/" + cluster.ID + "/firewall", Name: "the firewall of " + cluster.Name}}
+		}
 		next.Offers, err = s.loadUpgradeOffers(ctx, v, cluster)
 	}
 	if err != nil && fleet.KindOf(err) != fleet.NotFound {

@@ -136,6 +136,7 @@ func clusterOffers(subject Subject) (all []offer) {
 		handWritten{"cluster backup drill", "note-drill", "Test a restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
 		handWritten{"cluster bootstrap", "bootstrap-cluster", "Start etcd…", "Start etcd of %s", at + "bootstrap", "bootstrap", !runs}.offer(c.Name),
 		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change the endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),
+		handWritten{"cluster firewall on", "set-firewall", "Set the firewall…", "Set the firewall of %s", at + "firewall/on", "switch on change open close ports", true}.offer(c.Name),
 		handWritten{"cluster adopt", "adopt-nodes", "Take over running nodes…", "Take over the nodes of %s", at + "adopt", "adopt import", true}.offer(c.Name),
 		handWritten{"cluster delete", "delete-cluster", "Delete the cluster…", "Delete %s", at + "delete", "remove forget destroy", true}.offer(c.Name).losingData(),
 	)

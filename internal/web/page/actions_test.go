@@ -63,6 +63,9 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		{condition.Remedy{Remedy: fleet.Command("server uncordon", "db-1")}, "/servers/db-1/uncordon", true},
 		{condition.Remedy{Remedy: fleet.Command("etcd defragment", "prod")}, "/clusters/prod/etcd/defragment", false},
 		{condition.Remedy{Remedy: fleet.UnassignCommand("db-1")}, "/servers/db-1/release", false},
+		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "check")}, "/clusters/prod/firewall", false},
+		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "off")}, "/clusters/prod/firewall/off", false},
+		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "on", "--talos-only", "--port", "'a: tcp 1'")}, "/clusters/prod/firewall/on?port=a%3A+tcp+1&talos-only=true", false},
 		{condition.Remedy{Remedy: fleet.Command("cluster health", "prod")}, "/clusters/prod", false},
 	} {
 		if a, ok := RemedyAction(t.Context(), tc.remedy); !ok || a.Href != tc.href || a.Immediate != tc.immediate {

@@ -158,6 +158,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{cluster + "/settings", "Change the cluster…"}
 	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
 		return Option{cluster + "/settings#cluster-etcd", "To the members of etcd"}
+	case "cluster firewall":
+		return firewallRemedyPage(remedy)
 	case "cluster backup plan", "cluster backup list":
 		return Option{cluster + "/backups", "To the backups"}
 	case "schematic create":

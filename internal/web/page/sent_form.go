@@ -13,6 +13,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
@@ -44,6 +45,8 @@ type SentForm struct {
 	NewToken    *CreatedToken     `json:"Made,omitempty"`
 	Failure     *Failure          `json:"Failure,omitempty"`
 	Adopted     *AdoptResult      `json:"Adopted,omitempty"`
+
+	FirewallCheck *client.FirewallCheck `json:"FirewallCheck,omitempty"`
 
 	id string // key in the store
 }
