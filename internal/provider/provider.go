@@ -85,6 +85,8 @@ type Server struct {
 	CreatedAt    time.Time
 	// Image is the stock image that was last installed on the server. It is "" for a custom or unknown image.
 	Image string
+	// Order and Manager are the values of OrderLabel and ManagerLabel, or "".
+	Order, Manager string
 }
 
 // ErrNoHostKeys means that the provider does not publish the host keys of its rescue system. Callers trust the first key that

@@ -1,0 +1,89 @@
+package fleet
+
+import "time"
+
+// OrderState is the state of an order.
+type OrderState string
+
+// The states of an order. Each is stored before the call that it announces, so a server that may exist always has an open order.
+//
+//	wanted ──▶ sent ──▶ created ──▶ joined ──▶ leaving ──▶ deleting ──▶ gone
+//	   ▲         │refused
+//	   └─────────┴──▶ dropped
+const (
+	OrderWanted   OrderState = "wanted"   // no server exists
+	OrderSent     OrderState = "sent"     // the provider was asked, and a server may exist
+	OrderCreated  OrderState = "created"  // ProviderID is known
+	OrderJoined   OrderState = "joined"   // its node was Ready
+	OrderLeaving  OrderState = "leaving"  // it is to be deleted, and its group no longer counts it
+	OrderDeleting OrderState = "deleting" // the provider was asked, and the server may be gone
+	OrderGone     OrderState = "gone"     // the provider says that it has no such server
+	OrderDropped  OrderState = "dropped"  // given up while no server existed
+)
+
+// IsOpen reports whether a server exists for the order, may exist, or is to be created.
+func (s OrderState) IsOpen() bool { return s != OrderGone && s != OrderDropped }
+
+// Order is one Cloud server that the manager creates, from the wish to its deletion. The manager deletes no server without one.
+type Order struct {
+	ID        string // also a label of the server
+	ClusterID string // the cluster that it was ordered for, which may be gone
+	AccountID string
+	GroupID   string // "" if it belongs to no group
+	Actor     string
+	CreatedAt time.Time
+	OrderSpec
+
+	State      OrderState
+	Name       string // unique in the project. It stays through all tries, so that no order can make two servers
+	ProviderID string
+	ServerID   string // of its record, which may be gone
+	OrderProgress
+}
+
+// OrderSpec is what a person has agreed to.
+type OrderSpec struct {
+	Role      Role     `json:"role"`
+	Type      string   `json:"type"`
+	Locations []string `json:"locations"`          // in the order in which they are tried
+	Agreed    Price    `json:"agreed"`             // the most that the server may cost a month
+	Replaces  string   `json:"replaces,omitempty"` // ID of the server whose place in the group it takes
+}
+
+// OrderProgress is what has happened to an order.
+type OrderProgress struct {
+	Location        string         `json:"location,omitempty"`       // of the last try, and then of the server
+	SentAt          time.Time      `json:"sentAt,omitzero"`          // of the first try whose outcome is not known
+	ServerCreatedAt time.Time      `json:"serverCreatedAt,omitzero"` // by the provider's clock; with ID and labels it identifies the server
+	Refusals        []OrderRefusal `json:"refusals,omitempty"`
+	Problem         string         `json:"problem,omitempty"` // why it has stopped, or ""
+	StoppedAt       time.Time      `json:"stoppedAt,omitzero"`
+	ClosedAt        time.Time      `json:"closedAt,omitzero"`
+}
+
+// OrderRefusal is a provider's answer to an order for which it made no server.
+type OrderRefusal struct {
+	At       time.Time `json:"at"`
+	Location string    `json:"location"`
+	Reason   string    `json:"reason"`
+}
+
+// WorkerGroup is a number of like Cloud workers that the manager keeps.
+type WorkerGroup struct {
+	ID        string
+	ClusterID string
+	AccountID string
+	Name      string // unique in the cluster; the names of its servers begin with it
+	CreatedAt time.Time
+	Revision  int64 // for optimistic locking
+	GroupSpec
+}
+
+// GroupSpec holds the settings of a group.
+type GroupSpec struct {
+	Type         string        `json:"type"`
+	Locations    []string      `json:"locations"`
+	Count        int           `json:"count"`
+	Agreed       Price         `json:"agreed"`                 // the most that one server may cost a month
+	ReplaceAfter time.Duration `json:"replaceAfter,omitempty"` // 0: a dead node is never replaced
+}

@@ -1,0 +1,87 @@
+package provider
+
+import (
+	"context"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// Labels of the servers that the manager creates.
+const (
+	OrderLabel   = "talos-manager-order" // the ID of the order
+	ManagerLabel = "talos-manager-by"    // the ID of the manager
+)
+
+// CloudDriver is implemented by drivers whose provider creates and deletes servers. It repeats neither call by itself.
+type CloudDriver interface {
+	Driver
+	// Catalog reads today's types and prices.
+	Catalog(ctx context.Context) (Catalog, error)
+	// CreateServer orders a server that is switched off, and does not wait for it. Only after an error that is a *NotCreatedError
+	// is it certain that this call made no server.
+	CreateServer(ctx context.Context, s NewServer) (Server, error)
+	// ServerNamed returns the project's server of that name, or a NotFound error. A new server may be missing for some seconds.
+	ServerNamed(ctx context.Context, name string) (Server, error)
+	// ServersLabeled returns all servers whose label has the value, or an error. A new server may be missing for some seconds.
+	ServersLabeled(ctx context.Context, label, value string) ([]Server, error)
+	// Creation returns nil once a server is created, Conflict until then, and Refused if its creation has failed.
+	Creation(ctx context.Context, id string) error
+	// DeleteServer orders a deletion. It returns nil if there is no such server, and Refused if the server is protected.
+	DeleteServer(ctx context.Context, id string) error
+}
+
+// NewServer describes a server to create.
+type NewServer struct {
+	Name, Type, Location string
+	Order, Manager       string        // the values of OrderLabel and ManagerLabel
+	Key                  ssh.PublicKey // without one, the provider mails a root password to the owner
+	NetworkID            string        // the private network that it joins, or ""
+	// SpreadGroup names the servers that should not share a host, or is "". The driver creates the placement groups for it.
+	SpreadGroup string
+}
+
+// NotCreatedReason says why a provider has made no server.
+type NotCreatedReason string
+
+const (
+	SoldOut      NotCreatedReason = "sold out" // for now, in this location
+	NotSoldThere NotCreatedReason = "not sold there"
+	LimitReached NotCreatedReason = "limit reached"
+	NameTaken    NotCreatedReason = "name taken" // perhaps by an earlier try of the same order
+	Rejected     NotCreatedReason = "rejected"   // for any other cause, such as the input, the token or the rate of calls
+)
+
+// NotCreatedError is a provider's certain refusal to create a server.
+type NotCreatedError struct {
+	Reason NotCreatedReason
+	Err    error // a *fleet.Error
+}
+
+func (e *NotCreatedError) Error() string { return e.Err.Error() }
+func (e *NotCreatedError) Unwrap() error { return e.Err }
+
+// Catalog lists what a project can order.
+type Catalog struct {
+	Types []ServerType
+}
+
+// ServerType is a size of Cloud servers.
+type ServerType struct {
+	Name         string
+	Architecture fleet.Architecture
+	Cores        int
+	MemoryGB     float64
+	DiskGB       int
+	Dedicated    bool    // its cores are not shared
+	Offers       []Offer // the locations in which it is sold
+}
+
+// Offer is a type in one location.
+type Offer struct {
+	Location string
+	Zone     string      // the network zone: "eu-central"
+	Monthly  fleet.Price // of the server with its IPv4 address
+	SoldOut  bool        // only a hint: orders often work all the same
+}
