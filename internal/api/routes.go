@@ -10,15 +10,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "check-address", "POST /address/check", "Check that the public address is usable by servers", a.checkPublicAddress)
 	addRoute(a, h, "list-vswitches", "GET /vswitches", "List the vSwitches", a.listVSwitches)
 
-	addRoute(a, h, "list-accounts", "GET /accounts", "List the accounts", a.listAccounts)
-	addRoute(a, h, "add-account", "POST /accounts", "Test credentials and add them as an account", a.addAccount, statusCreated)
-	addRoute(a, h, "find-accounts", "POST /accounts/find", "Find the accounts that have given credentials", a.findAccounts)
-	addRoute(a, h, "show-account", "GET /accounts/{ref}", "Show an account", a.showAccount)
-	addRoute(a, h, "remove-account", "DELETE /accounts/{ref}", "Remove an account", a.removeAccount)
-	addRoute(a, h, "check-account", "POST /accounts/{ref}/check", "Test the credentials of an account", a.checkAccount)
-	addRoute(a, h, "rotate-account", "PUT /accounts/{ref}/credentials", "Test and replace the credentials of an account", a.rotateCredentials)
-	addRoute(a, h, "list-budgets", "GET /accounts/{ref}/budgets", "Show how many calls an account has left at its provider", a.listBudgets)
-	addRoute(a, h, "sync-account", "POST /accounts/{ref}/sync", "Read the servers of an account from its provider now", a.syncAccount)
+	a.accountRoutes(h)
 
 	addRoute(a, h, "list-servers", "GET /servers", "List servers", a.listServers)
 	addRoute(a, h, "sync-servers", "POST /servers/sync", "Read the servers of all accounts from their providers now", a.syncServers)
@@ -88,6 +80,18 @@ func (a *api) routes(h huma.API) {
 	a.personRoutes(h)
 	a.sealKeyRoutes(h)
 	a.tokenRoutes(h)
+}
+
+func (a *api) accountRoutes(h huma.API) {
+	addRoute(a, h, "list-accounts", "GET /accounts", "List the accounts", a.listAccounts)
+	addRoute(a, h, "add-account", "POST /accounts", "Test credentials and add them as an account", a.addAccount, statusCreated)
+	addRoute(a, h, "find-accounts", "POST /accounts/find", "Find the accounts that have given credentials", a.findAccounts)
+	addRoute(a, h, "show-account", "GET /accounts/{ref}", "Show an account", a.showAccount)
+	addRoute(a, h, "remove-account", "DELETE /accounts/{ref}", "Remove an account", a.removeAccount)
+	addRoute(a, h, "check-account", "POST /accounts/{ref}/check", "Test the credentials of an account", a.checkAccount)
+	addRoute(a, h, "rotate-account", "PUT /accounts/{ref}/credentials", "Test and replace the credentials of an account", a.rotateCredentials)
+	addRoute(a, h, "list-budgets", "GET /accounts/{ref}/budgets", "Show how many calls an account has left at its provider", a.listBudgets)
+	addRoute(a, h, "sync-account", "POST /accounts/{ref}/sync", "Read the servers of an account from its provider now", a.syncAccount)
 }
 
 func (a *api) eventRoutes(h huma.API) {
