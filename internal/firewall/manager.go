@@ -51,6 +51,8 @@ func LocateManager(s fleet.FirewallSettings, addresses []fleet.ManagerAddress, n
 func doubt(a fleet.ManagerAddress, all []fleet.ManagerAddress, now time.Time) string {
 	var isProven bool
 	for _, other := range all {
+		// A public address needs no node on its own path: the only server there may not be installed yet.
+		isProven = isProven || other.Host == a.Host && other.Seen.IsValid() && !a.Local.IsPrivate()
 		if other.Host != a.Host || other.Local.Is4() != a.Local.Is4() || other.Local.IsPrivate() != a.Local.IsPrivate() { // another path to the nodes
 			continue
 		}

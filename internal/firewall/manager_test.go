@@ -33,6 +33,8 @@ func TestOnlyFixedAddressesOfTheManagerAreReliedOn(t *testing.T) {
 		{"both families", history{fixed, used("a", "2001:db8::9", "2001:db8::9", 0)}, nil, "[192.0.2.9/32 2001:db8::9/128]"},
 		{"a new replica is let in on its word", history{fixed, used("b", "2001:db8:9::9", "", time.Minute)}, nil, "[192.0.2.9/32 2001:db8:9::9/128]"},
 		{"that did not help it", history{fixed, used("b", "10.1.1.1", "", time.Hour)}, nil, "has not reached a node from 10.1.1.1"},
+		{"no node has IPv6 yet", history{fixed, used("a", "2001:db8::9", "", day)}, nil, "[192.0.2.9/32 2001:db8::9/128]"},
+		{"which may be behind NAT", history{fixed, used("a", "fd00::9", "", day)}, nil, "has not reached a node from fd00::9"},
 		{"NAT", history{used("a", "10.1.1.1", "192.0.2.9", 0)}, nil, "behind NAT"},
 		{"nodes disagree", history{fixed, used("a", "192.0.2.9", "192.0.2.10", 0)}, nil, "differs between nodes or days"},
 		{"days disagree", history{used("a", "192.0.2.8", "192.0.2.8", 2*day), fixed}, nil, "differs between nodes or days"},
