@@ -184,8 +184,11 @@ func (r *Runner) sendStored(ctx context.Context, records []store.ProviderFirewal
 		}
 		err := r.SendProviderFirewall(ctx, g, pick(g.Records[0]))
 		for _, record := range g.Records {
-			if err == nil {
-				err = done(record)
+			if err != nil {
+				break
+			}
+			if err = done(record); fleet.KindOf(err) == fleet.Conflict { // the reconciler of some replica was faster
+				err = r.ProviderFirewallPause(g)
 			}
 		}
 		switch {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -146,8 +147,12 @@ func (r *Runner) previewRobotFirewalls(ctx context.Context, plan *FirewallPlan) 
 		return !f.IsOn() || f.Member.Provider != fleet.HetznerRobot || f.Record.Revision > 0
 	})
 
+	asked := all[:min(len(all), MaxRobotBatch)]
+	if !rights.May(ctx, rights.Level{Role: rights.Administrator}, plan.Cluster.ID) { // a rollback may need Robot's few calls
+		asked = nil
+	}
 	var names []string
-	for _, f := range all[:min(len(all), MaxRobotBatch)] {
+	for _, f := range asked {
 		states, err := r.ReadProviderFirewalls(ctx, FirewallGroup{[]fleet.Server{f.Member.Server}, []store.ProviderFirewall{{ClusterID: plan.Cluster.ID}}})
 		if fleet.KindOf(err) == fleet.Forbidden {
 			return fleet.Errorf(fleet.Refused, "%w", err).WithHint("%s", fleet.AdviceOf(err))
@@ -161,7 +166,7 @@ func (r *Runner) previewRobotFirewalls(ctx context.Context, plan *FirewallPlan) 
 	}
 
 	const replaced = "are replaced. They come back when the firewall is switched off, or the server leaves."
-	if len(all) > MaxRobotBatch {
+	if len(all) > len(asked) {
 		plan.Notes = append(plan.Notes, "Any rules that the dedicated servers have at Robot now "+replaced)
 	} else if len(names) > 0 {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("The present rules at Robot of %s %s", fleet.JoinTruncated(names, 5), replaced))

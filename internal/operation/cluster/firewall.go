@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"context"
-	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -17,19 +17,60 @@ import (
 func (o *Operations) firewallDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Firewall,
-		Steps: operation.FixedSteps(
+		Steps: operation.FixedSteps(o.catchingUp(
 			workflow.Step{Name: "take back rules at the providers", Do: o.clearProviderRules, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "look at the network", Do: o.observeForFirewall, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "give the nodes their rules", Do: o.updateAnsweringNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "wait for silent nodes", Do: o.updateRemainingNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "give the providers their rules", Do: o.updateProviderRules, Timeout: firewallStepTimeout},
-			workflow.Step{Name: "say what is open", Do: o.reportFirewall},
-		),
+			workflow.Step{Name: "say what is open", Do: o.reportFirewall, Timeout: firewallStepTimeout},
+		)...),
 		OnFail: o.takeBackProviderRules, OnCancel: o.takeBackProviderRules,
 	}
 }
 
-const firewallStepTimeout = 5 * time.Minute
+const (
+	firewallStepTimeout = 5 * time.Minute
+	stepsDoneKey        = "steps done"
+)
+
+// stepsDone counts the steps of an update that were done with the same settings.
+type stepsDone struct {
+	Settings fleet.FirewallSettings `json:"settings"`
+	Count    int                    `json:"count"`
+}
+
+// catchingUp returns the steps, each of which first repeats the earlier ones if the settings have changed since. Otherwise settings
+// that are saved during an update would reach the nodes unchecked, or not at all.
+func (o *Operations) catchingUp(steps ...workflow.Step) []workflow.Step {
+	wrapped := slices.Clone(steps)
+	for i := range wrapped {
+		wrapped[i].Do = func(ctx context.Context, run *workflow.Run) error {
+			record, err := o.Store.Firewall(ctx, run.Operation().ClusterID)
+			if err != nil {
+				return err
+			}
+			var done stepsDone
+			if _, err := run.Get(stepsDoneKey, &done); err != nil {
+				return err
+			}
+			if !reflect.DeepEqual(done.Settings, record.Settings) {
+				done.Count = 0
+			}
+
+			for next := min(done.Count, i); next <= i; next++ {
+				if err := steps[next].Do(ctx, run); err != nil {
+					return err
+				}
+				if err := run.Set(ctx, stepsDoneKey, stepsDone{record.Settings, next + 1}); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+	}
+	return wrapped
+}
 
 func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) error {
 	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
@@ -73,19 +114,16 @@ func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	var behind []string
-	misfits := map[string][]string{}
 	for _, m := range plan.Members {
 		if plan.IsBehind(m) {
 			behind = append(behind, m.Name)
-		} else if reason := plan.Misfit(m); reason != "" {
-			misfits[reason] = append(misfits[reason], m.Name)
 		}
 	}
 
-	for _, reason := range slices.Sorted(maps.Keys(misfits)) {
-		run.Warn(ctx, "Talos filters nothing on %s: %s", fleet.JoinTruncated(misfits[reason], 5), reason)
+	for _, g := range unfilteredNodes(plan) {
+		run.Warn(ctx, "%s", g.Says)
 	}
-	for _, note := range plan.Notes {
+	for _, note := range firewallNotes(plan) {
 		run.Warn(ctx, "%s", note)
 	}
 	if len(behind) > 0 {

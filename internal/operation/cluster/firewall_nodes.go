@@ -66,9 +66,12 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	})
 	slices.SortStableFunc(pending, func(a, b operation.FirewallMember) int { return trialRank(a) - trialRank(b) })
 
+	// Rules are stored untried if no node has answered, as happens to a replica that is not let in yet.
+	isTried := u.plan.Record.Ingress.Of(role).Hash == hash &&
+		slices.ContainsFunc(u.plan.Members, func(m operation.FirewallMember) bool { return m.IsObserved() && m.Running.Ingress == hash })
 	for done, total := 0, len(pending); len(pending) > 0; {
 		size := operation.MaxParallelQueries
-		onTrial := role == fleet.ControlPlane || u.plan.Record.Ingress.Of(role).Hash != hash
+		onTrial := role == fleet.ControlPlane || !isTried
 		if onTrial {
 			size = 1
 		}
@@ -77,7 +80,7 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 
 		updated, err := u.updateBatch(ctx, batch, onTrial)
 		if updated {
-			err = cmp.Or(u.store(ctx, role), err)
+			isTried, err = true, cmp.Or(u.store(ctx, role), err)
 		}
 		if err != nil {
 			return err

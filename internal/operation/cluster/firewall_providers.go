@@ -175,12 +175,13 @@ func (o *Operations) finishChange(ctx context.Context, run *workflow.Run, c flee
 		return f.Member.AccountID != first.AccountID || other.TakenBack != change.TakenBack || other.InEffectAt.IsZero() != change.InEffectAt.IsZero() || other.New.Hash() != hash
 	})
 	g := groupOf(batch, c.ID)
+	isProof := func(f operation.ProviderFirewall) bool { return f.Record.Change.Answered && f.Member.MustAnswer() }
 	switch {
 	case change.TakenBack:
 		return o.TakeBackProviderFirewalls(ctx, g.Records)
 	case change.InEffectAt.IsZero():
 		return o.sendChange(ctx, g)
-	case g.IsRobot() && change.Answered && first.MustAnswer() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay):
+	case g.IsRobot() && slices.ContainsFunc(batch, isProof) && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay):
 		return o.ProviderFirewallPause(g)
 	}
 
@@ -213,6 +214,9 @@ func (o *Operations) sendChange(ctx context.Context, g operation.FirewallGroup) 
 	}
 	for _, record := range g.Records {
 		record.Change.InEffectAt = o.Now()
+		if o.Now().Sub(record.Change.BegunAt) > 2*o.Paced(robotEffectDelay) { // after a kill or a rate limit, they may have been sent just now
+			record.Change.BegunAt = o.Now()
+		}
 		if err := o.Store.SaveProviderFirewall(ctx, &record); err != nil {
 			return err
 		}
@@ -224,7 +228,7 @@ func (o *Operations) sendChange(ctx context.Context, g operation.FirewallGroup) 
 // rules and a second try.
 func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []operation.ProviderFirewall) error {
 	g, change := groupOf(silent, c.ID), silent[0].Record.Change
-	if o.Now().Sub(change.InEffectAt) < o.Paced(answerTimeout) {
+	if o.Now().Sub(change.InEffectAt) < o.Paced(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
 		return workflow.Wait(g.Names()+" to answer a new connection", o.Paced(answerPollInterval))
 	}
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -134,6 +135,38 @@ func TestProvidersGetTheirRulesAndTheOriginalsBack(t *testing.T) {
 
 		l.WaitSuccess(t, startFirewallUpdate(t, l, "test", talosOnly).ID)
 		wantOriginals(t, l)
+	})
+}
+
+func TestRobotChangesOneWorkerThenTheOthersThenEachControlPlane(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, names := operationtest.New(t), []string{"control-plane-1", "control-plane-2", "worker-1", "worker-2", "worker-3"}
+		l.StartEngine(t, workflow.Options{})
+		l.CreateCluster(t, names, nil)
+		l.BootNodes(t, names...)
+		op := startFirewallUpdate(t, l, "test", fleet.FirewallSettings{On: true})
+
+		var batches []string
+		for settled := 0; settled < len(names); time.Sleep(10 * l.WorldSecond()) {
+			records, err := l.Store.ProviderFirewalls(t.Context(), "")
+			if now, _ := l.Store.Operation(t.Context(), op.ID); err != nil || now.State == fleet.Failed {
+				t.Fatal(err, now.Error)
+			}
+			var changing []string
+			for _, f := range records {
+				if f.Change != nil {
+					changing = append(changing, l.Server(t, f.ServerID).Name)
+				}
+			}
+			if settled = len(records) - len(changing); len(changing) > 0 {
+				batches = append(batches, strings.Join(slices.Sorted(slices.Values(changing)), "+"))
+			}
+		}
+		l.WaitSuccess(t, op.ID)
+		if got := strings.Join(slices.Compact(batches), " "); got != "worker-1 worker-2+worker-3 control-plane-1 control-plane-2" {
+			t.Errorf("the order is %s", got)
+		}
 	})
 }
 

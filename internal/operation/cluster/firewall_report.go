@@ -40,7 +40,7 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 	}
 	r.Summary = r.State
 	if plan.IsOn() {
-		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), plan.Notes
+		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), firewallNotes(plan)
 		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
 	}
 	var providers []operation.ProviderFirewall
@@ -155,6 +155,30 @@ func unfilteredNodes(plan operation.FirewallPlan) (groups []client.FirewallNodes
 		groups = append(groups, client.FirewallNodes{Servers: byReason[reason], Unfiltered: true, Reason: reason, Says: says})
 	}
 	return groups
+}
+
+// firewallNotes returns the notes of a plan, and names the nodes on which more may be open than it says.
+func firewallNotes(plan operation.FirewallPlan) []string {
+	var foreign, patched []string
+	for _, m := range plan.Members {
+		if m.IsUnadopted() {
+			foreign = append(foreign, m.Name)
+		} else if m.Running.OtherRules > 0 && plan.Misfit(m) == "" {
+			patched = append(patched, m.Name)
+		}
+	}
+	for _, n := range plan.Record.Network.Strangers {
+		foreign = append(foreign, n.Name)
+	}
+
+	notes := slices.Clone(plan.Notes)
+	if plan.IsOn() && len(foreign) > 0 {
+		notes = append(notes, "Nodes that the manager has not taken over are let in, but get none of Talos' rules: "+fleet.JoinTruncated(foreign, namedNodes)+".")
+	}
+	if plan.IsOn() && len(patched) > 0 {
+		notes = append(notes, "Patches have rules of their own, which may open more ports, on "+fleet.JoinTruncated(patched, namedNodes)+".")
+	}
+	return notes
 }
 
 // groupProviderFirewalls returns each set of rules once, with its servers.

@@ -48,6 +48,18 @@ func TestTheSuggestedOwnPortsOpenWhatIsPublished(t *testing.T) {
 	}
 }
 
+func TestNodesWithOtherRulesThanThePlanAreNamed(t *testing.T) {
+	t.Parallel()
+	plan := planWithPorts(t)
+	plan.Record.Network.Strangers = []fleet.KubernetesNode{{Name: "scaled"}}
+	for name, rules := range map[string]int{"plain": 0, "patched": 1} {
+		plan.Members = append(plan.Members, operation.FirewallMember{Server: fleet.Server{Name: name, TalosVersion: "v1.13.9"}, Running: fleet.NodeNetwork{OtherRules: rules}})
+	}
+	if notes := firewallNotes(plan)[len(plan.Notes):]; len(notes) != 2 || !strings.HasSuffix(notes[0], ": scaled.") || !strings.HasSuffix(notes[1], "on patched.") {
+		t.Errorf("got %q", notes)
+	}
+}
+
 func TestThreeHundredNodesWithoutRulesAreOneSentence(t *testing.T) {
 	t.Parallel()
 	plan := planWithPorts(t)

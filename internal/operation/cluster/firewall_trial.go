@@ -55,7 +55,9 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m operation.FirewallMemb
 		err = u.tryRules(ctx, m, change)
 	default:
 		if err = change.apply(ctx, change.running, talos.ApplyNow); err == nil && onTrial {
-			err = u.connectAnew(ctx, m, change)
+			if err = u.connectAnew(ctx, m, change); fleet.KindOf(err) == fleet.Refused {
+				_ = change.apply(ctx, change.before, talos.ApplyNow) // without a trial, the old connection is the only way back
+			}
 		}
 	}
 	if err != nil {

@@ -154,6 +154,24 @@ func TestTheManagerNeverShutsItselfOut(t *testing.T) {
 	})
 }
 
+func TestAnUpdateEndsWithTheSettingsThatWereSavedLast(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
+		op := startFirewallUpdate(t, l, "test", fleet.FirewallSettings{On: true})
+		for !atProvider(t, l, "worker-1").On {
+			time.Sleep(5 * l.WorldSecond())
+		}
+		if again := startFirewallUpdate(t, l, "test", fleet.FirewallSettings{}); again.ID != op.ID {
+			t.Fatal("the update was over")
+		}
+		l.WaitSuccess(t, op.ID)
+		if running, _ := nodeConfigs(t, l, "worker-1"); strings.Contains(running, "talos-manager-") || atProvider(t, l, "worker-1").On {
+			t.Error("the update has succeeded, and worker-1 still has rules")
+		}
+	})
+}
+
 func TestASecondReplicaIsLetInByTheFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
