@@ -17,7 +17,7 @@ import (
 // may depend on an earlier one, and pages that damage the cluster come last. Every other page gets a demo of its own.
 var sharedDemos = [][]string{
 	{"alerts", "extensions", "install-manager", "other-providers", "running", "logs", "registry-cache", "backup-and-recovery"},
-	{"rest-api", "security", "audit", "machine-configs", "firewall"},
+	{"rest-api", "security", "audit", "machine-configs", "firewall", "cloud-servers"},
 	{"single-sign-on", "people", "installing", "take-over", "storage-and-network", "approvals"},
 	{"upgrades", "nodes"},
 }
