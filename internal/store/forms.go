@@ -43,3 +43,13 @@ func (s *Store) DeleteForm(ctx context.Context, id string) error {
 		return err
 	})
 }
+
+// TakeForm deletes a stored form, and reports whether it existed. Of several calls for one form, only one gets true.
+func (s *Store) TakeForm(ctx context.Context, id string) (taken bool, err error) {
+	err = s.write(ctx, "take a form", func(t *tx) error {
+		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now())))
+		taken = n > 0
+		return err
+	})
+	return taken && err == nil, err
+}
