@@ -76,6 +76,9 @@ func (r *Runner) KeepFirewall(ctx context.Context, record fleet.Firewall) error 
 			return err
 		}
 	}
+	if gone, err := r.isFirewallGone(ctx, record); gone && last.State != fleet.Failed || err != nil {
+		return err
+	}
 	if current, err := r.isFirewallCurrent(ctx, record.ClusterID); current && last.State != fleet.Failed || err != nil { // a success ends the alert
 		return err
 	}
@@ -104,6 +107,20 @@ func (r *Runner) LastFirewallUpdate(ctx context.Context, clusterID string) (flee
 		}
 	}
 	return fleet.Operation{}, nil
+}
+
+// isFirewallGone reports whether a firewall is off, and nothing is left of its rules. Unlike a plan, it needs no machine configs.
+func (r *Runner) isFirewallGone(ctx context.Context, record fleet.Firewall) (bool, error) {
+	if record.Settings.On || record.Ingress.ControlPlanes.Hash != "" || record.Ingress.Workers.Hash != "" {
+		return false, nil
+	}
+	if records, err := r.Store.ProviderFirewalls(ctx, record.ClusterID); len(records) > 0 || err != nil {
+		return false, err
+	}
+	nodes, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: record.ClusterID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
+	return !slices.ContainsFunc(nodes, func(s fleet.Server) bool {
+		return s.Observed == nil || s.Observed.Network == nil || s.Observed.Network.Ingress != ""
+	}), err
 }
 
 // isFirewallCurrent reports whether an update would change nothing. Settings that are refused need one too: it stops, and says why.
