@@ -38,18 +38,12 @@ func Token(name string) string {
 type CloudOptions struct {
 	Projects []Project
 	Now      func() time.Time // nil: time.Now
-	Limit    int              // calls per hour and project, refilled evenly; 0: 3600, -1: unlimited
+	Limit    int              // calls per hour and project, refilled evenly, and twice as many to paths with /actions; 0: 3600, -1: unlimited
 	// Addresses assigns addresses to a new server; nil uses 198.18.0.0/15 and 2001:db8::/32.
 	Addresses func(id int64) (netip.Addr, netip.Prefix)
 	// Install writes an image to a powered-off machine, for create and rebuild. If nil, the disks stay empty and new servers run
 	// an old system.
 	Install func(m *world.Machine, image string)
-}
-
-// CloudFaults lists failures to inject into the whole API. The zero value injects none.
-type CloudFaults struct {
-	ActionFails int    // number of actions that fail without effect
-	ActionCode  string // their error code; "": unknown_error
 }
 
 // Cloud simulates the Cloud API. Use Inject to make single requests fail.
@@ -65,26 +59,36 @@ type Cloud struct {
 	projects    map[string]*project // by token, including read-only ones
 	nextID      int64
 	calls       int
+	stock       map[offer]Stock
 }
 
 // project is the state of one Project.
 type project struct {
 	Project
-	counts     map[string]CallCount
-	tokens     float64 // calls left
+	attachments
+	counts               map[string]CallCount
+	budget, actionBudget budget
+	limits               Limits
+	ledger               []*ledgerRecord
+	servers              map[*world.Machine]*cloudServer
+	resources            map[string][]resource // by plural: ssh_keys, networks, …
+	actions              []*action
+}
+
+// budget is the number of calls that a project has used and not yet got back.
+type budget struct {
+	used       float64
 	refilledAt time.Time
-	servers    map[*world.Machine]*cloudServer
-	resources  map[string][]resource // by plural: ssh_keys, networks, …
-	actions    []*action
 }
 
 // cloudCall is a request being handled. Cloud.mu is held.
 type cloudCall struct {
 	*project
-	now   time.Time
-	args  []string // path variables
-	query url.Values
-	body  []byte
+	now    time.Time
+	args   []string // path variables
+	query  url.Values
+	body   []byte
+	caller string // the User-Agent, or Console
 }
 
 // NewCloud returns a Cloud API for the machines of w.
@@ -98,11 +102,11 @@ func NewCloud(w *world.World, o CloudOptions) *Cloud {
 	if o.Addresses == nil {
 		o.Addresses = defaultAddresses
 	}
-	cl := &Cloud{world: w, o: o, catalog: newCatalog(o.Now()), projects: map[string]*project{}, nextID: 10_000}
+	cl := &Cloud{world: w, o: o, catalog: newCatalog(o.Now()), projects: map[string]*project{}, nextID: 10_000, stock: map[offer]Stock{}}
 	cl.routes = cl.allRoutes()
 	for _, p := range o.Projects {
 		state := &project{
-			Project: p, counts: map[string]CallCount{}, tokens: float64(o.Limit), refilledAt: o.Now(),
+			Project: p, counts: map[string]CallCount{},
 			servers: map[*world.Machine]*cloudServer{}, resources: map[string][]resource{},
 		}
 		for _, t := range append([]string{p.Token}, p.ReadOnlyTokens...) {
@@ -141,7 +145,7 @@ func (cl *Cloud) CallCounts(token string) map[string]CallCount {
 
 // ServeHTTP handles a request under /v1.
 func (cl *Cloud) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	fault := cl.takeFault(req.Method, strings.TrimPrefix(req.URL.Path, "/v1"))
+	fault := cl.faultFor(req)
 	if !fault.waitDelay(req.Context()) {
 		return
 	}
@@ -185,9 +189,13 @@ func (cl *Cloud) handle(header http.Header, req *http.Request, body []byte, faul
 
 	now := cl.o.Now()
 	group := route.method + " " + route.path
-	if !cl.takeRateLimit(p, now, header) {
+	b, limit := &p.budget, cl.o.Limit
+	if strings.Contains(route.path, "/actions") {
+		b, limit = &p.actionBudget, 2*limit
+	}
+	if !b.take(limit, now, header) {
 		p.recordCall(group, 0, 1)
-		return cloudError(http.StatusTooManyRequests, "rate_limit_exceeded", fmt.Sprintf("limit of %d requests per hour reached", cl.o.Limit))
+		return cloudError(http.StatusTooManyRequests, "rate_limit_exceeded", fmt.Sprintf("limit of %d requests per hour reached", limit))
 	}
 
 	p.recordCall(group, 1, 0)
@@ -196,6 +204,10 @@ func (cl *Cloud) handle(header http.Header, req *http.Request, body []byte, faul
 		header.Set("RateLimit-Reset", strconv.FormatInt(now.Add(time.Hour).Unix(), 10))
 	}
 
+	call := &cloudCall{project: p, now: now, args: args, query: req.URL.Query(), body: body, caller: req.UserAgent()}
+	if fault.Status != 0 && fault.Applied && token == p.Token {
+		route.handle(call)
+	}
 	switch {
 	case fault.Status != 0 && fault.Code == "":
 		return response{status: fault.Status, html: "<html><body>" + http.StatusText(fault.Status) + "</body></html>"}
@@ -204,7 +216,7 @@ func (cl *Cloud) handle(header http.Header, req *http.Request, body []byte, faul
 	case token != p.Token && req.Method != http.MethodGet:
 		return cloudError(http.StatusUnauthorized, "token_readonly", "the token is only allowed to read")
 	}
-	return route.handle(&cloudCall{project: p, now: now, args: args, query: req.URL.Query(), body: body})
+	return route.handle(call)
 }
 
 // findRoute reports whether the path exists and returns the route for the request's method, which may be nil.
@@ -223,23 +235,22 @@ func (cl *Cloud) findRoute(req *http.Request) (found bool, route *cloudRoute, ar
 	return found, nil, nil
 }
 
-// takeRateLimit takes one call from the project's budget, sets the RateLimit headers, and reports whether the call is allowed.
-// The budget refills evenly, by default at one call per second.
-func (cl *Cloud) takeRateLimit(p *project, now time.Time, header http.Header) bool {
-	limit := float64(cl.o.Limit)
+// take takes one call from the budget, sets the RateLimit headers, and reports whether the call is allowed. The budget refills
+// evenly.
+func (b *budget) take(perHour int, now time.Time, header http.Header) bool {
+	limit := float64(perHour)
 	if limit < 0 {
 		return true
 	}
 	perSecond := limit / 3600
-	p.tokens = min(limit, p.tokens+now.Sub(p.refilledAt).Seconds()*perSecond)
-	p.refilledAt = now
-	allowed := p.tokens >= 1
+	b.used, b.refilledAt = max(0, b.used-now.Sub(b.refilledAt).Seconds()*perSecond), now
+	allowed := limit-b.used >= 1
 	if allowed {
-		p.tokens--
+		b.used++
 	}
-	full := now.Add(time.Duration((limit - p.tokens) / perSecond * float64(time.Second)))
-	header.Set("RateLimit-Limit", strconv.Itoa(cl.o.Limit))
-	header.Set("RateLimit-Remaining", strconv.Itoa(int(p.tokens)))
+	full := now.Add(time.Duration(b.used / perSecond * float64(time.Second)))
+	header.Set("RateLimit-Limit", strconv.Itoa(perHour))
+	header.Set("RateLimit-Remaining", strconv.Itoa(int(limit-b.used)))
 	header.Set("RateLimit-Reset", strconv.FormatInt(full.Unix(), 10))
 	return allowed
 }

@@ -18,6 +18,7 @@ type action struct {
 	startedWall time.Time
 	duration    time.Duration
 	finished    time.Time
+	ended       chan struct{} // closed when it has finished, or the world has
 	errorCode   string
 	targets     []schema.ActionResourceReference
 }
@@ -55,17 +56,26 @@ func (a *action) toListItem() listItem {
 // startAction starts an action. After the simulated duration it calls effect without the lock, then done with the lock. An
 // action that fails by fault skips effect.
 func (cl *Cloud) startAction(c *cloudCall, command string, duration time.Duration, targets []schema.ActionResourceReference, effect, done func()) *action {
-	a := &action{ID: cl.newID(), Command: command, started: c.now, startedWall: time.Now(), duration: cl.world.RealDuration(duration), targets: targets}
-	if cl.cloudFaults.ActionFails > 0 {
-		cl.cloudFaults.ActionFails--
-		a.errorCode = cl.cloudFaults.ActionCode
-		if a.errorCode == "" {
-			a.errorCode = "unknown_error"
-		}
+	return cl.startActionAfter(nil, c, command, duration, targets, effect, done)
+}
+
+// startActionAfter is startAction for an action whose time begins when another has ended. previous may be nil.
+func (cl *Cloud) startActionAfter(
+	previous *action, c *cloudCall, command string, duration time.Duration, targets []schema.ActionResourceReference, effect, done func(),
+) *action {
+	a := &action{
+		ID: cl.newID(), Command: command, started: c.now, startedWall: time.Now(), duration: cl.world.RealDuration(duration), targets: targets,
+		ended: make(chan struct{}), errorCode: cl.cloudFaults.takeActionError(command),
+	}
+	if a.errorCode != "" {
 		effect = func() {}
 	}
 	c.actions = append(c.actions, a)
 	cl.world.Go(func(ctx context.Context) {
+		defer close(a.ended)
+		if previous != nil {
+			<-previous.ended
+		}
 		if !cl.world.Sleep(ctx, duration) {
 			return
 		}

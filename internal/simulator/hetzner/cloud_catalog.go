@@ -1,9 +1,9 @@
 package hetzner
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
@@ -22,7 +22,46 @@ type catalog struct {
 // serverType hides included_traffic, which the library still declares. The API sends it with each price instead.
 type serverType struct {
 	schema.ServerType
-	IncludedTraffic struct{} `json:"included_traffic,omitzero"`
+	IncludedTraffic struct{}       `json:"included_traffic,omitzero"`
+	cents           map[string]int // net a month, by location
+}
+
+// europe is the network zone of fsn1, nbg1 and hel1.
+const europe = "eu-central"
+
+// typeTable has the net prices of November 2026 in Germany, which the simulator asks everywhere. Those of cax and of cpx21 to
+// cpx41 were not seen.
+var typeTable = []struct {
+	id          int64
+	name        string
+	cores, disk int
+	memory      float32
+	cents       int
+}{
+	{114, "cx23", 2, 40, 4, 549},
+	{115, "cx33", 4, 80, 8, 849},
+	{116, "cx43", 8, 160, 16, 1599},
+	{117, "cx53", 16, 320, 32, 2949},
+	{109, "cpx22", 2, 80, 4, 1949},
+	{110, "cpx32", 4, 160, 8, 3549},
+	{111, "cpx42", 8, 320, 16, 6949},
+	{112, "cpx52", 12, 480, 24, 10049},
+	{113, "cpx62", 16, 640, 32, 12999},
+	{22, "cpx11", 2, 40, 2, 1749},
+	{23, "cpx21", 3, 80, 4, 3199},
+	{24, "cpx31", 4, 160, 8, 6249},
+	{25, "cpx41", 8, 240, 16, 12049},
+	{26, "cpx51", 16, 360, 32, 23799},
+	{45, "cax11", 2, 40, 4, 599},
+	{93, "cax21", 4, 80, 8, 1049},
+	{94, "cax31", 8, 160, 16, 2099},
+	{95, "cax41", 16, 320, 32, 4099},
+	{96, "ccx13", 2, 80, 8, 4299},
+	{97, "ccx23", 4, 160, 16, 8599},
+	{98, "ccx33", 8, 240, 32, 13849},
+	{99, "ccx43", 16, 360, 64, 27599},
+	{100, "ccx53", 32, 600, 128, 53349},
+	{101, "ccx63", 48, 960, 192, 85349},
 }
 
 func newCatalog(now time.Time) catalog {
@@ -34,26 +73,8 @@ func newCatalog(now time.Time) catalog {
 		{ID: 5, Name: "hil", Description: "Hillsboro, OR", Country: "US", City: "Hillsboro, OR", Latitude: 45.54222, Longitude: -122.951924, NetworkZone: "us-west"},
 		{ID: 6, Name: "sin", Description: "Singapore", Country: "SG", City: "Singapore", Latitude: 1.283333, Longitude: 103.833333, NetworkZone: "ap-southeast"},
 	}}
-	for _, t := range []struct {
-		id          int64
-		name, cpu   string
-		cores, disk int
-		memory      float32
-		cents       int
-	}{
-		{114, "cx23", "shared", 2, 40, 4, 349},
-		{115, "cx33", "shared", 4, 80, 8, 549},
-		{116, "cx43", "shared", 8, 160, 16, 949},
-		{117, "cx53", "shared", 16, 320, 32, 1749},
-		{45, "cax11", "shared", 2, 40, 4, 379},
-		{93, "cax21", "shared", 4, 80, 8, 649},
-		{94, "cax31", "shared", 8, 160, 16, 1249},
-		{95, "cax41", "shared", 16, 320, 32, 2449},
-		{96, "ccx13", "dedicated", 2, 80, 8, 1249},
-		{97, "ccx23", "dedicated", 4, 160, 16, 2449},
-		{98, "ccx33", "dedicated", 8, 240, 32, 4849},
-	} {
-		c.types = append(c.types, c.newType(t.id, t.name, t.cpu, t.cores, t.disk, t.memory, t.cents))
+	for _, t := range typeTable {
+		c.types = append(c.types, c.newType(t.id, t.name, t.cores, t.disk, t.memory, t.cents))
 	}
 
 	for i, o := range []struct{ flavor, version string }{{"ubuntu", "24.04"}, {"debian", "12"}, {"debian", "13"}, {"rocky", "9"}} {
@@ -73,31 +94,44 @@ func newCatalog(now time.Time) catalog {
 	return c
 }
 
-func (c *catalog) newType(id int64, name, cpu string, cores, disk int, memory float32, cents int) serverType {
-	t := serverType{ServerType: schema.ServerType{
-		ID: id, Name: name, Description: name, Category: "Shared vCPU", Cores: cores, Memory: memory, Disk: disk,
-		StorageType: "local", CPUType: cpu, Architecture: "x86",
+func (c *catalog) newType(id int64, name string, cores, disk int, memory float32, cents int) serverType {
+	t := serverType{cents: map[string]int{}, ServerType: schema.ServerType{
+		ID: id, Name: name, Description: strings.ToUpper(name), Category: "cost_optimized", Cores: cores, Memory: memory, Disk: disk,
+		StorageType: "local", CPUType: "shared", Architecture: "x86",
 	}}
-	if len(name) > 2 && name[:3] == "cax" {
+	switch {
+	case strings.HasPrefix(name, "cax"):
 		t.Architecture = "arm"
-	}
-	if cpu == "dedicated" {
-		t.Category = "Dedicated vCPU"
+	case strings.HasPrefix(name, "cpx"):
+		t.Category = "regular_purpose"
+	case strings.HasPrefix(name, "ccx"):
+		t.Category, t.CPUType = "general_purpose", "dedicated"
 	}
 	for _, l := range c.locations {
-		if l.NetworkZone != "eu-central" {
+		listed, ended := isListedIn(name, l)
+		if !listed {
 			continue
 		}
-		t.Locations = append(t.Locations, schema.ServerTypeLocation{ID: l.ID, Name: l.Name, Recommended: l.ID == 1, Available: true})
-		t.Prices = append(t.Prices, schema.PricingServerTypePrice{
-			Location: l.Name, PriceHourly: priceFromCents(float64(cents) / 624), PriceMonthly: priceFromCents(float64(cents)), IncludedTraffic: 20 << 40, PricePerTBTraffic: priceFromCents(100),
-		})
+		entry := schema.ServerTypeLocation{ID: l.ID, Name: l.Name, Recommended: l.ID == 1 && !ended, Available: !ended}
+		if ended {
+			entry.Deprecation = &schema.DeprecationInfo{
+				Announced: time.Date(2025, 10, 16, 6, 0, 0, 0, time.UTC), UnavailableAfter: time.Date(2025, 12, 31, 23, 59, 59, 0, time.UTC),
+			}
+		}
+		t.Locations, t.Prices, t.cents[l.Name] = append(t.Locations, entry), append(t.Prices, typePrice(l, cents)), cents
 	}
 	return t
 }
 
-func priceFromCents(cents float64) schema.Price {
-	return schema.Price{Net: fmt.Sprintf("%.4f", cents/100), Gross: fmt.Sprintf("%.10f", cents*1.19/100)}
+// isListedIn reports whether the catalog lists a type in a location, and whether its sale has ended there.
+func isListedIn(typeName string, l schema.Location) (listed, ended bool) {
+	switch cpx := strings.HasPrefix(typeName, "cpx"); {
+	case cpx && strings.HasSuffix(typeName, "1"):
+		return true, l.Country != "US"
+	case cpx:
+		return l.Country != "US", false
+	}
+	return l.NetworkZone == europe || strings.HasPrefix(typeName, "ccx"), false
 }
 
 // serverTypeOf returns the machine's server type. If the catalog lacks it, the type is derived from the machine.
@@ -109,7 +143,7 @@ func (c *catalog) serverTypeOf(m *world.Machine) serverType {
 	if len(m.Disks) > 0 {
 		disk = m.Disks[0].SizeBytes >> 30
 	}
-	t := c.newType(1, m.Product, "shared", m.Cores, int(disk), float32(m.MemoryBytes)/(1<<30), 0)
+	t := c.newType(1, m.Product, m.Cores, int(disk), float32(m.MemoryBytes)/(1<<30), 0)
 	t.Architecture = map[string]string{"amd64": "x86", "arm64": "arm"}[m.Arch]
 	return t
 }
@@ -143,17 +177,6 @@ func (cl *Cloud) typeItems() []listItem {
 	return all
 }
 
-func (cl *Cloud) imageItems() []listItem {
-	var all []listItem
-	for _, i := range cl.catalog.images {
-		all = append(all, listItem{
-			id: i.ID, name: *i.Name, labels: i.Labels, view: staticView(i),
-			fields: map[string]string{"type": i.Type, "architecture": i.Architecture, "status": i.Status},
-		})
-	}
-	return all
-}
-
 func (cl *Cloud) isoItems() []listItem {
 	var all []listItem
 	for _, i := range cl.catalog.isos {
@@ -176,27 +199,4 @@ func getHandler(singular string, items func() []listItem) func(*cloudCall) respo
 		}
 		return notFound(singular)
 	}
-}
-
-// getPricing returns the prices of the server types and a few others.
-func (cl *Cloud) getPricing(*cloudCall) response {
-	var types []schema.PricingServerType
-	for _, t := range cl.catalog.types {
-		types = append(types, schema.PricingServerType{ID: t.ID, Name: t.Name, Prices: t.Prices})
-	}
-	return okResponse(schema.PricingGetResponse{Pricing: schema.Pricing{
-		Currency:          "EUR",
-		VATRate:           "19.000000",
-		Image:             schema.PricingImage{PricePerGBMonth: priceFromCents(1.1)},
-		ServerTypes:       types,
-		LoadBalancerTypes: []schema.PricingLoadBalancerType{},
-		PrimaryIPs:        []schema.PricingPrimaryIP{},
-		FloatingIPs:       []schema.PricingFloatingIPType{},
-		//lint:ignore SA1019 the API still sends it
-		FloatingIP: schema.PricingFloatingIP{PriceMonthly: priceFromCents(300)},
-		//lint:ignore SA1019 the API still sends it
-		Traffic:      schema.PricingTraffic{PricePerTB: priceFromCents(0)},
-		Volume:       schema.PricingVolume{PricePerGBPerMonth: priceFromCents(4.4)},
-		ServerBackup: schema.PricingServerBackup{Percentage: "20.0000000000"},
-	}})
 }

@@ -1,6 +1,7 @@
 package hetzner
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -18,7 +19,13 @@ type createRequest struct {
 	SSHKeys []schema.IDOrName `json:"ssh_keys"`
 }
 
-// createServer responds with a server that is initializing and locked. Its machine is already in the world.
+func (in createRequest) wantsIPv4() bool { return in.PublicNet == nil || in.PublicNet.EnableIPv4 }
+func (in createRequest) wantsIPv6() bool { return in.PublicNet == nil || in.PublicNet.EnableIPv6 }
+
+// createServer responds with a server that is initializing. Its machine is already in the world.
+//
+// The order of the real checks is unknown. The name comes last here, so a client that repeats a request which took the last
+// server in stock, or the last that the limit allows, is not told that the first one worked.
 func (cl *Cloud) createServer(c *cloudCall) response {
 	in, errResp, ok := decodeBody[createRequest](c)
 	if !ok {
@@ -32,25 +39,33 @@ func (cl *Cloud) createServer(c *cloudCall) response {
 	if img == nil {
 		return errResp
 	}
-	loc, known := cl.catalog.findLocation(in.Location)
-	if !known {
-		return invalidField("location", "unknown location")
+	loc, errResp := cl.chooseLocation(kind, in.Location)
+	if errResp.status != 0 {
+		return errResp
+	}
+	if resp, rejected := cl.rejectOverLimit(c, in, kind); rejected {
+		return resp
+	}
+	if resp, rejected := cl.rejectInvalidName(c, in.Name); rejected {
+		return resp
 	}
 
 	v := cl.addServer(c, in, kind, loc, img)
+	c.servers[v.Machine] = v
 	for _, n := range in.Networks {
 		if resp, refused := cl.tryAttachNetwork(c, v, n, nil); refused {
 			cl.world.RemoveMachine(v.Machine) // it never ran, so this does not wait
+			delete(c.servers, v.Machine)
 			return resp
 		}
 	}
-	c.servers[v.Machine] = v
+	c.record(v).CreatedBy = c.caller
 	cl.enforceLater(v, c.firewallsOf(v)...)
 	return cl.startCreateActions(c, v, in)
 }
 
 // rejectInvalidCreate returns an error response and true if the request has a missing field, an unknown reference, or an invalid
-// name or label.
+// label.
 func (cl *Cloud) rejectInvalidCreate(c *cloudCall, in createRequest) (response, bool) {
 	switch {
 	case in.Name == "":
@@ -61,6 +76,8 @@ func (cl *Cloud) rejectInvalidCreate(c *cloudCall, in createRequest) (response, 
 		return invalidField("image", "is required"), true
 	case len(in.UserData) > 32<<10:
 		return invalidField("user_data", "is longer than 32 KiB"), true
+	case !in.wantsIPv4() && !in.wantsIPv6() && len(in.Networks) == 0:
+		return invalidField("public_net", "the server needs a public or a private address"), true
 	case len(in.Firewalls) > maxFirewallsPerServer:
 		return limitExceeded("firewalls per server"), true
 	case in.PlacementGroup != 0 && c.findResource("placement_groups", in.PlacementGroup) == nil:
@@ -79,9 +96,6 @@ func (cl *Cloud) rejectInvalidCreate(c *cloudCall, in createRequest) (response, 
 		}
 	}
 
-	if resp, rejected := cl.rejectInvalidName(c, in.Name); rejected {
-		return resp, true
-	}
 	return rejectInvalidLabels(in.Labels)
 }
 
@@ -106,10 +120,10 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 	}
 
 	ipv4, ipv6 := cl.o.Addresses(id)
-	if in.PublicNet != nil && !in.PublicNet.EnableIPv4 {
+	if !in.wantsIPv4() {
 		ipv4 = netip.Addr{}
 	}
-	if in.PublicNet != nil && !in.PublicNet.EnableIPv6 {
+	if !in.wantsIPv6() {
 		ipv6 = netip.Prefix{}
 	}
 
@@ -118,11 +132,13 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 		Kind: world.Cloud, Number: id, Name: in.Name, Product: kind.Name, Location: loc.Name,
 		Arch: arch, UEFI: arch == "arm64", Cores: kind.Cores, MemoryBytes: int64(kind.Memory) << 30, IPv4: ipv4, IPv6Net: ipv6,
 		Gateway: netip.AddrFrom4([4]byte{172, 31, 1, 1}), Project: c.Token, OldSystem: cl.o.Install == nil,
-		Disks: []*world.Disk{{Name: "sda", Model: "QEMU HARDDISK", SizeBytes: diskBytes(kind.Disk), Transport: "scsi"}},
+		Disks: []*world.Disk{{
+			Name: "sda", Model: "QEMU HARDDISK", Serial: fmt.Sprintf("drive-scsi0-0-0-0-%d", id), SizeBytes: diskBytes(kind.Disk), Transport: "scsi",
+		}},
 	})
 	v := &cloudServer{
 		Machine: m, name: in.Name, labels: map[string]string{}, created: c.now, serverType: kind, location: loc, image: img,
-		userData: in.UserData, placementGroupID: in.PlacementGroup,
+		userData: in.UserData, placementGroupID: in.PlacementGroup, orderedWall: time.Now(),
 	}
 	cl.assignPrimaryIPIDs(v)
 
@@ -138,16 +154,22 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 // diskBytes returns the real size of a root disk. A "40 GB" disk was observed to have just over 38 GiB.
 func diskBytes(gb int) int64 { return int64(gb) * 40961572864 / 40 / 512 * 512 }
 
-// startCreateActions starts create_server, followed by start_server unless the request opts out.
+// startCreateActions starts create_server, followed by the actions for networks and firewalls, and by start_server unless the
+// request opts out.
 func (cl *Cloud) startCreateActions(c *cloudCall, v *cloudServer, in createRequest) response {
-	start := in.StartAfterCreate == nil || *in.StartAfterCreate
 	v.statusOverride = "initializing"
-	installed := make(chan struct{})
-	a := cl.startServerAction(c, v, "create_server", 4*time.Second, func() { defer close(installed); cl.installImage(v.Machine, *v.image) }, func() {})
+	nothing, image := func() {}, *v.image
+	a := cl.startServerAction(c, v, "create_server", cmp.Or(cl.cloudFaults.CreationTime, 4*time.Second), func() { cl.installImage(v.Machine, image) }, nothing)
 	next := []schema.Action{}
-	if start && a.errorCode == "" {
-		b := cl.startServerAction(c, v, "start_server", 6*time.Second, func() { <-installed; v.PowerOn() }, func() {})
-		next = append(next, b.view())
+	for range in.Networks {
+		next = append(next, cl.startServerAction(c, v, "attach_to_network", time.Second, nothing, nothing).view())
+	}
+	for _, ref := range in.Firewalls {
+		f := c.findResource("firewalls", ref.Firewall).(*cloudFirewall)
+		next = append(next, cl.startServerAction(c, v, "apply_firewall", time.Second, func() { cl.enforce(f, v) }, nothing).view())
+	}
+	if (in.StartAfterCreate == nil || *in.StartAfterCreate) && a.errorCode == "" {
+		next = append(next, cl.startServerAction(c, v, "start_server", 2*time.Second, v.PowerOn, nothing).view())
 	}
 	body := map[string]any{"server": cl.viewServer(c, v), "action": a.view(), "next_actions": next, "root_password": nil}
 	if len(in.SSHKeys) == 0 {
@@ -164,6 +186,9 @@ func (cl *Cloud) tryAttachNetwork(c *cloudCall, v *cloudServer, networkID int64,
 	}
 	if slices.ContainsFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == networkID }) {
 		return cloudError(http.StatusUnprocessableEntity, "server_already_attached", "server is already attached to this network"), true
+	}
+	if len(v.networks) >= maxNetworksPerServer {
+		return limitExceeded("networks per server"), true
 	}
 	used := map[string]bool{}
 	for _, o := range cl.projectServers(c) {

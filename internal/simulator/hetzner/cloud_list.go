@@ -146,7 +146,7 @@ func newLabelCondition(m []string) func(map[string]string) bool {
 		case m[1] == "!":
 			return !has
 		case m[3] == "!=":
-			return got != value || !has
+			return has && got != value // unlike in Kubernetes
 		case m[3] != "":
 			return has && got == value
 		case m[5] == "in":

@@ -12,18 +12,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// rejectIfLocked returns an error response and true while an action runs on the server.
-func (s *cloudServer) rejectIfLocked() (response, bool) {
-	if s.runningAction == nil {
+// isLocked reports whether the server refuses actions. One that queues them is locked only while Hetzner itself works on it.
+func (cl *Cloud) isLocked(v *cloudServer) bool {
+	return v.runningAction != nil && (!cl.cloudFaults.QueuesActions || v.runningAction != v.lastAction)
+}
+
+// rejectIfLocked returns an error response and true while the server is locked.
+func (cl *Cloud) rejectIfLocked(v *cloudServer) (response, bool) {
+	if !cl.isLocked(v) {
 		return response{}, false
 	}
 	return cloudError(http.StatusLocked, "locked", "cannot perform operation because server is locked"), true
 }
 
-// startServerAction starts an action and locks the server until it ends.
+// startServerAction starts an action after the server's earlier ones, and locks the server until it ends.
 func (cl *Cloud) startServerAction(c *cloudCall, v *cloudServer, command string, duration time.Duration, effect, done func()) *action {
 	var a *action
-	a = cl.startAction(c, command, duration, []schema.ActionResourceReference{v.actionResource()}, effect, func() {
+	a = cl.startActionAfter(v.lastAction, c, command, duration, []schema.ActionResourceReference{v.actionResource()}, effect, func() {
 		if v.runningAction == a {
 			v.runningAction, v.statusOverride = nil, ""
 		}
@@ -31,7 +36,7 @@ func (cl *Cloud) startServerAction(c *cloudCall, v *cloudServer, command string,
 			done()
 		}
 	})
-	v.runningAction = a
+	v.runningAction, v.lastAction = a, a
 	return a
 }
 
@@ -57,7 +62,7 @@ func (cl *Cloud) LockServer(m *world.Machine, status string, duration time.Durat
 // withUnlockedServer wraps the handler of a server action. It responds with 423 while another action runs.
 func (cl *Cloud) withUnlockedServer(handle func(*cloudCall, *cloudServer) response) func(*cloudCall) response {
 	return cl.withServer(func(c *cloudCall, v *cloudServer) response {
-		if resp, busy := v.rejectIfLocked(); busy {
+		if resp, busy := cl.rejectIfLocked(v); busy {
 			return resp
 		}
 		return handle(c, v)
@@ -65,9 +70,8 @@ func (cl *Cloud) withUnlockedServer(handle func(*cloudCall, *cloudServer) respon
 }
 
 // machineActionHandler returns a handler for an action that takes no input and only affects the machine.
-func (cl *Cloud) machineActionHandler(command, status string, duration time.Duration, effect func(*cloudServer)) func(*cloudCall) response {
+func (cl *Cloud) machineActionHandler(command string, duration time.Duration, effect func(*cloudServer)) func(*cloudCall) response {
 	return cl.withUnlockedServer(func(c *cloudCall, v *cloudServer) response {
-		v.statusOverride = status
 		return actionCreated(cl.startServerAction(c, v, command, duration, func() {
 			v.powerMu.Lock()
 			defer v.powerMu.Unlock()
@@ -79,16 +83,16 @@ func (cl *Cloud) machineActionHandler(command, status string, duration time.Dura
 }
 
 func (cl *Cloud) powerOnHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("start_server", "", 2*time.Second, func(v *cloudServer) { v.PowerOn() })
+	return cl.machineActionHandler("start_server", 2*time.Second, func(v *cloudServer) { v.PowerOn() })
 }
 
 func (cl *Cloud) powerOffHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("stop_server", "", 2*time.Second, func(v *cloudServer) { v.CutPower() })
+	return cl.machineActionHandler("stop_server", 2*time.Second, func(v *cloudServer) { v.CutPower() })
 }
 
 // resetHandler ignores a server that is off, unless it is off in the middle of a reboot.
 func (cl *Cloud) resetHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("reset_server", "", 2*time.Second, func(v *cloudServer) {
+	return cl.machineActionHandler("reset_server", 2*time.Second, func(v *cloudServer) {
 		if v.rebooting && !v.IsOn() {
 			v.PowerOn()
 		}
@@ -98,12 +102,12 @@ func (cl *Cloud) resetHandler() func(*cloudCall) response {
 
 // shutdownHandler succeeds once the button is pressed. The system may take its time or ignore it.
 func (cl *Cloud) shutdownHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("shutdown_server", "", time.Second, sendACPIEvent)
+	return cl.machineActionHandler("shutdown_server", time.Second, sendACPIEvent)
 }
 
 // rebootHandler presses the power button and powers the server on again once it is off, unless another power command comes first.
 func (cl *Cloud) rebootHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("reboot_server", "", time.Second, func(v *cloudServer) {
+	return cl.machineActionHandler("reboot_server", time.Second, func(v *cloudServer) {
 		if !v.IsOn() {
 			return
 		}
@@ -172,7 +176,7 @@ func (cl *Cloud) enableRescue(c *cloudCall, v *cloudServer) response {
 }
 
 func (cl *Cloud) disableRescueHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("disable_rescue", "", time.Second, func(v *cloudServer) { v.ArmRescue(nil) })
+	return cl.machineActionHandler("disable_rescue", time.Second, func(v *cloudServer) { v.ArmRescue(nil) })
 }
 
 func (cl *Cloud) resetPassword(c *cloudCall, v *cloudServer) response {

@@ -262,12 +262,12 @@ func newNetwork(c *cloudCall, meta resourceMeta) (resource, response) {
 	return n, response{}
 }
 
-// findFreeIP returns the wanted address if it is free or, without one, the first free address in a subnet. A subnet's first two
-// addresses are reserved.
+// findFreeIP returns the wanted address if it is free or, without one, the first free address in the last subnet that has one. A
+// subnet's first two addresses are reserved.
 func (n *network) findFreeIP(wantIP *string, used map[string]bool) (string, bool) {
-	for _, s := range n.Subnets {
+	for _, s := range slices.Backward(n.Subnets) {
 		r, err := netip.ParsePrefix(s.IPRange)
-		if err != nil {
+		if err != nil || s.Type == "vswitch" {
 			continue
 		}
 		if wantIP != nil && *wantIP != "" {
@@ -292,6 +292,8 @@ func newPlacementGroup(c *cloudCall, meta resourceMeta) (resource, response) {
 		return nil, errResp
 	case in.Type != "spread":
 		return nil, invalidField("type", "must be spread")
+	case len(c.resources["placement_groups"]) >= maxPlacementGroups:
+		return nil, projectLimitExceeded("placement_group_limit", "placement group limit reached")
 	}
 	return &placementGroup{resourceMeta: meta}, response{}
 }

@@ -1,5 +1,7 @@
 package hetzner
 
+import "slices"
+
 // cloudRoute is an endpoint under /v1.
 type cloudRoute struct {
 	method, path string
@@ -8,7 +10,7 @@ type cloudRoute struct {
 
 // allRoutes returns the API's routes. Routes with literal segments precede routes with variables.
 func (cl *Cloud) allRoutes() []cloudRoute {
-	routes := append(cl.serverRoutes(), cl.firewallRoutes()...)
+	routes := slices.Concat(cl.serverRoutes(), cl.firewallRoutes(), cl.attachmentRoutes())
 	for _, kind := range resourceKinds() {
 		routes = append(routes, []cloudRoute{
 			{"GET", "/" + kind.plural, cl.listResourcesHandler(kind)},
@@ -20,8 +22,7 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 	}
 
 	for plural, items := range map[string]func() []listItem{
-		"locations": cl.locationItems, "server_types": cl.typeItems,
-		"images": cl.imageItems, "isos": cl.isoItems,
+		"locations": cl.locationItems, "server_types": cl.typeItems, "isos": cl.isoItems,
 	} {
 		routes = append(routes,
 			cloudRoute{"GET", "/" + plural, listHandler(plural, items)},
@@ -29,7 +30,7 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 	}
 
 	for plural, what := range map[string]string{
-		"volumes": "volume", "floating_ips": "floating ip", "load_balancers": "load balancer",
+		"load_balancers":      "load balancer",
 		"load_balancer_types": "load balancer type", "certificates": "certificate",
 	} {
 		routes = append(routes,
@@ -37,8 +38,6 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 			cloudRoute{"GET", "/" + plural + "/{id}", notFoundHandler(what)})
 	}
 	return append(routes,
-		cloudRoute{"GET", "/primary_ips", cl.listPrimaryIPs},
-		cloudRoute{"GET", "/primary_ips/{id}", cl.getPrimaryIP},
 		cloudRoute{"GET", "/actions", cl.listActions},
 		cloudRoute{"GET", "/actions/{id}", cl.getAction},
 		cloudRoute{"GET", "/pricing", cl.getPricing},

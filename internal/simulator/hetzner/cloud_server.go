@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -35,6 +34,10 @@ type cloudServer struct {
 	armedAt          time.Time     // by the API's clock
 	statusOverride   string        // instead of running or off
 	runningAction    *action       // locks the server
+	lastAction       *action       // the next one waits for it
+	orderedWall      time.Time     // zero if it was added to the world directly
+	keepsIPv4        bool          // the primary IP has no auto_delete
+	deleted          bool          // the API no longer knows it, though its machine may still run
 
 	powerMu       sync.Mutex // serializes power commands and guards the fields below
 	powerCommands int        // number so far
@@ -58,7 +61,7 @@ type publicNet struct {
 func (cl *Cloud) projectServers(c *cloudCall) []*cloudServer {
 	var servers []*cloudServer
 	for _, m := range cl.world.Machines() {
-		if m.Kind == world.Cloud && m.Project == c.Token {
+		if m.Kind == world.Cloud && m.Project == c.Token && !cl.serverFor(c, m).deleted {
 			servers = append(servers, cl.serverFor(c, m))
 		}
 	}
@@ -133,18 +136,20 @@ func (cl *Cloud) viewServer(c *cloudCall, v *cloudServer) serverView {
 	s := schema.Server{
 		ID: v.Number, Name: v.name, Status: v.status(), Created: apiTime(v.created),
 		PrivateNet: append([]schema.ServerPrivateNet{}, v.networks...), Location: v.location, Image: v.image, ISO: v.iso,
-		RescueEnabled: cl.isRescueArmed(v, c.now), Locked: v.runningAction != nil, IncludedTraffic: 20 << 40,
+		RescueEnabled: cl.isRescueArmed(v, c.now), Locked: cl.isLocked(v), IncludedTraffic: 20 << 40,
 		Protection: schema.ServerProtection{Delete: v.protected, Rebuild: v.protected}, Labels: v.labels,
-		Volumes: []int64{}, LoadBalancers: []int64{}, PrimaryDiskSize: v.serverType.Disk,
+		LoadBalancers: []int64{}, PrimaryDiskSize: v.serverType.Disk,
 	}
 	if g, ok := c.findResource("placement_groups", v.placementGroupID).(*placementGroup); ok {
 		s.PlacementGroup = new(g.view(cl.projectServers(c)).(schema.PlacementGroup))
 	}
-	return serverView{Server: s, PublicNet: v.publicNetView(c.viewFirewalls(v)), ServerType: v.serverType}
+	public := v.publicNetView(c.viewFirewalls(v))
+	s.Volumes, public.FloatingIPs = c.attachedTo(v)
+	return serverView{Server: s, PublicNet: public, ServerType: v.serverType}
 }
 
 func (s *cloudServer) publicNetView(firewalls []schema.ServerFirewall) publicNet {
-	p := publicNet{ServerPublicNet: schema.ServerPublicNet{FloatingIPs: []int64{}, Firewalls: firewalls}}
+	p := publicNet{ServerPublicNet: schema.ServerPublicNet{Firewalls: firewalls}}
 	if s.ipv4ID != 0 {
 		ip := s.IPv4.String()
 		p.IPv4 = &schema.ServerPublicNetIPv4{ID: s.ipv4ID, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
@@ -158,6 +163,9 @@ func (s *cloudServer) publicNetView(firewalls []schema.ServerFirewall) publicNet
 func (cl *Cloud) listServers(c *cloudCall) response {
 	var all []listItem
 	for _, v := range cl.projectServers(c) {
+		if time.Since(v.orderedWall) < cl.world.RealDuration(cl.cloudFaults.ListLag) {
+			continue
+		}
 		all = append(all, listItem{
 			id: v.Number, name: v.name, created: v.created, labels: v.labels, view: func() any { return cl.viewServer(c, v) },
 			fields: map[string]string{"status": v.status()},
@@ -201,23 +209,9 @@ func (cl *Cloud) rejectInvalidName(c *cloudCall, name string) (response, bool) {
 		return invalidField("name", "is not a valid hostname"), true
 	}
 	if slices.ContainsFunc(cl.projectServers(c), func(v *cloudServer) bool { return v.name == name }) {
-		return uniquenessError("name"), true
+		return cloudErrorWithDetails(http.StatusConflict, "uniqueness_error", "server name is already used", struct{}{}), true
 	}
 	return response{}, false
-}
-
-func (cl *Cloud) deleteServer(c *cloudCall, v *cloudServer) response {
-	if a, busy := v.rejectIfLocked(); busy {
-		return a
-	}
-	if v.protected {
-		return cloudError(http.StatusLocked, "protected", "server deletion is protected")
-	}
-	v.statusOverride = "deleting"
-	a := cl.startServerAction(c, v, "delete_server", 2*time.Second, func() { cl.world.RemoveMachine(v.Machine) }, func() {
-		delete(c.servers, v.Machine)
-	})
-	return okResponse(schema.ServerDeleteResponse{Action: a.view()})
 }
 
 // UserData returns a server's user data for the metadata service, or "".
@@ -228,34 +222,4 @@ func (cl *Cloud) UserData(m *world.Machine) string {
 		return p.servers[m].userData
 	}
 	return ""
-}
-
-// primaryIPItems lists the addresses of the servers. The simulator has no unassigned ones.
-func (cl *Cloud) primaryIPItems(c *cloudCall) []listItem {
-	var all []listItem
-	add := func(v *cloudServer, id int64, kind, ip string) {
-		name := "primary_ip-" + strconv.FormatInt(id, 10)
-		all = append(all, listItem{id: id, name: name, created: v.created, fields: map[string]string{"ip": ip}, view: staticView(schema.PrimaryIP{
-			ID: id, IP: ip, Type: kind,
-			Name: name, AssigneeID: &v.Number, AssigneeType: "server", AutoDelete: true, DNSPtr: []schema.PrimaryIPDNSPTR{}, Location: v.location,
-			Labels: map[string]string{}, Created: apiTime(v.created),
-		})})
-	}
-	for _, v := range cl.projectServers(c) {
-		if v.ipv4ID != 0 {
-			add(v, v.ipv4ID, "ipv4", v.IPv4.String())
-		}
-		if v.ipv6ID != 0 {
-			add(v, v.ipv6ID, "ipv6", v.IPv6Net.Masked().String())
-		}
-	}
-	return all
-}
-
-func (cl *Cloud) listPrimaryIPs(c *cloudCall) response {
-	return listResponse(c, "primary_ips", cl.primaryIPItems(c))
-}
-
-func (cl *Cloud) getPrimaryIP(c *cloudCall) response {
-	return getHandler("primary_ip", func() []listItem { return cl.primaryIPItems(c) })(c)
 }

@@ -298,7 +298,7 @@ func TestCloudNamesAndLabels(t *testing.T) {
 		"!role":                "node-3",
 		"role=cp":              "node-1",
 		"role==cp,zone=a":      "node-1",
-		"role!=cp":             "node-2 node-3",
+		"role!=cp":             "node-2",
 		"role in (cp, worker)": "node-1 node-2",
 		"role notin (worker)":  "node-1 node-3",
 		"role=cp,!zone":        "",
@@ -462,7 +462,7 @@ func TestCloudServesTheRoutesOfTheHcloudCLI(t *testing.T) {
 		}
 	}
 	types, err := c.ServerType.All(ctx)
-	count("server types", len(types), err, 11)
+	count("server types", len(types), err, 24)
 	locations, err := c.Location.All(ctx)
 	count("locations", len(locations), err, 6)
 	images, err := c.Image.AllWithOpts(ctx, hcloud.ImageListOpts{Architecture: []hcloud.Architecture{hcloud.ArchitectureARM}, Type: []hcloud.ImageType{hcloud.ImageTypeSystem}})
@@ -478,7 +478,7 @@ func TestCloudServesTheRoutesOfTheHcloudCLI(t *testing.T) {
 	balancers, err := c.LoadBalancer.All(ctx)
 	count("load balancers", len(balancers), err, 0)
 	prices, _, err := c.Pricing.Get(ctx)
-	count("priced server types", len(prices.ServerTypes), err, 11)
+	count("priced server types", len(prices.ServerTypes), err, 24)
 	if _, resp, _ := c.Volume.GetByID(ctx, 1); resp.StatusCode != 404 {
 		t.Errorf("a volume: %d", resp.StatusCode)
 	}

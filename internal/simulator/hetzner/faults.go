@@ -24,12 +24,14 @@ const (
 type Fault struct {
 	Method string        // "" matches every method
 	Path   string        // path.Match pattern, such as "/boot/*/rescue", without the Cloud's /v1; "" matches all
+	Page   int           // of a Cloud listing; 0 matches all
 	Times  int           // number of requests; 0: one, -1: all until ClearFaults
 	Delay  time.Duration // before the response, in real time
 
 	Status  int    // respond with this error and do nothing
 	Code    string // error code; "": an error without the protocol's body
 	Message string
+	Applied bool // the Cloud carries the request out before it responds with Status, as behind a gateway that times out
 
 	Body BodyFault
 
@@ -61,11 +63,11 @@ func (f *faultList) ClearFaults() {
 }
 
 // takeFault consumes and returns the fault that matches a request, or the zero Fault.
-func (f *faultList) takeFault(method, urlPath string) Fault {
+func (f *faultList) takeFault(method, urlPath string, page int) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, fault := range f.all {
-		if fault.Times == 0 || fault.Method != "" && fault.Method != method {
+		if fault.Times == 0 || fault.Method != "" && fault.Method != method || fault.Page != 0 && fault.Page != page {
 			continue
 		}
 		if matched, err := path.Match(fault.Path, urlPath); fault.Path != "" && (err != nil || !matched) {

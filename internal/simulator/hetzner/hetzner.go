@@ -8,7 +8,7 @@
 // world.
 //
 // It does not guess. Behaviour that is neither documented nor measured is an option, and defaults to the variant that is hardest
-// on a client, if there is one. It takes no orders. Firewalls become the world.Perimeter of their machines.
+// on a client, if there is one. Robot takes no orders. Firewalls become the world.Perimeter of their machines.
 package hetzner
 
 import (

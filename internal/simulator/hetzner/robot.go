@@ -158,7 +158,7 @@ func (r *Robot) CallCounts(user string) map[string]CallCount {
 }
 
 func (r *Robot) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	fault := r.takeFault(req.Method, req.URL.Path)
+	fault := r.takeFault(req.Method, req.URL.Path, 0)
 	if !fault.waitDelay(req.Context()) {
 		return
 	}

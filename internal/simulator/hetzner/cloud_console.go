@@ -1,0 +1,125 @@
+package hetzner
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// The methods in this file do what a person does at Hetzner's web console. They use no calls of the project's budget and meet no
+// injected Fault. They set the stage for tests and demos, and panic if Hetzner refuses.
+
+// atConsole calls f under the lock.
+func (cl *Cloud) atConsole(token string, f func(*cloudCall)) {
+	cl.WithLock(func() { f(&cloudCall{project: cl.projects[token], now: cl.o.Now(), caller: Console}) })
+}
+
+func (cl *Cloud) atConsoleOf(m *world.Machine, f func(*cloudCall, *cloudServer)) {
+	cl.atConsole(m.Project, func(c *cloudCall) { f(c, cl.serverFor(c, m)) })
+}
+
+// submit passes a request to a handler.
+func (c *cloudCall) submit(handle func(*cloudCall) response, request any) {
+	c.body, _ = json.Marshal(request) // the library's types
+	if resp := handle(c); resp.status >= http.StatusBadRequest {
+		panic(fmt.Sprintf("the console refuses %s: %s", c.body, resp.encode()))
+	}
+}
+
+// OrderServer creates a cx23 in fsn1 that starts with a stock system. Labels may be nil.
+func (cl *Cloud) OrderServer(token, name string, labels map[string]string) (m *world.Machine) {
+	cl.atConsole(token, func(c *cloudCall) {
+		c.submit(cl.createServer, schema.ServerCreateRequest{
+			Name: name, ServerType: schema.IDOrName{Name: "cx23"}, Image: schema.IDOrName{Name: DefaultImage}, Location: "fsn1", Labels: &labels,
+		})
+		m = c.ledger[len(c.ledger)-1].server.Machine
+	})
+	return m
+}
+
+// DeleteServer deletes a server, even one that is busy or protected.
+func (cl *Cloud) DeleteServer(m *world.Machine) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		v.protected, v.runningAction = false, nil
+		cl.deleteServer(c, v)
+	})
+}
+
+// Protect sets or lifts a server's protection against delete and rebuild.
+func (cl *Cloud) Protect(m *world.Machine, protected bool) {
+	cl.atConsoleOf(m, func(_ *cloudCall, v *cloudServer) { v.protected = protected })
+}
+
+// SetLabels replaces all labels of a server.
+func (cl *Cloud) SetLabels(m *world.Machine, labels map[string]string) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		v.labels = cloneLabels(labels)
+		cl.enforceLater(v, c.firewallsOf(v)...)
+	})
+}
+
+// KeepPrimaryIPv4 clears auto_delete of a server's IPv4 address, which then outlives it.
+func (cl *Cloud) KeepPrimaryIPv4(m *world.Machine) {
+	cl.atConsoleOf(m, func(_ *cloudCall, v *cloudServer) { v.keepsIPv4 = true })
+}
+
+// AddVolume attaches a new volume to a server. The machine gets no disk for it.
+func (cl *Cloud) AddVolume(m *world.Machine, name string, gb int) (id int64) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		id = cl.newID()
+		c.volumes = append(c.volumes, schema.Volume{
+			ID: id, Name: name, Server: new(v.Number), Status: "available", Location: v.location, Size: gb, Labels: map[string]string{},
+			LinuxDevice: fmt.Sprintf("/dev/disk/by-id/scsi-0HC_Volume_%d", id), Created: apiTime(c.now),
+		})
+	})
+	return id
+}
+
+// AddFloatingIP assigns a new floating IPv4 address to a server. Nothing answers at it.
+func (cl *Cloud) AddFloatingIP(m *world.Machine, name string) (id int64) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		id = cl.newID()
+		ip, _ := cl.o.Addresses(id)
+		c.floatingIPs = append(c.floatingIPs, schema.FloatingIP{
+			ID: id, Name: name, IP: ip.String(), Type: "ipv4", Server: new(v.Number), HomeLocation: v.location,
+			DNSPtr: []schema.FloatingIPDNSPtr{}, Labels: map[string]string{}, Created: apiTime(c.now),
+		})
+	})
+	return id
+}
+
+// AddSnapshot takes a snapshot of a server that compresses to the given size. No server can be created from it.
+func (cl *Cloud) AddSnapshot(m *world.Machine, description string, gb float32) (id int64) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		id = cl.newID()
+		c.snapshots = append(c.snapshots, schema.Image{
+			ID: id, Type: "snapshot", Status: "available", Description: description, ImageSize: &gb, DiskSize: float32(v.serverType.Disk),
+			Created: new(apiTime(c.now)), CreatedFrom: &schema.ImageCreatedFrom{ID: v.Number, Name: v.name}, OSFlavor: "unknown",
+			Architecture: v.serverType.Architecture, Labels: map[string]string{},
+		})
+	})
+	return id
+}
+
+// AddNetwork creates the network 10.0.0.0/16 with the subnet 10.0.1.0/24 in a zone, such as eu-central.
+func (cl *Cloud) AddNetwork(token, name, zone string) (id int64) {
+	cl.atConsole(token, func(c *cloudCall) {
+		id = cl.submitResource(c, "networks", schema.NetworkCreateRequest{
+			Name: name, IPRange: "10.0.0.0/16", Subnets: []schema.NetworkSubnet{{Type: "cloud", IPRange: "10.0.1.0/24", NetworkZone: zone}},
+		})
+	})
+	return id
+}
+
+// submitResource creates a resource and returns its ID.
+func (cl *Cloud) submitResource(c *cloudCall, plural string, request any) int64 {
+	kinds := resourceKinds()
+	kind := kinds[slices.IndexFunc(kinds, func(k resourceKind) bool { return k.plural == plural })]
+	c.submit(cl.createResourceHandler(kind), request)
+	return c.resources[plural][len(c.resources[plural])-1].meta().ID
+}
