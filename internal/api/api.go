@@ -24,6 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
@@ -35,6 +36,7 @@ type Deps struct {
 	Version    string // version of this program
 	Manager    *manage.Manager
 	Operations *install.Operations
+	Cloud      *cloud.Operations
 	Reconciler *reconcile.Reconciler
 	Access     *access.Access
 	Key        ssh.Signer // SSH key for rescue systems; only the public key is shown

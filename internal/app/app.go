@@ -33,6 +33,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
@@ -68,6 +69,7 @@ type App struct {
 	Store        *store.Store
 	Manager      *manage.Manager
 	Operations   *install.Operations
+	Cloud        *cloud.Operations
 	Reconciler   *reconcile.Reconciler
 	RestoreTests *restoretest.Runner
 	Engine       *workflow.Engine
@@ -169,6 +171,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		ops.UnstableReason = unstableAddressReason
 	}
 	node.New(ops)
+	a.Cloud = cloud.New(ops, a.Manager)
 	a.Operations = install.New(cluster.New(ops))
 
 	if a.tls, err = a.newTLSConfig(client); err != nil {
@@ -183,7 +186,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	}
 	a.Operations.SetEngine(a.Engine)
 	a.Reconciler = &reconcile.Reconciler{
-		Store: a.Store, Drivers: drivers, Operations: ops, Log: o.Log, Now: time.Now,
+		Store: a.Store, Drivers: drivers, Operations: ops, Cloud: a.Cloud, Log: o.Log, Now: time.Now,
 		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
@@ -270,10 +273,10 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc("GET /healthz", a.handleHealthz)
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
 	mux.Handle("GET /metrics", a.Access.RequireAuth(http.HandlerFunc(a.handleMetrics), refuseMetrics))
-	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
+	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	api.Routes(mux, deps)
 	web.Routes(mux, web.Deps{
-		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
+		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
 		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Audit: a.Audit, Logs: a.Logs, Mirror: a.Mirror,
 	})
 	return mux

@@ -87,23 +87,24 @@ var allowedImports = map[string][]string{
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},
 	"internal/operation":         {"firewall", "fleet", "imagefactory", "installer", "kube", "machineconfig", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb", "workflow"},
 	// subpackages with one group of operations each
+	"internal/operation/cloud":   {"/client", "fleet", "manage", "operation", "provider", "rights", "store", "verb", "workflow"},
 	"internal/operation/cluster": {"/client", "backup", "firewall", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "patches", "provider", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
 	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "rights", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
-		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/parse", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
+		"/client", "bootconfig", "fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/parse", "manage", "operation", "operation/cloud", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
 		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/installerimage", "simulator/rescuehost", "simulator/world",
 		"store", "store/storetest", "talos", "verb", "wait", "workflow", "workflow/workflowtest",
 	},
 	"internal/restoretest": {"backup", "drill", "fleet", "manage", "snapshot"},
-	"internal/reconcile":   {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb"},
+	"internal/reconcile":   {"condition", "fleet", "kube", "manage", "operation", "operation/cloud", "operation/etcd", "patches", "provider", "rights", "store", "talos", "verb"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
-	"internal/api":            {"/client", "access", "audit", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
+	"internal/api":            {"/client", "access", "audit", "condition", "extension", "field", "fleet", "fleetfile", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cloud", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "rights", "store", "talos", "verb"},
 	"internal/web":            {"access", "fleet", "httpd", "web/actions", "web/backups", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"/client", "access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "rights", "store", "verb"},
 	"internal/web/progress":   {"condition", "fleet", "operation", "operation/install", "rights", "store", "verb", "web/page"},
-	"internal/web/records":    {"/client", "access", "audit", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
+	"internal/web/records":    {"/client", "access", "audit", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation", "operation/cloud", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "restoretest", "store", "verb", "web/page"},
 	"internal/web/operations": {"/client", "access", "audit", "fleet", "operation", "operation/rollout", "rights", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},
 	"internal/web/servers":    {"/client", "access", "condition", "field", "fleet", "logs", "manage", "mirror", "operation", "operation/install", "patches", "store", "talos", "web/page", "web/progress", "web/records"},
@@ -122,7 +123,7 @@ var allowedImports = map[string][]string{
 	"internal/cli": {"/client", "access", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
-		"access", "agekey", "api", "audit", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
+		"access", "agekey", "api", "audit", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "installer", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cloud", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
 		"provider/robot", "rails", "reconcile", "restoretest", "rights", "seal", "signon", "store", "telemetry", "verb", "web", "workflow",
 	},
 	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "firewall", "fleet", "seal", "store", "verb", "wait"},

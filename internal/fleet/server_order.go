@@ -24,6 +24,14 @@ const (
 // IsOpen reports whether a server exists for the order, may exist, or is to be created.
 func (s OrderState) IsOpen() bool { return s != OrderGone && s != OrderDropped }
 
+// IsUnfinished reports whether the order still has to become a node.
+func (s OrderState) IsUnfinished() bool {
+	return s == OrderWanted || s == OrderSent || s == OrderCreated
+}
+
+// PendingEndpoint is the endpoint of a new cluster until its first control plane is created. No server gets a config with it.
+const PendingEndpoint = "https://pending.invalid:6443"
+
 // Order is one Cloud server that the manager creates, from the wish to its deletion. The manager deletes no server without one.
 type Order struct {
 	ID        string // also a label of the server
@@ -53,10 +61,14 @@ type OrderSpec struct {
 // OrderProgress is what has happened to an order.
 type OrderProgress struct {
 	Location        string         `json:"location,omitempty"`       // of the last try, and then of the server
-	SentAt          time.Time      `json:"sentAt,omitzero"`          // of the first try whose outcome is not known
+	SentAt          time.Time      `json:"sentAt,omitzero"`          // of the last try whose outcome is not known
 	ServerCreatedAt time.Time      `json:"serverCreatedAt,omitzero"` // by the provider's clock; with ID and labels it identifies the server
 	Refusals        []OrderRefusal `json:"refusals,omitempty"`
-	Problem         string         `json:"problem,omitempty"` // why it has stopped, or ""
+	Problem         string         `json:"problem,omitempty"`   // why it has stopped, or ""
+	Failures        int            `json:"failures,omitempty"`  // errors in a row that may pass
+	RetryAt         time.Time      `json:"retryAt,omitzero"`    // not before this; if zero, a stopped order waits for a person
+	Cancelled       bool           `json:"cancelled,omitempty"` // nothing more is ordered or installed for it
+	InstallID       string         `json:"install,omitempty"`   // the operation that installs its server
 	StoppedAt       time.Time      `json:"stoppedAt,omitzero"`
 	ClosedAt        time.Time      `json:"closedAt,omitzero"`
 }

@@ -17,22 +17,35 @@ import (
 // CreateCluster stores a new cluster and generates its secrets unless n.Secrets holds a bundle. The Talos version defaults to
 // DefaultTalos, and the Kubernetes version to that Talos release's default.
 func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewCluster) (fleet.Cluster, error) {
+	return m.CreateClusterWith(ctx, actor, n, func(*store.Edit, fleet.Cluster) error { return nil })
+}
+
+// CreateClusterWith is like CreateCluster, and calls also in the transaction that stores the cluster.
+func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.NewCluster, also func(*store.Edit, fleet.Cluster) error) (fleet.Cluster, error) {
 	c, err := m.newCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, err
 	}
-	text := "created " + c.Name + " at " + c.Endpoint
-	err = m.Store.Edit(ctx, "create cluster "+c.Name, nil, func(e *store.Edit) (err error) {
-		if c, err = e.CreateCluster(ctx, c); err != nil || !n.Firewall {
-			return err
-		}
-		return e.SetFirewallSettings(ctx, c.ID, fleet.FirewallSettings{On: true})
-	})
-	if err != nil {
-		return c, err
+	text := "created " + c.Name
+	if c.Endpoint != fleet.PendingEndpoint {
+		text += " at " + c.Endpoint
 	}
 	if n.Firewall {
 		text += ", with a firewall"
+	}
+	err = m.Store.Edit(ctx, "create cluster "+c.Name, nil, func(e *store.Edit) (err error) {
+		if c, err = e.CreateCluster(ctx, c); err != nil {
+			return err
+		}
+		if n.Firewall {
+			if err := e.SetFirewallSettings(ctx, c.ID, fleet.FirewallSettings{On: true}); err != nil {
+				return err
+			}
+		}
+		return also(e, c)
+	})
+	if err != nil {
+		return c, err
 	}
 	return c, m.Store.Audit(ctx, actor, "cluster.create", "cluster", c.ID, text)
 }

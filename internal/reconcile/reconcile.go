@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -19,6 +20,7 @@ type Reconciler struct {
 	Store         *store.Store
 	Drivers       manage.Drivers
 	Operations    *operation.Runner
+	Cloud         *cloud.Operations
 	Log           *slog.Logger
 	Now           func() time.Time
 	SyncInterval  time.Duration // how often each account is listed; Robot allows 200 listings an hour
@@ -64,6 +66,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.StartDueUpgrades) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep firewalls", r.KeepFirewalls) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "take up orders", r.Cloud.KeepOrders) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })

@@ -113,6 +113,9 @@ func (s *Store) RemoveAccount(ctx context.Context, id string) error {
 
 // RemoveAccount is like Store.RemoveAccount, within the edit.
 func (e *Edit) RemoveAccount(ctx context.Context, id string) error {
+	if err := e.checkNoOpenOrders(ctx, "account", id); err != nil {
+		return err
+	}
 	// A concurrent assignment of one of these servers either waits for us and finds it gone, or came first and is found below.
 	if _, err := e.t.ExecContext(ctx, `
 		DELETE FROM servers WHERE account_id = $1 AND cluster_id IS NULL AND id NOT IN (

@@ -136,6 +136,9 @@ func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
 	if len(busy) > 0 {
 		return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", name, joinFewNames(busy)).WithHint("wait for it, or cancel it")
 	}
+	if err := e.checkNoOpenOrders(ctx, "cluster", id); err != nil {
+		return err
+	}
 	if _, err := e.t.storeRuleNames(ctx); err != nil {
 		return err
 	}

@@ -50,6 +50,9 @@ func (e *Edit) SyncServers(ctx context.Context, accountID string, servers []flee
 	if err != nil {
 		return SyncResult{}, err
 	}
+	if known, err = e.withoutUnlistedNewServers(ctx, accountID, known, servers); err != nil {
+		return SyncResult{}, err
+	}
 	result := diffListing(known, normalizeListing(accountID, servers, ids), now)
 	return result, e.s.writeSync(ctx, e.t, accountID, result, now)
 }

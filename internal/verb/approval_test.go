@@ -42,6 +42,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 
 		"cluster.bootstrap":         {"": never},
 		"cluster.firewall":          {"": never},
+		"cluster.order":             {"": never},
 		"cluster.endpoint":          {"": never},
 		"cluster.reboot":            {"": never, quorum: always},
 		"cluster.apply":             {"": never, quorum: always},

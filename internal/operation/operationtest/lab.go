@@ -30,6 +30,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
@@ -71,6 +72,7 @@ type Lab struct {
 	Store         *store.Store
 	Manager       *manage.Manager
 	Ops           *install.Operations
+	Cloud         *cloud.Operations
 	Reconciler    *reconcile.Reconciler
 	HTTP          *http.Client
 	ConfigServer  *httptest.Server
@@ -133,8 +135,9 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 		t.Fatal(err)
 	}
 	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now, Installers: l.NewInstallers(t)})
+	l.Cloud = cloud.New(l.Ops.Runner, l.Manager)
 	l.Manager.WithApproval = l.Ops.WithApproval
-	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Log: log, Now: time.Now}
+	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Cloud: l.Cloud, Log: log, Now: time.Now}
 	return l
 }
 
@@ -159,7 +162,7 @@ func (l *Lab) NewInstallers(t testing.TB) *installer.Builder {
 	return installer.New(installer.Options{Dir: t.TempDir(), Transport: l.HTTP.Transport, FactoryURL: l.Sim.FactoryURL(), OpenExtension: l.Store.OpenExtension})
 }
 
-// NewOperations registers all operations on a new runner, as the manager does at startup.
+// NewOperations registers all operations but those of package cloud on a new runner, as the manager does at startup.
 func NewOperations(env operation.Env) *install.Operations {
 	runner := operation.New(env)
 	node.New(runner)
@@ -208,7 +211,8 @@ func (l *Lab) UsePlainImage(url string) {
 	env := l.Ops.Env
 	env.Images = map[fleet.Architecture]string{fleet.AMD64: url}
 	l.Ops = NewOperations(env)
-	l.Reconciler.Operations = l.Ops.Runner
+	l.Cloud = cloud.New(l.Ops.Runner, l.Manager)
+	l.Reconciler.Operations, l.Reconciler.Cloud = l.Ops.Runner, l.Cloud
 }
 
 // Driver implements manage.Drivers.

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
@@ -26,6 +27,7 @@ type Deps struct {
 	Version      string // version of this program
 	Manager      *manage.Manager
 	Operations   *install.Operations
+	Cloud        *cloud.Operations
 	Reconciler   *reconcile.Reconciler
 	RestoreTests *restoretest.Runner
 	Access       *access.Access
@@ -42,6 +44,7 @@ type Site struct {
 	*page.Site
 	Manager    *manage.Manager
 	Operations *install.Operations
+	Cloud      *cloud.Operations
 	Rollouts   *rollout.Controller
 	Reconciler *reconcile.Reconciler
 	RescueKey  ssh.Signer
@@ -62,7 +65,7 @@ func New(deps Deps) *Site {
 		CheckMayContinue: deps.Operations.CheckMayContinue,
 	})
 	return &Site{
-		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
+		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Cloud: deps.Cloud, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
 		RescueKey: deps.RescueKey, Settings: deps.Settings, Audit: deps.Audit, Logs: deps.Logs, Mirror: deps.Mirror,
 	}
 }

@@ -1,0 +1,124 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Price is an amount of money, in the currency of the account.
+type Price struct {
+	Net      string `json:"net,omitempty" doc:"a decimal number, like 35.99"`
+	Gross    string `json:"gross,omitempty" doc:"with VAT"`
+	Currency string `json:"currency,omitempty" doc:"like EUR"`
+}
+
+// Catalog lists what a Cloud project can order today.
+type Catalog struct {
+	Account string       `json:"account"`
+	Types   []ServerType `json:"types"`
+}
+
+// ServerType is a size of Cloud servers.
+type ServerType struct {
+	Name         string  `json:"name" doc:"like cpx32"`
+	Architecture string  `json:"architecture" enum:"amd64,arm64"`
+	Cores        int     `json:"cores"`
+	MemoryGB     float64 `json:"memoryGB"`
+	DiskGB       int     `json:"diskGB"`
+	Dedicated    bool    `json:"dedicated,omitempty" doc:"its cores are not shared"`
+	Offers       []Offer `json:"offers" doc:"the locations in which it is sold"`
+}
+
+// Offer is a server type in one location.
+type Offer struct {
+	Location string `json:"location" doc:"like fsn1"`
+	Zone     string `json:"zone" doc:"the network zone, like eu-central"`
+	Monthly  Price  `json:"monthly" doc:"of one server with its IPv4 address"`
+	SoldOut  bool   `json:"soldOut,omitempty" doc:"Hetzner says so; orders often work all the same"`
+}
+
+// NewServers is the request for QuoteServers and CreateServers.
+type NewServers struct {
+	Cluster          string      `json:"cluster,omitempty" doc:"name or id of the cluster that they join; default: the only one"`
+	NewCluster       *NewCluster `json:"newCluster,omitempty" doc:"a cluster to create for them instead; without an endpoint, it gets the address of its first control plane"`
+	Account          string      `json:"account,omitempty" doc:"name or id of the Cloud project that pays; default: the only one"`
+	Type             string      `json:"type" doc:"server type, like cpx32"`
+	ControlPlaneType string      `json:"controlPlaneType,omitempty" doc:"server type of the control planes; default: type"`
+	Locations        []string    `json:"locations" doc:"the servers are spread over these; if one is sold out, the others are tried unless they cost more"`
+	ControlPlanes    int         `json:"controlPlanes,omitempty" doc:"how many control planes to create"`
+	Workers          int         `json:"workers,omitempty" doc:"how many workers to create; at most 100 servers in one request"`
+	Name             string      `json:"name,omitempty" doc:"the servers are named NAME-1, NAME-2 and so on; only for one role; default: CLUSTER-control-plane and CLUSTER-worker"`
+	Agreed           Price       `json:"agreed,omitzero" doc:"the monthly sum of the quote; nothing is ordered without it, or if today's net sum is higher"`
+}
+
+// Quote is what CreateServers would order.
+type Quote struct {
+	Account    string         `json:"account"`
+	Cluster    string         `json:"cluster"`
+	NewCluster bool           `json:"newCluster,omitempty" doc:"the cluster would be created"`
+	Servers    []QuotedServer `json:"servers"`
+	Monthly    Price          `json:"monthly" doc:"the sum at today's prices, with IPv4 addresses, in whole cents"`
+	Notes      []string       `json:"notes,omitempty" doc:"sentences to read before agreeing"`
+}
+
+// QuotedServer is a server of a quote.
+type QuotedServer struct {
+	Name     string `json:"name" doc:"it gets a higher number if the name is taken by then"`
+	Role     string `json:"role" enum:"controlplane,worker"`
+	Type     string `json:"type"`
+	Location string `json:"location" doc:"where it is tried first"`
+	Monthly  Price  `json:"monthly"`
+	SoldOut  bool   `json:"soldOut,omitempty" doc:"Hetzner says so; orders often work all the same"`
+}
+
+// Order is one Cloud server that the manager creates, from the wish to its deletion.
+type Order struct {
+	ID         string    `json:"id"`
+	Name       string    `json:"name" doc:"of its server"`
+	State      string    `json:"state" enum:"wanted,sent,created,joined,leaving,deleting,gone,dropped" doc:"wanted: no server exists; sent: one may exist; created: it exists; joined: its node was Ready"`
+	Cluster    string    `json:"cluster,omitempty" doc:"absent if the cluster is gone"`
+	Role       string    `json:"role" enum:"controlplane,worker"`
+	Type       string    `json:"type"`
+	Location   string    `json:"location" doc:"of the server, or else of its last or first try"`
+	Agreed     Price     `json:"agreed" doc:"the most that it may cost a month when it is created"`
+	ProviderID string    `json:"providerId,omitempty" doc:"Hetzner's id of the server"`
+	Server     string    `json:"server,omitempty" doc:"id of the server's record"`
+	Problem    string    `json:"problem,omitempty" doc:"why it has stopped"`
+	RetryAt    time.Time `json:"retryAt,omitzero" doc:"when it is tried again; absent: only if a person retries its operation"`
+	Actor      string    `json:"actor"`
+	CreatedAt  time.Time `json:"createdAt"`
+}
+
+// PlacedOrders is the result of CreateServers.
+type PlacedOrders struct {
+	Orders    []Order   `json:"orders"`
+	Monthly   Price     `json:"monthly"`
+	Operation Operation `json:"operation" doc:"it creates and installs the servers of all unfinished orders of the cluster"`
+}
+
+// Catalog returns today's server types and prices. account may be "" if there is only one Cloud project.
+func (c *Client) Catalog(ctx context.Context, account string) (catalog Catalog, err error) {
+	return catalog, c.call(ctx, http.MethodGet, "/server-types", url.Values{"account": {account}}, nil, &catalog)
+}
+
+// QuoteServers returns what CreateServers would order, and its monthly sum. It changes nothing.
+func (c *Client) QuoteServers(ctx context.Context, n NewServers) (q Quote, err error) {
+	return q, c.call(ctx, http.MethodPost, "/orders/quote", nil, n, &q)
+}
+
+// CreateServers orders Cloud servers, which cost money, and installs them as nodes. n.Agreed must be the Monthly of a quote.
+func (c *Client) CreateServers(ctx context.Context, n NewServers) (o PlacedOrders, err error) {
+	return o, c.call(ctx, http.MethodPost, "/orders", nil, n, &o)
+}
+
+// Orders lists the open orders of a cluster, or of all clusters for "", oldest first.
+func (c *Client) Orders(ctx context.Context, cluster string) (l List[Order], err error) {
+	return l, c.call(ctx, http.MethodGet, "/orders", url.Values{"cluster": {cluster}}, nil, &l)
+}
+
+// DropOrder gives up the open order with this id or name. It deletes no server: one that exists stays, and goes on costing money.
+func (c *Client) DropOrder(ctx context.Context, ref string) (o Order, err error) {
+	return o, c.call(ctx, http.MethodPost, apiPath("/orders/%s/drop", ref), nil, nil, &o)
+}

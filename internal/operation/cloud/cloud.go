@@ -1,0 +1,76 @@
+// Package cloud implements the operations that create and delete Cloud servers. Package operation has the shared parts.
+//
+// Every server that it creates has an order, which is stored before the provider is asked: see fleet.OrderState. No order makes two
+// servers, and nothing is ordered at a price that nobody has agreed to.
+package cloud
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/provider"
+)
+
+// Operations extends the shared Runner with the operations of this package.
+type Operations struct {
+	*operation.Runner
+	Manager *manage.Manager
+}
+
+// New registers this package's operations with the runner.
+func New(runner *operation.Runner, m *manage.Manager) *Operations {
+	o := &Operations{Runner: runner, Manager: m}
+	runner.Register(o.orderDefinition())
+	return o
+}
+
+// Account returns the Cloud project with this name or ID. For "" it returns the only one.
+func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, error) {
+	if ref != "" {
+		a, err := o.Store.Account(ctx, ref)
+		if err == nil && a.Provider != fleet.HetznerCloud {
+			return a, fleet.Errorf(fleet.Invalid, "account %s is no Cloud project", a.Name).WithHint("the manager creates only Cloud servers; order others at their provider")
+		}
+		return a, err
+	}
+
+	all, err := o.Store.Accounts(ctx)
+	if err != nil {
+		return fleet.Account{}, err
+	}
+	all = slices.DeleteFunc(all, func(a fleet.Account) bool { return a.Provider != fleet.HetznerCloud })
+	switch len(all) {
+	case 0:
+		return fleet.Account{}, fleet.Errorf(fleet.Invalid, "no account is a Cloud project").WithHint("add one with its token first")
+	case 1:
+		return all[0], nil
+	}
+	var names []string
+	for _, a := range all {
+		names = append(names, a.Name)
+	}
+	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are several Cloud projects: %s", fleet.JoinTruncated(names, 5)).
+		WithHint("name one: --account %s", names[0]).WithSuggestedField("account")
+}
+
+// CloudDriver returns the driver of a Cloud project.
+func (o *Operations) CloudDriver(ctx context.Context, accountID string) (provider.CloudDriver, error) {
+	d, err := o.Drivers.Driver(ctx, accountID)
+	if err != nil {
+		return nil, err
+	}
+	driver, ok := d.(provider.CloudDriver)
+	if !ok {
+		return nil, fleet.Errorf(fleet.Invalid, "the provider of account %s creates no servers", accountID)
+	}
+	return driver, nil
+}
+
+// networkFor returns the provider's ID of the private network that the server of an order joins, or "".
+func (o *Operations) networkFor(context.Context, fleet.Order) (string, error) { return "", nil }
+
+// balancerEndpoint returns the endpoint that a cluster's load balancer serves, or "" if it has none.
+func (o *Operations) balancerEndpoint(context.Context, fleet.Cluster) (string, error) { return "", nil }

@@ -1,0 +1,176 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// Ordered is the result of Create.
+type Ordered struct {
+	Cluster   fleet.Cluster
+	Orders    []fleet.Order
+	Monthly   fleet.Price
+	Operation fleet.Operation
+}
+
+// Create stores the orders of a request, with its new cluster if it has one, and starts the operation that works them off. It
+// refuses a request that has not agreed to today's sum.
+func (o *Operations) Create(ctx context.Context, actor string, n client.NewServers) (out Ordered, err error) {
+	if err := checkMayOrder(ctx); err != nil {
+		return out, err
+	}
+	q, err := o.quote(ctx, n)
+	if err != nil {
+		return out, err
+	}
+	out.Monthly = fleet.Price(q.Monthly)
+	if err := CheckAgreed(out.Monthly, fleet.Price(n.Agreed)); err != nil {
+		return out, err
+	}
+
+	addOrders := func(e *store.Edit, c fleet.Cluster) error {
+		out.Orders = nil
+		for _, b := range q.batches {
+			b.ClusterID, b.AccountID, b.Actor = c.ID, q.accountID, actor
+			added, err := AddOrders(ctx, e, b)
+			if err != nil {
+				return err
+			}
+			out.Orders = append(out.Orders, added...)
+		}
+		return nil
+	}
+	if n.NewCluster != nil {
+		newCluster := *n.NewCluster
+		newCluster.Endpoint = cmp.Or(newCluster.Endpoint, fleet.PendingEndpoint)
+		out.Cluster, err = o.Manager.CreateClusterWith(ctx, actor, newCluster, addOrders)
+	} else if out.Cluster, err = o.Store.Cluster(ctx, q.clusterID); err == nil {
+		err = o.Store.Edit(ctx, "order servers for "+q.Cluster, nil, func(e *store.Edit) error { return addOrders(e, out.Cluster) })
+	}
+	if err != nil {
+		return Ordered{}, err
+	}
+
+	if out.Operation, err = o.StartOrders(context.WithoutCancel(ctx), actor, out.Cluster.ID); err != nil {
+		return out, fleet.Errorf(fleet.KindOf(err), "the servers are ordered, but their operation has not started: %w", err).
+			WithHint("do not order them again: it starts by itself. To see the orders: %s", fleet.Command("server orders", ""))
+	}
+	return out, nil
+}
+
+// checkMayOrder requires an administrator everywhere, because an order spends the money of an account.
+func checkMayOrder(ctx context.Context) error {
+	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
+}
+
+// CheckAgreed refuses a monthly sum that is higher than the one that a person has agreed to.
+func CheckAgreed(today, agreed fleet.Price) error {
+	switch {
+	case agreed.Net == "" || agreed.Currency == "":
+		return fleet.Errorf(fleet.Refused, "the servers cost %s a month at today's prices, and the request agrees to no sum", today).
+			WithHint("send the monthly sum of the quote as agreed").WithSuggestedField("agreed")
+	case today.Exceeds(agreed):
+		return fleet.Errorf(fleet.Refused, "the servers cost %s a month at today's prices, but the request agrees to %s %s net", today, agreed.Rounded().Net, agreed.Currency).
+			WithHint("nothing was ordered. Look at the new sum, and agree to it")
+	}
+	return nil
+}
+
+// Batch describes like orders.
+type Batch struct {
+	ClusterID, AccountID, GroupID, Actor string
+	Prefix                               string // the servers are named PREFIX-N
+	Count                                int
+	fleet.OrderSpec
+
+	prices map[string]fleet.Price // by location; if set, each order's Agreed is the price of its first location
+}
+
+// AddOrders stores and audits the orders of a batch. Their numbers follow the highest that was ever used, and each tries first the
+// location in which its group has the fewest servers. Call StartOrders after the edit.
+func AddOrders(ctx context.Context, e *store.Edit, b Batch) ([]fleet.Order, error) {
+	highest, err := e.HighestNumber(ctx, b.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	var group []fleet.Order
+	if b.GroupID != "" {
+		if group, err = e.Orders(ctx, store.OrderFilter{GroupID: b.GroupID, Open: true}); err != nil {
+			return nil, err
+		}
+	}
+	orders, err := b.plan(highest, group)
+	if err != nil {
+		return nil, err
+	}
+
+	for i, order := range orders {
+		if orders[i], err = e.CreateOrder(ctx, order); err != nil {
+			return nil, err
+		}
+		text := fmt.Sprintf("ordered %s: %s in %s, for at most %s a month", order.Name, order.Type, strings.Join(order.Locations, " or "), order.Agreed)
+		if err := e.Audit(ctx, b.Actor, "order.create", "cluster", b.ClusterID, text); err != nil {
+			return nil, err
+		}
+	}
+	return orders, nil
+}
+
+// plan returns the batch's orders, numbered after highest and spread around the servers of group.
+func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
+	if len(b.Locations) == 0 {
+		return nil, fleet.Errorf(fleet.Invalid, "the servers %s have no location", b.Prefix)
+	}
+	used := map[string]int{}
+	for _, order := range group {
+		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting && (b.Replaces == "" || order.ServerID != b.Replaces)
+		if stays {
+			used[locationOf(order)]++
+		}
+	}
+
+	var orders []fleet.Order
+	for i := range b.Count {
+		order := fleet.Order{
+			ClusterID: b.ClusterID, AccountID: b.AccountID, GroupID: b.GroupID, Actor: b.Actor, OrderSpec: b.OrderSpec,
+			State: fleet.OrderWanted, Name: fmt.Sprintf("%s-%d", b.Prefix, highest+i+1),
+		}
+		if err := fleet.CheckName("server", order.Name); err != nil {
+			return nil, err
+		}
+		order.Locations = slices.SortedStableFunc(slices.Values(b.Locations), func(x, y string) int { return used[x] - used[y] })
+		used[order.Locations[0]]++
+		order.Agreed = cmp.Or(b.prices[order.Locations[0]], b.Agreed)
+		orders = append(orders, order)
+	}
+	return orders, nil
+}
+
+// locationOf returns where an order's server is, or is expected.
+func locationOf(order fleet.Order) string {
+	if order.Location == "" && len(order.Locations) > 0 {
+		return order.Locations[0]
+	}
+	return order.Location
+}
+
+// DescribeOrder converts an order for the API.
+func DescribeOrder(order fleet.Order, clusterName string) client.Order {
+	out := client.Order{
+		ID: order.ID, Name: order.Name, State: string(order.State), Cluster: clusterName, Role: string(order.Role), Type: order.Type,
+		Location: locationOf(order), Agreed: client.Price(order.Agreed.Rounded()), ProviderID: order.ProviderID, Server: order.ServerID,
+		Problem: order.Problem, Actor: order.Actor, CreatedAt: order.CreatedAt,
+	}
+	if order.Problem != "" {
+		out.RetryAt = order.RetryAt
+	}
+	return out
+}

@@ -1,0 +1,176 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// MaxServers is the most servers that one request may order.
+const MaxServers = 100
+
+// A quote is a checked request, with today's prices.
+type quote struct {
+	client.Quote
+	accountID string
+	clusterID string // "" for a new cluster
+	batches   []Batch
+}
+
+// Quote returns what Create would order, and its monthly sum. It changes nothing.
+func (o *Operations) Quote(ctx context.Context, n client.NewServers) (client.Quote, error) {
+	q, err := o.quote(ctx, n)
+	return q.Quote, err
+}
+
+func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, err error) {
+	if err := checkCounts(n); err != nil {
+		return q, err
+	}
+	c, err := o.clusterFor(ctx, n)
+	if err != nil {
+		return q, err
+	}
+	a, err := o.Account(ctx, n.Account)
+	if err != nil {
+		return q, err
+	}
+	catalog, err := o.readCatalog(ctx, a.ID)
+	if err != nil {
+		return q, err
+	}
+
+	q = quote{Quote: client.Quote{Account: a.Name, Cluster: c.Name, NewCluster: c.ID == ""}, accountID: a.ID, clusterID: c.ID}
+	for _, b := range []Batch{
+		{Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)}},
+		{Count: n.Workers, Prefix: cmp.Or(n.Name, c.Name+"-worker"), OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type}},
+	} {
+		if b.Locations = n.Locations; b.Count == 0 {
+			continue
+		}
+		if err := o.addToQuote(ctx, &q, catalog, b); err != nil {
+			return quote{}, err
+		}
+	}
+	q.Monthly = client.Price(fleet.Price(q.Monthly).Rounded())
+
+	note, err := o.controlPlaneNote(ctx, c, n.ControlPlanes)
+	if note != "" {
+		q.Notes = append(q.Notes, note)
+	}
+	return q, err
+}
+
+func checkCounts(n client.NewServers) error {
+	switch total := n.ControlPlanes + n.Workers; {
+	case min(n.ControlPlanes, n.Workers) < 0 || total < 1 || max(n.ControlPlanes, n.Workers, total) > MaxServers:
+		return fleet.Errorf(fleet.Invalid, "one request creates 1 to %d servers", MaxServers)
+	case n.Name != "" && n.ControlPlanes > 0 && n.Workers > 0:
+		return fleet.Errorf(fleet.Invalid, "control planes and workers cannot share the name %q", n.Name).WithHint("leave out the name, or create each role by itself")
+	case n.NewCluster != nil && n.Cluster != "":
+		return fleet.Errorf(fleet.Invalid, "the servers cannot join both cluster %s and a new one", n.Cluster)
+	case n.NewCluster != nil && n.NewCluster.Secrets != "":
+		return fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so it is not new", n.NewCluster.Name).WithHint("create the cluster first, and then its servers")
+	case n.NewCluster != nil && n.NewCluster.Endpoint == "" && n.ControlPlanes == 0:
+		return fleet.Errorf(fleet.Invalid, "the new cluster %s needs a control plane", n.NewCluster.Name)
+	}
+	return nil
+}
+
+// clusterFor returns the cluster that the servers join. A new one has only its name.
+func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet.Cluster, error) {
+	if n.Cluster != "" {
+		return o.Store.Cluster(ctx, n.Cluster)
+	}
+	all, err := o.Store.Clusters(ctx)
+	switch {
+	case err != nil:
+		return fleet.Cluster{}, err
+	case n.NewCluster != nil && slices.ContainsFunc(all, func(c fleet.Cluster) bool { return c.Name == n.NewCluster.Name }):
+		return fleet.Cluster{}, fleet.Errorf(fleet.Conflict, "there is a cluster %q already", n.NewCluster.Name).WithHint("choose another name")
+	case n.NewCluster != nil:
+		return fleet.Cluster{Name: n.NewCluster.Name}, fleet.CheckName("cluster", n.NewCluster.Name)
+	case len(all) == 1:
+		return all[0], nil
+	case len(all) == 0:
+		return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there is no cluster that the servers could join").WithHint("create a cluster with its servers: %s", fleet.Command("up", ""))
+	}
+	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("name one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
+}
+
+func (o *Operations) addToQuote(ctx context.Context, q *quote, catalog provider.Catalog, b Batch) error {
+	offers, err := FindOffers(catalog, b.Type, b.Locations)
+	if err != nil {
+		return err
+	}
+	highest, err := o.Store.HighestNumber(ctx, b.Prefix)
+	if err != nil {
+		return err
+	}
+	b.prices = map[string]fleet.Price{}
+	for _, offer := range offers {
+		b.prices[offer.Location] = offer.Monthly
+	}
+	orders, err := b.plan(highest, nil)
+	if err != nil {
+		return err
+	}
+
+	var soldOut []string
+	for _, order := range orders {
+		offer := offers[slices.Index(b.Locations, order.Locations[0])]
+		q.Servers = append(q.Servers, client.QuotedServer{
+			Name: order.Name, Role: string(b.Role), Type: b.Type, Location: offer.Location, Monthly: client.Price(offer.Monthly.Rounded()), SoldOut: offer.SoldOut,
+		})
+		q.Monthly = client.Price(fleet.Price(q.Monthly).Add(offer.Monthly))
+		if offer.SoldOut && !slices.Contains(soldOut, offer.Location) {
+			soldOut = append(soldOut, offer.Location)
+		}
+	}
+	note := fmt.Sprintf("Hetzner says that %s is sold out in %s. Orders often work all the same.", b.Type, strings.Join(soldOut, ", "))
+	if len(soldOut) > 0 && !slices.Contains(q.Notes, note) {
+		q.Notes = append(q.Notes, note)
+	}
+	q.batches = append(q.batches, b)
+	return nil
+}
+
+// controlPlaneNote warns of a number of control planes that people hardly want.
+func (o *Operations) controlPlaneNote(ctx context.Context, c fleet.Cluster, added int) (string, error) {
+	total := added
+	if c.ID != "" {
+		servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
+		if err != nil {
+			return "", err
+		}
+		orders, err := o.unfinishedOrders(ctx, c.ID)
+		if err != nil {
+			return "", err
+		}
+		for _, s := range servers {
+			if s.Assignment.Role == fleet.ControlPlane {
+				total++
+			}
+		}
+		for _, order := range orders {
+			if order.Role == fleet.ControlPlane && order.InstallID == "" {
+				total++
+			}
+		}
+	}
+
+	switch {
+	case total == 0 && c.BootstrappedAt.IsZero():
+		return "Cluster " + c.Name + " has no control plane. Workers cost money while they wait for one.", nil
+	case added > 0 && total%2 == 0:
+		return fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1), nil
+	}
+	return "", nil
+}
