@@ -20,18 +20,21 @@ type FleetFiles struct {
 	Prune       bool   `json:"prune,omitempty" doc:"remove the records that earlier files had and these lack"`
 	NextInstall bool   `json:"nextInstall,omitempty" doc:"if a change would break a running node, save it for the node's next install"`
 	Fingerprint string `json:"fingerprint,omitempty" doc:"fingerprint of the plan that was approved; the apply fails with a conflict if the plan is now another"`
+	GroupConsent
 }
 
 // FleetPlan describes what applying files does. It contains no secrets.
 type FleetPlan struct {
-	Changes     []RecordChange `json:"changes" nullable:"false"`
-	Unchanged   int            `json:"unchanged" doc:"number of documents that equal their records"`
-	NotInFiles  []KeptRecord   `json:"notInFiles,omitempty" doc:"what the manager has and the files lack; it stays"`
-	Refusals    []FileProblem  `json:"refusals,omitempty" doc:"why an apply would save nothing"`
-	Warnings    []FileProblem  `json:"warnings,omitempty"`
-	Configs     Plan           `json:"configs" doc:"the effect on machine configs and running nodes"`
-	Fingerprint string         `json:"fingerprint" doc:"identifies this plan"`
-	Rules       []RuleMatch    `json:"rules,omitempty" doc:"the new and changed rules"`
+	Changes     []RecordChange    `json:"changes" nullable:"false"`
+	Unchanged   int               `json:"unchanged" doc:"number of documents that equal their records"`
+	NotInFiles  []KeptRecord      `json:"notInFiles,omitempty" doc:"what the manager has and the files lack; it stays"`
+	Refusals    []FileProblem     `json:"refusals,omitempty" doc:"why an apply would save nothing"`
+	Warnings    []FileProblem     `json:"warnings,omitempty"`
+	Configs     Plan              `json:"configs" doc:"the effect on machine configs and running nodes"`
+	Fingerprint string            `json:"fingerprint" doc:"identifies this plan"`
+	Rules       []RuleMatch       `json:"rules,omitempty" doc:"the new and changed rules"`
+	Groups      []WorkerGroupPlan `json:"groups,omitempty" doc:"what the changes to groups of workers cost and delete"`
+	Consent     GroupConsent      `json:"consent,omitzero" doc:"what the apply must carry; without it, the apply is refused"`
 }
 
 // RuleMatch lists the servers that a rule matches after an apply.

@@ -49,6 +49,7 @@ func (a *api) routes(h huma.API) {
 	a.accessRoutes(h)
 	a.policyRoutes(h)
 	a.firewallRoutes(h)
+	a.workerGroupRoutes(h)
 	a.approvalRoutes(h)
 	a.backupRoutes(h)
 	a.diskRoutes(h)

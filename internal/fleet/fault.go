@@ -22,6 +22,7 @@ const (
 	FaultDatabase    = "database" // etcd's size, alarms or lag
 	FaultCertificate = "certificate"
 	FaultBackup      = "backup"
+	FaultGroup       = "group"  // a group of workers needs a person
 	FaultClock       = "clock"  // a control plane's clock differs from the manager's
 	FaultAccess      = "access" // a person's access, or the CAs that people log in with
 )

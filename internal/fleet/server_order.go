@@ -79,23 +79,3 @@ type OrderRefusal struct {
 	Location string    `json:"location"`
 	Reason   string    `json:"reason"`
 }
-
-// WorkerGroup is a number of like Cloud workers that the manager keeps.
-type WorkerGroup struct {
-	ID        string
-	ClusterID string
-	AccountID string
-	Name      string // unique in the cluster; the names of its servers begin with it
-	CreatedAt time.Time
-	Revision  int64 // for optimistic locking
-	GroupSpec
-}
-
-// GroupSpec holds the settings of a group.
-type GroupSpec struct {
-	Type         string        `json:"type"`
-	Locations    []string      `json:"locations"`
-	Count        int           `json:"count"`
-	Agreed       Price         `json:"agreed"`                 // the most that one server may cost a month
-	ReplaceAfter time.Duration `json:"replaceAfter,omitempty"` // 0: a dead node is never replaced
-}

@@ -41,6 +41,10 @@ type Manager struct {
 	WithApproval func(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 	// PrepareRoles binds the groups of roles in a new cluster. If nil, the next periodic check does.
 	PrepareRoles func(ctx context.Context, c fleet.Cluster)
+	// LocalVolumes returns the volumes of pods that lie on the disks of a cluster's nodes, by node. If nil, there are none.
+	LocalVolumes func(ctx context.Context, clusterID string) (map[string][]string, error)
+	// KeepGroup starts the work that a changed group of workers needs. If nil, the next periodic check does.
+	KeepGroup func(ctx context.Context, groupID string) error
 	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
 	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.

@@ -119,6 +119,9 @@ var rules = map[string]Rule{
 	"preview-firewall":         read,
 	"check-firewall":           operate,
 	"set-firewall":             administer,
+	"list-worker-groups":       read,
+	"preview-worker-group":     administer,
+	"set-worker-group":         administer, // everywhere, if it costs money
 	"show-backup-plan":         read,
 	"list-backups":             read,
 	"list-drills":              read,

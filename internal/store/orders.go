@@ -8,7 +8,6 @@ import (
 
 func orderChangingColumns(o *fleet.Order) columns {
 	return columns{
-		{"group_id", &o.GroupID},
 		{"spec", jsonAdapter{&o.OrderSpec}},
 		{"state", &o.State},
 		{"name", &o.Name},
@@ -20,7 +19,12 @@ func orderChangingColumns(o *fleet.Order) columns {
 
 func orderColumns(o *fleet.Order) columns {
 	return append(orderChangingColumns(o), columns{
-		{"id", &o.ID}, {"cluster_id", &o.ClusterID}, {"account_id", &o.AccountID}, {"actor", &o.Actor}, {"created_at", timeAdapter{&o.CreatedAt}},
+		{"id", &o.ID},
+		{"cluster_id", &o.ClusterID},
+		{"account_id", &o.AccountID},
+		{"actor", &o.Actor},
+		{"created_at", timeAdapter{&o.CreatedAt}},
+		{"group_id", &o.GroupID}, // only SetOrderGroup changes it
 	}...)
 }
 

@@ -43,6 +43,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"cluster.bootstrap":         {"": never},
 		"cluster.firewall":          {"": never},
 		"cluster.order":             {"": never},
+		"cluster.workers.replace":   {"": never}, // it asks a person itself
 		"cluster.endpoint":          {"": never},
 		"cluster.reboot":            {"": never, quorum: always},
 		"cluster.apply":             {"": never, quorum: always},

@@ -1,10 +1,11 @@
--- Numbers of like Cloud workers that the manager keeps. spec is JSON.
+-- Numbers of like Cloud workers that the manager keeps. spec and progress are JSON.
 CREATE TABLE worker_groups (
     id         TEXT PRIMARY KEY,
     cluster_id TEXT NOT NULL REFERENCES clusters (id) ON DELETE CASCADE,
     account_id TEXT NOT NULL,
     name       TEXT NOT NULL,
     spec       TEXT NOT NULL,
+    progress   TEXT NOT NULL,
     revision   BIGINT NOT NULL,
     created_at BIGINT NOT NULL,
     UNIQUE (cluster_id, name)

@@ -1,0 +1,87 @@
+package fleet
+
+import (
+	"slices"
+	"time"
+)
+
+// DefaultGroup is the name of a cluster's group of workers if people give none.
+const DefaultGroup = "worker"
+
+// WorkerGroup is a number of like Cloud workers that the manager keeps. Its members are the open orders that name it, and Added.
+type WorkerGroup struct {
+	ID        string
+	ClusterID string
+	AccountID string
+	Name      string // unique in the cluster; the names of its servers begin with it
+	CreatedAt time.Time
+	Revision  int64 // counts the changes to its settings and members, for optimistic locking
+	GroupSpec
+	GroupProgress
+}
+
+// GroupSpec holds the settings of a group.
+type GroupSpec struct {
+	Type         string        `json:"type"`
+	Locations    []string      `json:"locations"`
+	Count        int           `json:"count"`
+	Agreed       Price         `json:"agreed"`                 // the most that one server may cost a month
+	ReplaceAfter time.Duration `json:"replaceAfter,omitempty"` // 0: a dead node is never replaced
+}
+
+// GroupProgress is what a group remembers from one check to the next.
+type GroupProgress struct {
+	Added    []string       `json:"added,omitempty"`    // IDs of the servers that have no order. They are never deleted
+	Removals []GroupRemoval `json:"removals,omitempty"` // in the order in which they go
+	SetAt    time.Time      `json:"setAt,omitzero"`     // when a person last saved it; earlier failures no longer count
+	Silence  GroupSilence   `json:"silence,omitzero"`
+	Hold     GroupHold      `json:"hold,omitzero"`
+}
+
+// GroupRemoval is a member that may be destroyed. The group no longer counts it.
+type GroupRemoval struct {
+	MemberID string    `json:"member"` // of its order, or else of its server
+	Actor    string    `json:"actor"`
+	At       time.Time `json:"at"`
+}
+
+// GroupSilence is the time for which the manager has watched one member being silent, without a gap.
+type GroupSilence struct {
+	ServerID  string    `json:"server"`
+	Since     time.Time `json:"since"`
+	CheckedAt time.Time `json:"checkedAt"`
+}
+
+// GroupHold says why a group does not order or replace a server now.
+type GroupHold struct {
+	Reason      string    `json:"reason"` // a phrase: "limit reached"
+	RetryAt     time.Time `json:"retryAt,omitzero"`
+	NeedsPerson bool      `json:"needsPerson,omitempty"`
+	Hint        Advice    `json:"hint,omitzero"`
+}
+
+// IsRemoving reports whether a member is among the removals.
+func (g WorkerGroup) IsRemoving(memberID string) bool {
+	return slices.ContainsFunc(g.Removals, func(r GroupRemoval) bool { return r.MemberID == memberID })
+}
+
+// CountsOrder reports whether an order of the group counts towards its number.
+func (g WorkerGroup) CountsOrder(o Order) bool {
+	return o.State.IsOpen() && o.State != OrderLeaving && o.State != OrderDeleting && !g.IsRemoving(o.ID)
+}
+
+// Missing returns how many servers the group lacks, given its orders. It is negative if the group has too many.
+func (g WorkerGroup) Missing(orders []Order) int {
+	missing := g.Count
+	for _, o := range orders {
+		if g.CountsOrder(o) {
+			missing--
+		}
+	}
+	for _, id := range g.Added {
+		if !g.IsRemoving(id) {
+			missing--
+		}
+	}
+	return missing
+}

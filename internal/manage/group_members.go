@@ -1,0 +1,179 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// GroupMember is a server of a group of workers, or the order of one.
+type GroupMember struct {
+	ID, Name string       // of its order, or else of its server
+	State    string       // client.MemberReady, …
+	Order    fleet.Order  // zero if the manager has not created it
+	Server   fleet.Server // zero while it has no record
+	// HasLeft is set if somebody has taken its server out of the cluster, or deleted the record.
+	HasLeft bool
+}
+
+// LoadGroupMembers returns the members of a group, by name.
+func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) (all []GroupMember, err error) {
+	orders, err := s.Orders(ctx, store.OrderFilter{GroupID: g.ID, Open: true})
+	if err != nil {
+		return nil, err
+	}
+	servers, err := s.Servers(ctx, store.ServerFilter{ClusterID: g.ClusterID, Role: fleet.Worker, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+
+	byID := keyBy(servers, func(s fleet.Server) string { return s.ID })
+	for _, o := range orders {
+		all = append(all, newGroupMember(g, o, byID[o.ServerID]))
+	}
+	for _, id := range g.Added {
+		m := newGroupMember(g, fleet.Order{}, byID[id])
+		m.ID = id
+		all = append(all, m)
+	}
+	slices.SortFunc(all, func(a, b GroupMember) int { return fleet.CompareNames(a.Name, b.Name) })
+	return all, nil
+}
+
+func newGroupMember(g fleet.WorkerGroup, o fleet.Order, s fleet.Server) GroupMember {
+	m := GroupMember{ID: cmp.Or(o.ID, s.ID), Name: cmp.Or(s.Name, o.Name), Order: o, Server: s}
+	hasJoined := o.ID == "" || o.State == fleet.OrderJoined
+	m.HasLeft = hasJoined && s.ID == ""
+	switch {
+	case m.HasLeft || g.IsRemoving(m.ID) || o.ID != "" && !g.CountsOrder(o):
+		m.State = client.MemberLeaving
+	case s.State == fleet.Ready && s.MissingAt.IsZero():
+		m.State = client.MemberReady
+	case hasJoined:
+		m.State = client.MemberNotReady
+	case o.Problem != "":
+		m.State = client.MemberFailed
+	case o.State == fleet.OrderCreated:
+		m.State = client.MemberJoining
+	default:
+		m.State = client.MemberOrdered
+	}
+	return m
+}
+
+// WorkerGroups describes the groups of a cluster from the records.
+func (m *Manager) WorkerGroups(ctx context.Context, clusterRef string) ([]client.WorkerGroup, error) {
+	c, err := m.Store.Cluster(ctx, clusterRef)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := m.Store.WorkerGroups(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]client.WorkerGroup, len(groups))
+	for i, g := range groups {
+		if all[i], err = m.describeGroup(ctx, c, g); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.WorkerGroup) (out client.WorkerGroup, err error) {
+	out = client.WorkerGroup{
+		Cluster: c.Name, Name: g.Name, Type: g.Type, Locations: g.Locations, Count: g.Count, ReplaceAfter: replaceAfterText(g.ReplaceAfter),
+		NextTry: g.Hold.RetryAt, NeedsPerson: g.Hold.NeedsPerson, Hint: g.Hold.Hint.Text, Members: []client.GroupMember{},
+	}
+	if g.Agreed != (fleet.Price{}) {
+		out.Agreed = g.Agreed.String()
+	}
+	if account, err := m.Store.Account(ctx, g.AccountID); err == nil { // the caller may not see it
+		out.Account = account.Name
+	}
+	members, err := LoadGroupMembers(ctx, m.Store, g)
+	if err != nil {
+		return out, err
+	}
+
+	count := map[string]int{}
+	for _, member := range members {
+		if member.HasLeft {
+			continue
+		}
+		count[member.State]++
+		out.Members = append(out.Members, client.GroupMember{
+			Name: member.Name, ServerID: member.Server.ID, State: member.State, Foreign: member.Order.ID == "",
+			Type: cmp.Or(member.Server.Product, member.Order.Type), Location: cmp.Or(member.Server.Location, member.Order.Location),
+		})
+	}
+	out.Ready = count[client.MemberReady]
+	out.Summary = fmt.Sprintf("%d of %d", out.Ready, g.Count)
+	for _, state := range []string{client.MemberOrdered, client.MemberJoining, client.MemberFailed, client.MemberNotReady, client.MemberLeaving} {
+		if count[state] > 0 {
+			out.Summary += fmt.Sprintf(", %d %s", count[state], state)
+		}
+	}
+	if g.Hold.Reason != "" {
+		out.Summary += ", " + g.Hold.Reason
+	}
+	out.Operation, err = m.groupOperation(ctx, c, members)
+	return out, err
+}
+
+// groupOperation returns the ID of an active operation that orders, replaces or removes a member, or "".
+func (m *Manager) groupOperation(ctx context.Context, c fleet.Cluster, members []GroupMember) (string, error) {
+	active, err := m.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, TopLevel: true})
+	for _, op := range active {
+		if slices.ContainsFunc(members, func(member GroupMember) bool { return member.isTargetOf(op) }) {
+			return op.ID, nil
+		}
+	}
+	return "", err
+}
+
+func (m GroupMember) isTargetOf(op fleet.Operation) bool {
+	switch m.State {
+	case client.MemberOrdered, client.MemberJoining:
+		return op.Kind == verb.Order.Kind
+	case client.MemberNotReady:
+		return op.Kind == verb.ReplaceWorker.Kind
+	}
+	return m.State == client.MemberLeaving && op.ServerID != "" && op.ServerID == m.Server.ID
+}
+
+// chooseRemovals returns the n members that are missed least: those without a working node, then those without volumes of pods,
+// of a former type, in the fullest location, and the newest.
+func chooseRemovals(members []GroupMember, n int, serverType string, volumes map[string][]string) (chosen []GroupMember) {
+	members = slices.Clone(members)
+	states := []string{client.MemberFailed, client.MemberNotReady, client.MemberOrdered, client.MemberJoining, client.MemberReady}
+	for range min(n, len(members)) {
+		inLocation := map[string]int{}
+		for _, m := range members {
+			inLocation[m.Server.Location]++
+		}
+		next := slices.MinFunc(members, func(a, b GroupMember) int {
+			return cmp.Or(
+				cmp.Compare(slices.Index(states, a.State), slices.Index(states, b.State)),
+				cmp.Compare(len(volumes[a.Server.Hostname()]), len(volumes[b.Server.Hostname()])),
+				falseFirst(a.Server.Product == serverType, b.Server.Product == serverType),
+				cmp.Compare(inLocation[b.Server.Location], inLocation[a.Server.Location]),
+				fleet.CompareNames(b.Name, a.Name),
+			)
+		})
+		chosen = append(chosen, next)
+		members = slices.DeleteFunc(members, func(m GroupMember) bool { return m.ID == next.ID })
+	}
+	return chosen
+}
+
+func falseFirst(a, b bool) int {
+	rank := map[bool]int{true: 1}
+	return rank[a] - rank[b]
+}

@@ -1,0 +1,366 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+const (
+	maxGroupSize        = 100
+	defaultReplaceAfter = 30 * time.Minute
+	minReplaceAfter     = 10 * time.Minute // a reboot may take nearly as long
+	never               = "never"
+)
+
+// groupPlan is a checked change of a group of workers.
+type groupPlan struct {
+	cluster        fleet.Cluster
+	old, group     fleet.WorkerGroup // old is zero for a new group
+	request        client.WorkerGroupChange
+	staying        []GroupMember // the members that count afterwards
+	added, removed []GroupMember
+	monthly        fleet.Price         // of the whole group; zero if no price needs a yes
+	volumes        map[string][]string // by node
+	volumesErr     error
+}
+
+// planGroup checks a change of the group old, which has only its name if it is new. It chooses the members that must go
+// beyond those that the request names. account is needed only if the group is new.
+func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account, r client.WorkerGroupChange) (*groupPlan, error) {
+	p := &groupPlan{cluster: c, old: old, group: old, request: r}
+	if old.ID == "" {
+		p.old = fleet.WorkerGroup{}
+		p.group.ID, p.group.ClusterID, p.group.AccountID, p.group.ReplaceAfter = fleet.NewID(), c.ID, account.ID, defaultReplaceAfter
+	} else {
+		members, err := LoadGroupMembers(ctx, m.Store, old)
+		if err != nil {
+			return nil, err
+		}
+		p.staying = slices.DeleteFunc(members, func(m GroupMember) bool { return m.State == client.MemberLeaving })
+	}
+	if r.End {
+		return p, p.checkEnd()
+	}
+
+	if err := m.planAdditions(ctx, p); err != nil {
+		return nil, err
+	}
+	if err := p.planSettings(); err != nil {
+		return nil, err
+	}
+	if err := m.planRemovals(ctx, p); err != nil {
+		return nil, err
+	}
+	return p, m.planPrice(ctx, p, account)
+}
+
+func (p *groupPlan) command(args ...string) fleet.Remedy {
+	return GroupCommand(p.cluster, p.group, args...)
+}
+
+// GroupCommand returns the command that shows or changes a group.
+func GroupCommand(c fleet.Cluster, g fleet.WorkerGroup, args ...string) fleet.Remedy {
+	if g.Name != fleet.DefaultGroup {
+		args = append([]string{"--group", g.Name}, args...)
+	}
+	return fleet.Command("cluster workers", c.Name, args...)
+}
+
+func (p *groupPlan) title() string { return "group " + p.group.Name + " of " + p.cluster.Name }
+
+func (p *groupPlan) checkEnd() error {
+	switch r := p.request; {
+	case p.old.ID == "":
+		return fleet.Errorf(fleet.NotFound, "cluster %s has no group %q", p.cluster.Name, p.group.Name)
+	case r.Count != nil || len(r.Add)+len(r.Remove)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "":
+		return fleet.Errorf(fleet.Invalid, "a group that ends takes no other change, and its servers stay").WithHint("to delete them, first set its count to 0")
+	case len(p.old.Removals) > 0:
+		return fleet.Errorf(fleet.Conflict, "%s is still removing members", p.title()).WithHint("end it when they are gone")
+	}
+	return nil
+}
+
+func (p *groupPlan) planSettings() (err error) {
+	g, r := &p.group, p.request
+	if g.Type = cmp.Or(strings.ToLower(r.Type), g.Type); len(r.Locations) > 0 {
+		g.Locations = nil
+		for _, location := range r.Locations {
+			if location = strings.ToLower(strings.TrimSpace(location)); !slices.Contains(g.Locations, location) {
+				g.Locations = append(g.Locations, location)
+			}
+		}
+	}
+	if g.Count = max(0, g.Count+len(p.added)-len(r.Remove)); r.Count != nil {
+		g.Count = *r.Count
+	}
+	if r.ReplaceAfter != "" {
+		if g.ReplaceAfter, err = parseReplaceAfter(r.ReplaceAfter); err != nil {
+			return atField("replaceAfter", err)
+		}
+	}
+
+	switch {
+	case g.Type == "" || len(g.Locations) == 0 || p.old.ID == "" && r.Count == nil && len(p.added) == 0:
+		return fleet.Errorf(fleet.Invalid, "cluster %s has no group %q, and a new one needs a type, locations and a count", p.cluster.Name, g.Name)
+	case g.Count < 0 || g.Count > maxGroupSize:
+		return atField("count", fleet.Errorf(fleet.Invalid, "a group has 0 to %d workers, not %d", maxGroupSize, g.Count))
+	}
+	return cmp.Or(fleet.CheckName("group", g.Name), fleet.CheckName("server", p.cluster.Name+"-"+g.Name+"-1000"))
+}
+
+func parseReplaceAfter(text string) (time.Duration, error) {
+	if text == never {
+		return 0, nil
+	}
+	d, err := fleet.ParseDuration(text)
+	if err == nil && d < minReplaceAfter {
+		err = fleet.Errorf(fleet.Invalid, "a node that is silent for %s may just be rebooting", text).WithHint("replace it after %s or more, or never", durationText(minReplaceAfter))
+	}
+	return d, err
+}
+
+func replaceAfterText(d time.Duration) string { return cmp.Or(durationText(d), never) }
+
+func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
+	for _, ref := range p.request.Add {
+		s, err := m.Store.ServerIn(ctx, p.cluster.ID, ref)
+		if err != nil {
+			return err
+		}
+		if s.Provider != fleet.HetznerCloud || s.AccountID != p.group.AccountID || s.Assignment.Role != fleet.Worker || !s.IsNode() {
+			return fleet.Errorf(fleet.Refused, "%s cannot join %s: it takes only running workers of its own Cloud project", s.Name, p.title())
+		}
+		other, order, err := GroupOf(ctx, m.Store, s)
+		if err != nil {
+			return err
+		}
+		if other.ID != "" {
+			return fleet.Errorf(fleet.Conflict, "%s is in group %s already", s.Name, other.Name)
+		}
+		if order.ID != "" && order.State != fleet.OrderJoined {
+			return fleet.Errorf(fleet.Conflict, "%s is still joining or leaving its cluster", s.Name)
+		}
+		if member := newGroupMember(p.group, order, s); !slices.ContainsFunc(p.added, func(m GroupMember) bool { return m.ID == member.ID }) {
+			p.added, p.staying = append(p.added, member), append(p.staying, member)
+		}
+	}
+	return nil
+}
+
+// GroupOf returns the group of a server and its open order. Each is zero if there is none.
+func GroupOf(ctx context.Context, st *store.Store, s fleet.Server) (g fleet.WorkerGroup, o fleet.Order, err error) {
+	if s.Provider != fleet.HetznerCloud || !s.Assignment.Assigned() {
+		return g, o, nil
+	}
+	orders, err := st.Orders(ctx, store.OrderFilter{AccountID: s.AccountID, ProviderID: s.ProviderID, Open: true})
+	if err != nil {
+		return g, o, err
+	}
+	if len(orders) > 0 {
+		o = orders[0]
+	}
+	groups, err := st.WorkerGroups(ctx, s.Assignment.ClusterID)
+	for _, candidate := range groups {
+		if candidate.ID == o.GroupID || slices.Contains(candidate.Added, s.ID) {
+			g = candidate
+		}
+	}
+	return g, o, err
+}
+
+func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
+	for _, ref := range p.request.Remove {
+		i := slices.IndexFunc(p.staying, func(m GroupMember) bool { return m.Server.ID == "" && m.Name == ref })
+		if i < 0 {
+			s, err := m.Store.ServerIn(ctx, p.cluster.ID, ref)
+			if err != nil {
+				return err
+			}
+			i = slices.IndexFunc(p.staying, func(m GroupMember) bool { return m.Server.ID == s.ID })
+		}
+		if i < 0 {
+			return fleet.Errorf(fleet.Conflict, "%s is no member of %s, or is leaving already", ref, p.title())
+		}
+		p.remove(p.staying[i])
+	}
+
+	surplus := 0
+	if p.request.Count != nil { // a cancelled removal may have left one too many, which other changes leave alone
+		surplus = max(0, len(p.staying)-p.group.Count)
+	}
+	if surplus+len(p.removed) > 0 && m.LocalVolumes != nil {
+		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
+	}
+	for _, member := range chooseRemovals(p.staying, surplus, p.group.Type, p.volumes) {
+		p.remove(member)
+	}
+	return nil
+}
+
+func (p *groupPlan) remove(member GroupMember) {
+	p.removed = append(p.removed, member)
+	p.staying = slices.DeleteFunc(p.staying, func(m GroupMember) bool { return m.ID == member.ID })
+}
+
+// toOrder returns the number of servers that the group lacks afterwards.
+func (p *groupPlan) toOrder() int { return max(0, p.group.Count-len(p.staying)) }
+
+// planPrice reads today's price, unless the group only shrinks or keeps what it has. That works while the provider does not answer.
+func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Account) error {
+	g := &p.group
+	isOtherOffer := g.Type != p.old.Type || !slices.Equal(g.Locations, p.old.Locations)
+	grows := g.Count > p.old.Count || p.toOrder() > 0
+	isRepeated := p.request.Count != nil && g.Count == p.old.Count && g.Count > 0
+	if !isOtherOffer && !grows && !isRepeated {
+		return nil
+	}
+
+	driver, err := m.Drivers.Driver(ctx, g.AccountID)
+	if fleet.KindOf(err) == fleet.NotFound && account.ID != "" { // files may define the account, too
+		driver, err = m.Drivers.New(account)
+	}
+	if err != nil {
+		return err
+	}
+	each, err := GroupPrice(ctx, driver, g.GroupSpec)
+	if err != nil {
+		return err
+	}
+	if g.Count > 0 && (isOtherOffer || grows || each.Exceeds(g.Agreed)) {
+		g.Agreed, p.monthly = each, each.Times(g.Count)
+	}
+	return nil
+}
+
+// GroupPrice returns what a new server of a group costs a month at today's prices, in the dearest of its locations.
+func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) (most fleet.Price, err error) {
+	cloud, ok := driver.(provider.CloudDriver)
+	if !ok {
+		return most, fleet.Errorf(fleet.Invalid, "only a project of Hetzner Cloud can have a group of workers")
+	}
+	catalog, err := cloud.Catalog(ctx)
+	if err != nil {
+		return most, err
+	}
+	var types []string
+	for _, t := range catalog.Types {
+		types = append(types, t.Name)
+	}
+	i := slices.Index(types, g.Type)
+	if i < 0 {
+		return most, atField("type", unknownNameError("server type", g.Type, types))
+	}
+
+	offers := keyBy(catalog.Types[i].Offers, func(o provider.Offer) string { return o.Location })
+	for _, location := range g.Locations {
+		offer, sold := offers[location]
+		if !sold {
+			return most, atField("locations", fleet.Errorf(fleet.Invalid, "%s is not sold in %q", g.Type, location).
+				WithHint("it is sold in %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(offers)), ", "), "no location")))
+		}
+		if offer.Monthly.Exceeds(most) {
+			most = offer.Monthly
+		}
+	}
+	return most, nil
+}
+
+// describe returns the plan for people, with the request that says yes to it.
+func (p *groupPlan) describe() client.WorkerGroupPlan {
+	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request}
+	if p.request.End {
+		out.Does = []string{fmt.Sprintf("The %s ends. Its servers stay, as ordinary workers, and go on costing money.", p.title())}
+		return out
+	}
+
+	out.Order, out.Change.GroupConsent = p.toOrder(), p.consent()
+	if p.request.Count != nil || len(p.staying) <= p.group.Count {
+		out.Change.Count = new(p.group.Count)
+	}
+	out.Does = slices.Concat(p.describeSettings(), p.describeMembers(), p.describeCost())
+	return out
+}
+
+func (p *groupPlan) consent() (c client.GroupConsent) {
+	if p.monthly != (fleet.Price{}) {
+		c.Monthly = p.monthly.Rounded().Net
+	}
+	for _, m := range p.removed {
+		c.Remove = append(c.Remove, m.ref())
+	}
+	return c
+}
+
+func (m GroupMember) ref() string {
+	if m.Server.ID == "" {
+		return m.Name
+	}
+	return m.Server.Ref()
+}
+
+func (p *groupPlan) describeSettings() []string {
+	g, old := p.group, p.old
+	all := []string{fmt.Sprintf("The %s is kept at %s.", p.title(), describeGroupSpec(g.GroupSpec))}
+	if old.ID != "" && len(p.staying) > 0 && (g.Type != old.Type || !slices.Equal(g.Locations, old.Locations)) {
+		all = append(all, "Type and locations apply to new servers only: the servers that it has stay as they are.")
+	}
+	switch {
+	case old.ID != "" && g.ReplaceAfter == old.ReplaceAfter:
+	case g.ReplaceAfter == 0:
+		all = append(all, "A dead node is never replaced.")
+	default:
+		all = append(all, "A node that is dead for "+fleet.FormatDuration(g.ReplaceAfter)+" is replaced, and its server deleted.")
+	}
+	return all
+}
+
+func describeGroupSpec(g fleet.GroupSpec) string {
+	return fmt.Sprintf("%d × %s in %s", g.Count, g.Type, strings.Join(g.Locations, ", "))
+}
+
+func (p *groupPlan) describeMembers() (all []string) {
+	for _, m := range p.added {
+		if m.Order.ID == "" {
+			all = append(all, m.Name+" joins the group. The manager has not created it, and never deletes it.")
+		} else {
+			all = append(all, m.Name+" joins the group.")
+		}
+	}
+	for _, m := range p.removed {
+		switch {
+		case m.Order.ID == "":
+			all = append(all, m.Name+" leaves the cluster. The manager has not created it: it stays at Hetzner, and you go on paying for it.")
+		case m.Order.State == fleet.OrderWanted:
+			all = append(all, "The order of "+m.Name+" is withdrawn.")
+		default:
+			all = append(all, fmt.Sprintf("%s (%s) is deleted, with all data on its disk.", m.Name, m.State))
+		}
+		if volumes := p.volumes[m.Server.Hostname()]; len(volumes) > 0 {
+			all = append(all, "These volumes of pods are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")
+		}
+	}
+	if p.volumesErr != nil {
+		all = append(all, "Kubernetes has not said whether volumes of pods lie on these disks.")
+	}
+	return all
+}
+
+func (p *groupPlan) describeCost() (all []string) {
+	if n := p.toOrder(); n > 0 {
+		all = append(all, fmt.Sprintf("It orders %d now, for up to %s a month more.", n, p.group.Agreed.Times(n)))
+	}
+	if p.monthly != (fleet.Price{}) {
+		all = append(all, fmt.Sprintf("At today's prices, the whole group costs up to %s a month.", p.monthly))
+	}
+	return all
+}

@@ -1,0 +1,221 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// PreviewWorkerGroup returns what a change of a group would order, cost and delete, and the request that says yes to that.
+func (m *Manager) PreviewWorkerGroup(ctx context.Context, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
+	p, err := m.planNamedGroup(ctx, clusterRef, name, r)
+	if err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
+	return p.describe(), nil
+}
+
+// SetWorkerGroup creates, changes or ends a group. The request must have the sum and the names of its preview. This only saves what
+// is wanted: package operation/cloud orders and destroys.
+func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
+	p, err := m.planNamedGroup(ctx, clusterRef, name, r)
+	if err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
+	if chosen := p.consent().Remove[len(r.Remove):]; len(chosen) > 0 {
+		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s would have too many workers, and the request does not name all that go", p.title()).
+			WithHint("name them; these would be missed least: %s", strings.Join(chosen, ", "))
+	}
+	if err := checkAgreedSum(p.title(), p.monthly, r.Monthly); err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
+
+	save := func(ctx context.Context) error {
+		return m.Store.Edit(ctx, "set the "+p.title(), nil, func(e *store.Edit) error { return p.write(ctx, e, actor, m.Now()) })
+	}
+	if p.removesServers() {
+		err = m.withApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.describeRemovals(), strings.Join(p.describeMembers(), " "), save)
+	} else {
+		err = save(ctx)
+	}
+	if err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
+	m.keepGroup(ctx, p)
+	return p.describe(), nil
+}
+
+func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r client.WorkerGroupChange) (*groupPlan, error) {
+	c, err := m.Store.Cluster(ctx, clusterRef)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := m.Store.WorkerGroups(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	g := fleet.WorkerGroup{Name: cmp.Or(name, fleet.DefaultGroup)}
+	if i := slices.IndexFunc(groups, func(other fleet.WorkerGroup) bool { return other.Name == g.Name }); i >= 0 {
+		g = groups[i]
+	}
+
+	var account fleet.Account
+	if g.ID == "" && !r.End || r.Account != "" {
+		if account, err = m.groupAccount(ctx, c, r.Account); err != nil {
+			return nil, err
+		}
+		if err := checkSameAccount(g, account); err != nil {
+			return nil, err
+		}
+	}
+	p, err := m.planGroup(ctx, c, g, account, r)
+	if err == nil && p.monthly != (fleet.Price{}) {
+		err = checkMaySpend(ctx)
+	}
+	return p, err
+}
+
+// checkMaySpend needs an administrator everywhere, because an account belongs to no cluster.
+func checkMaySpend(ctx context.Context) error {
+	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
+}
+
+func checkSameAccount(g fleet.WorkerGroup, account fleet.Account) error {
+	if g.ID == "" || g.AccountID == account.ID {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "group %s cannot move to account %s", g.Name, account.Name).WithHint("make another group there")
+}
+
+// groupAccount returns the account with this name. For "" it is the only Cloud project of the cluster's servers, or else of all.
+func (m *Manager) groupAccount(ctx context.Context, c fleet.Cluster, name string) (fleet.Account, error) {
+	if err := checkMaySpend(ctx); err != nil {
+		return fleet.Account{}, err
+	}
+	if name != "" {
+		return m.Store.Account(ctx, name)
+	}
+	accounts, err := m.Store.Accounts(ctx)
+	if err != nil {
+		return fleet.Account{}, err
+	}
+	servers, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
+	if err != nil {
+		return fleet.Account{}, err
+	}
+
+	projects := slices.DeleteFunc(accounts, func(a fleet.Account) bool { return a.Provider != fleet.HetznerCloud })
+	inUse := slices.DeleteFunc(slices.Clone(projects), func(a fleet.Account) bool {
+		return !slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.AccountID == a.ID })
+	})
+	switch {
+	case len(inUse) == 1:
+		return inUse[0], nil
+	case len(projects) == 1:
+		return projects[0], nil
+	case len(projects) == 0:
+		return fleet.Account{}, fleet.Errorf(fleet.Refused, "a group of workers needs a project of Hetzner Cloud, and no account is one")
+	}
+	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are %d Cloud projects", len(projects)).WithHint("name the account that pays for the group")
+}
+
+// checkAgreedSum refuses a sum that is higher than the net sum that a person has seen.
+func checkAgreedSum(what string, monthly fleet.Price, agreed string) error {
+	switch {
+	case monthly == fleet.Price{}:
+		return nil
+	case agreed == "":
+		return fleet.Errorf(fleet.Refused, "%s would cost up to %s a month at today's prices, and the request has no yes to that sum", what, monthly)
+	case monthly.Exceeds(fleet.Price{Net: agreed, Currency: monthly.Currency}):
+		return fleet.Errorf(fleet.Refused, "%s would cost up to %s a month at today's prices, and the yes is to %s", what, monthly, agreed)
+	}
+	return nil
+}
+
+func (p *groupPlan) removesServers() bool {
+	return slices.ContainsFunc(p.removed, func(m GroupMember) bool { return m.Order.State != fleet.OrderWanted })
+}
+
+func (p *groupPlan) describeRemovals() string {
+	return "removing " + strings.Join(p.consent().Remove, ", ") + " from " + p.title()
+}
+
+// write saves the plan. The error is store.ErrStale if the group has changed since.
+func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now time.Time) error {
+	g := p.group
+	if p.old.ID == "" {
+		if err := e.CreateWorkerGroup(ctx, g); err != nil {
+			return err
+		}
+	}
+	if locked, err := e.LockWorkerGroup(ctx, g.ID); err != nil || locked.Revision != g.Revision {
+		return cmp.Or[error](err, store.ErrStale)
+	}
+	if p.request.End {
+		return p.writeEnd(ctx, e, actor, now)
+	}
+
+	g.Revision++
+	g.GroupProgress = fleet.GroupProgress{Added: slices.Clone(g.Added), Removals: slices.Clone(g.Removals), SetAt: now}
+	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", replaced after " + replaceAfterText(g.ReplaceAfter)
+	for _, m := range p.added {
+		if text += "; added " + m.Name; m.Order.ID == "" {
+			g.Added = append(g.Added, m.ID)
+		} else if err := e.SetOrderGroup(ctx, m.ID, "", g.ID); err != nil {
+			return err
+		}
+	}
+	for _, m := range p.removed {
+		text += "; removes " + m.Name
+		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now})
+		if err := WithdrawOrder(ctx, e, m.Order, now); err != nil {
+			return err
+		}
+	}
+	if p.monthly != (fleet.Price{}) {
+		text += fmt.Sprintf("; agreed to %s a month", p.monthly)
+	}
+	if err := e.UpdateWorkerGroup(ctx, g); err != nil {
+		return err
+	}
+	return e.Audit(ctx, actor, "group.set", "cluster", p.cluster.ID, text)
+}
+
+func (p *groupPlan) writeEnd(ctx context.Context, e *store.Edit, actor string, now time.Time) error {
+	for _, m := range p.staying {
+		if err := WithdrawOrder(ctx, e, m.Order, now); err != nil {
+			return err
+		}
+	}
+	if err := e.RemoveWorkerGroup(ctx, p.group.ID); err != nil {
+		return err
+	}
+	return e.Audit(ctx, actor, "group.end", "cluster", p.cluster.ID, "ended the "+p.title()+"; its servers stay")
+}
+
+// WithdrawOrder drops an order if the provider has not been asked for its server. The error is store.ErrStale if it just has.
+func WithdrawOrder(ctx context.Context, e *store.Edit, o fleet.Order, now time.Time) error {
+	if o.State != fleet.OrderWanted {
+		return nil
+	}
+	o.State, o.ClosedAt = fleet.OrderDropped, now
+	return e.UpdateOrder(ctx, fleet.OrderWanted, o)
+}
+
+// keepGroup only logs an error: the change is saved, and the next periodic check does the same.
+func (m *Manager) keepGroup(ctx context.Context, p *groupPlan) {
+	if m.KeepGroup == nil || p.request.End {
+		return
+	}
+	if err := m.KeepGroup(ctx, p.group.ID); err != nil {
+		m.Log.Warn("cannot start the work of a group", "group", p.group.ID, "error", err)
+	}
+}

@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func workerGroupChangingColumns(g *fleet.WorkerGroup) columns {
+	return columns{{"spec", jsonAdapter{&g.GroupSpec}}, {"progress", jsonAdapter{&g.GroupProgress}}, {"revision", &g.Revision}}
+}
+
+func workerGroupColumns(g *fleet.WorkerGroup) columns {
+	return append(workerGroupChangingColumns(g), columns{
+		{"id", &g.ID}, {"cluster_id", &g.ClusterID}, {"account_id", &g.AccountID}, {"name", &g.Name}, {"created_at", timeAdapter{&g.CreatedAt}},
+	}...)
+}
+
+// WorkerGroups lists the groups of a cluster, or of all clusters for "", by name.
+func (s *Store) WorkerGroups(ctx context.Context, clusterID string) ([]fleet.WorkerGroup, error) {
+	all, err := selectAll(ctx, s.reader, workerGroupColumns, `worker_groups WHERE $1 IN ('', cluster_id) ORDER BY name, cluster_id`, clusterID)
+	return all, s.wrapError("list groups of workers", err)
+}
+
+// WorkerGroup returns the group with this ID.
+func (s *Store) WorkerGroup(ctx context.Context, id string) (fleet.WorkerGroup, error) {
+	g, err := selectGroup(ctx, s.reader, id)
+	return g, s.wrapError("read a group of workers", err)
+}
+
+func selectGroup(ctx context.Context, q queryer, id string) (fleet.WorkerGroup, error) {
+	all, err := selectAll(ctx, q, workerGroupColumns, `worker_groups WHERE id = $1`, id)
+	if err != nil {
+		return fleet.WorkerGroup{}, err
+	}
+	if len(all) == 0 {
+		return fleet.WorkerGroup{}, notFoundError("group of workers", id)
+	}
+	return all[0], nil
+}
+
+// LockWorkerGroup returns a group, and keeps other transactions from locking it until the commit.
+func (e *Edit) LockWorkerGroup(ctx context.Context, id string) (fleet.WorkerGroup, error) {
+	if _, err := e.t.ExecContext(ctx, `UPDATE worker_groups SET revision = revision WHERE id = $1`, id); err != nil {
+		return fleet.WorkerGroup{}, err
+	}
+	return selectGroup(ctx, e.t, id)
+}
+
+// CreateWorkerGroup inserts a group. The error is ErrStale if its cluster has one of that name.
+func (e *Edit) CreateWorkerGroup(ctx context.Context, g fleet.WorkerGroup) error {
+	e.s.fillIDAndTime(&g.ID, &g.CreatedAt)
+	e.t.markChangedForReaders("worker_groups", g.ID)
+	err := e.t.insert(ctx, "worker_groups", workerGroupColumns(&g))
+	if fleet.KindOf(wrapNameTaken(err, "group", g.Name)) == fleet.Conflict {
+		return ErrStale
+	}
+	return err
+}
+
+// UpdateWorkerGroup writes a group that the edit has locked.
+func (e *Edit) UpdateWorkerGroup(ctx context.Context, g fleet.WorkerGroup) error {
+	e.t.markChangedForReaders("worker_groups", g.ID)
+	_, err := e.t.update(ctx, "worker_groups", g.ID, workerGroupChangingColumns(&g))
+	return err
+}
+
+// RemoveWorkerGroup deletes a group. Its servers stay, and belong to no group.
+func (e *Edit) RemoveWorkerGroup(ctx context.Context, id string) error {
+	e.t.markChangedForReaders("worker_groups", id)
+	if _, err := e.t.ExecContext(ctx, `DELETE FROM worker_groups WHERE id = $1`, id); err != nil {
+		return err
+	}
+	_, err := e.t.ExecContext(ctx, `UPDATE orders SET group_id = '' WHERE group_id = $1`, id)
+	return err
+}
+
+// SetOrderGroup moves an order into a group, or out of it for "". The error is ErrStale unless the order is in the group from.
+func (e *Edit) SetOrderGroup(ctx context.Context, orderID, from, to string) error {
+	e.t.markChangedForReaders("orders", orderID)
+	n, err := rowsAffected(e.t.ExecContext(ctx, `UPDATE orders SET group_id = $3 WHERE id = $1 AND group_id = $2`, orderID, from, to))
+	if err == nil && n == 0 {
+		return ErrStale
+	}
+	return err
+}
