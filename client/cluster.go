@@ -24,6 +24,10 @@ type Cluster struct {
 	VSwitch                 *Ref         `json:"vSwitch,omitempty"`
 	PrivateNetwork          string       `json:"privateNetwork,omitempty"`
 	PrivateMTU              int          `json:"privateMTU,omitempty"`
+	LoadBalancer            string       `json:"loadBalancer,omitempty"`
+	BalancerState           string       `json:"balancerState,omitempty" doc:"the targets of its load balancer, or what is wrong with it, as text"`
+	BalancerEndpoint        string       `json:"balancerEndpoint,omitempty" doc:"https://ADDRESS:PORT at which its load balancer offers the Kubernetes API"`
+	CloudNetwork            string       `json:"cloudNetwork,omitempty"`
 	DiskPolicy              string       `json:"diskPolicy,omitempty"`
 	Firewall                bool         `json:"firewall,omitempty" doc:"its firewall is switched on"`
 	Servers                 ServerCounts `json:"servers"`
@@ -50,7 +54,7 @@ type ServerCounts struct {
 // NewCluster is the request for CreateCluster. ClusterChange documents the fields that both types have.
 type NewCluster struct {
 	Name              string `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: from the machine config in secrets"`
+	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: from the machine config in secrets, else the address of the load balancer"`
 	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, like v1.14.1, or v1.14 for its newest release; default: from the machine config in secrets, else from TALOS_AMD64_IMAGE_URL, else the newest known"`
 	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, like v1.36.3 or v1.36; default: from the machine config in secrets, else the default of the Talos version"`
 	Config            string `json:"config,omitempty"`
@@ -58,6 +62,8 @@ type NewCluster struct {
 	VSwitch           string `json:"vSwitch,omitempty"`
 	PrivateNetwork    string `json:"privateNetwork,omitempty"`
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
+	LoadBalancer      string `json:"loadBalancer,omitempty"`
+	CloudNetwork      string `json:"cloudNetwork,omitempty"`
 	DiskPolicy        string `json:"diskPolicy,omitempty"`
 	Secrets           string `json:"secrets,omitempty" writeOnly:"true" doc:"secrets of an existing cluster to take over: secrets.yaml of talosctl gen secrets, or the machine config of a control plane, whose versions, networks and settings are imported too; absent: generated"`
 	Firewall          bool   `json:"firewall,omitempty" doc:"switch its firewall on, so that its nodes open only the ports that are needed; not together with secrets"`
@@ -74,6 +80,8 @@ type ClusterChange struct {
 	VSwitch           *string `json:"vSwitch,omitempty" flag:"vswitch" form:"vswitch" doc:"id of the vSwitch that joins its dedicated servers; \"\" for none"`
 	PrivateNetwork    *string `json:"privateNetwork,omitempty" form:"network" label:"private network" placeholder:"10.0.0.0/16" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16; may be empty"`
 	PrivateMTU        *int    `json:"privateMTU,omitempty" form:"mtu" label:"MTU" row:"private MTU" placeholder:"what the provider has" doc:"MTU of the private network: 1400 in a vSwitch, 1450 in a Cloud network; 0 for the provider's default"`
+	LoadBalancer      *string `json:"loadBalancer,omitempty" label:"load balancer" doc:"existing load balancer of Hetzner Cloud whose targets are kept to the healthy control planes, by name or id; may be empty"`
+	CloudNetwork      *string `json:"cloudNetwork,omitempty" label:"Cloud network" doc:"existing private network of Hetzner Cloud that new Cloud servers join, by name or id; may be empty"`
 	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question; \"\" for the default"`
 	Why               string  `json:"why,omitempty" doc:"reason; the events show it"`
 	// NextInstall has the same meaning as in LayerSave.

@@ -161,6 +161,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(cond.Condition), Vitals: toVitals(c.Health),
 			Servers:   client.ServerCounts{ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
+			BalancerState: c.BalancerSummary(), BalancerEndpoint: c.Cloud.Balancer.Endpoint,
 			FormerAuthorities: fleet.CertificateFingerprints([]byte(c.FormerCAs)),
 			Firewall:          slices.ContainsFunc(firewalls, func(f fleet.Firewall) bool { return f.ClusterID == c.ID && f.Settings.On }),
 		}

@@ -83,7 +83,7 @@ func TestEveryFieldOfAClusterIsStored(t *testing.T) {
 	t.Parallel()
 	l, vSwitch := newLabWithReferences(t)
 
-	n := newFilledRequest[client.NewCluster](l, "secrets")
+	n := newFilledRequest[client.NewCluster](l, "secrets", "loadBalancer", "cloudNetwork") // they must exist at Hetzner
 	n.VSwitch = vSwitch
 	_, err := l.CreateCluster(t.Context(), n)
 	l.must(err)
@@ -91,7 +91,7 @@ func TestEveryFieldOfAClusterIsStored(t *testing.T) {
 	l.must(err)
 	l.assertStored(n, created)
 
-	change := newFilledRequest[client.ClusterChange](l, "why", "nextInstall")
+	change := newFilledRequest[client.ClusterChange](l, "why", "nextInstall", "loadBalancer", "cloudNetwork")
 	change.VSwitch = &vSwitch
 	_, err = l.UpdateCluster(t.Context(), "first", change)
 	l.must(err)

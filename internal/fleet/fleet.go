@@ -125,6 +125,9 @@ type Cluster struct {
 	VSwitchID         string            // may be empty
 	PrivateNetwork    string            // "10.0.0.0/16"; empty if unknown
 	PrivateMTU        int               // 0: the provider's MTU
+	LoadBalancer      string            // name of Cloud.Balancer; may be empty
+	CloudNetwork      string            // name of Cloud.Network, which new Cloud servers join; may be empty
+	Cloud             CloudLinks        // what the two names stand for
 	DiskPolicy        DiskPolicy        // for installs of its servers; empty: CleanOnly
 	Secrets           []byte            // Talos secrets bundle, YAML; sealed in the store
 	// AcceptedSecrets is a second bundle whose CAs the nodes also trust during a CA rotation. It holds the new CAs until all
@@ -137,6 +140,7 @@ type Cluster struct {
 	BootstrapServerID string
 	BootstrappedAt    time.Time // zero until the call is seen to succeed
 	Health            ClusterHealth
+	Balancer          BalancerStatus // as stored; see the method BalancerStatus
 }
 
 // Config is a named layer of patches that servers and clusters may share; each save makes a new revision.

@@ -129,6 +129,8 @@ type Cluster struct {
 	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME" numeric:"true"`
 	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16"`
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
+	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true"`
+	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true"`
 	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs of its servers may overwrite without a question"`
 	Secrets           Value  `json:"secrets,omitempty" doc:"its Talos secrets bundle. Without this field, a new cluster gets new secrets"`
 	Layer

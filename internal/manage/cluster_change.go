@@ -29,8 +29,12 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 
 // saveClusterChange is UpdateCluster without the image factory. It records what nodes run, whatever the factory can build.
 func (m *Manager) saveClusterChange(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
+	setLinks, err := m.lookUpLinks(ctx, ref, change)
+	if err != nil {
+		return c, err
+	}
 	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
-		if c, err = m.checkClusterChange(ctx, t, ref, change); err != nil {
+		if c, err = m.checkClusterChange(ctx, t, ref, change, setLinks); err != nil {
 			return nil, err
 		}
 		records := t.Records()
@@ -67,15 +71,19 @@ func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change c
 	if change, err = m.resolveVersions(ctx, c.ID, change); err != nil {
 		return nil, err
 	}
+	if err := m.linkCloud(ctx, &c, change.LoadBalancer, change.CloudNetwork); err != nil {
+		return nil, err
+	}
 	c, err = applyClusterChange(records, c, change)
 	return &c, err
 }
 
-func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange) (fleet.Cluster, error) {
+func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange, setLinks func(*fleet.Cluster)) (fleet.Cluster, error) {
 	old, err := t.Records().FindCluster(ref)
 	if err != nil {
 		return old, err
 	}
+	setLinks(&old)
 	c, err := applyClusterChange(t.Records(), old, change)
 	if err != nil {
 		return c, err
@@ -109,6 +117,7 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 
 	plain := change
 	plain.TalosVersion, plain.KubernetesVersion = nil, nil // a running cluster gets them as wanted versions, below
+	plain.LoadBalancer, plain.CloudNetwork = nil, nil      // see linkCloud
 	field.Copy(&c, plain)
 	c.PrivateNetwork = strings.TrimSpace(c.PrivateNetwork)
 

@@ -54,6 +54,10 @@ func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.
 // bootstrappedAt is zero unless the cluster is already running.
 func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
 	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
+	if err := m.linkCloud(ctx, &c, &n.LoadBalancer, &n.CloudNetwork); err != nil {
+		return c, err
+	}
+	n.LoadBalancer, n.CloudNetwork, n.Endpoint = c.LoadBalancer, c.CloudNetwork, cmp.Or(n.Endpoint, c.Cloud.Balancer.Endpoint)
 	field.Copy(&c, n)
 	if n.Firewall && n.Secrets != "" {
 		return c, fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already, and a firewall could close ports that they use", n.Name).
@@ -155,7 +159,7 @@ func checkPrivateNetwork(c fleet.Cluster) error {
 	if c.PrivateMTU != 0 && (c.PrivateMTU < 576 || c.PrivateMTU > 9000) {
 		return fleet.Errorf(fleet.Invalid, "cluster %s: MTU %d", c.Name, c.PrivateMTU).WithHint("use 1400 for a vSwitch, 1450 for a Cloud network, 0 for the usual one")
 	}
-	return nil
+	return checkCloudLinks(c)
 }
 
 func (m *Manager) resolveClusterRefs(ctx context.Context, c *fleet.Cluster, n client.NewCluster) error {

@@ -13,6 +13,9 @@ import (
 // EndpointWarning compares a cluster's endpoint with the addresses of known servers and returns a warning, or "". An address
 // that no server has may belong to a load balancer, or be a typo.
 func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string, error) {
+	if c.Endpoint == c.Cloud.Balancer.Endpoint {
+		return "", nil
+	}
 	u, err := url.Parse(c.Endpoint)
 	if err != nil {
 		return "", err

@@ -188,7 +188,7 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 	doc := fleetfile.Cluster{
 		Header: header, Endpoint: c.Endpoint, Issuer: c.Issuer, TalosVersion: c.NextTalos(), KubernetesVersion: c.NextKubernetes(),
 		Config: x.configName(c.ConfigID), Schematic: x.Schematics[c.SchematicID].Name, VSwitch: x.vSwitchNames.nameOf(c.VSwitchID),
-		PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU,
+		PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU, LoadBalancer: c.LoadBalancer, CloudNetwork: c.CloudNetwork,
 		Layer:         x.layer(id, fileLayer{fleet.ScopeCluster, c.ID, ""}),
 		ControlPlanes: x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}),
 		Workers:       x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}),

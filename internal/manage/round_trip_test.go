@@ -34,8 +34,8 @@ var recordFields = map[reflect.Type]struct{ settings, state string }{
 	reflect.TypeFor[fleet.Contents]():  {"Patches Variables InstallImage KubernetesVersion KubeSpan", ""},
 	reflect.TypeFor[fleet.Patch]():     {"Name Text Role Architecture Provider Off", ""},
 	reflect.TypeFor[fleet.Cluster](): {
-		"Name Endpoint Issuer TalosVersion KubernetesVersion WantedTalos WantedKubernetes ConfigForm ConfigID SchematicID VSwitchID PrivateNetwork PrivateMTU DiskPolicy Secrets",
-		"ID KubernetesUpgrade AcceptedSecrets FormerCAs CreatedAt BootstrapServerID BootstrappedAt Health",
+		"Name Endpoint Issuer TalosVersion KubernetesVersion WantedTalos WantedKubernetes ConfigForm ConfigID SchematicID VSwitchID PrivateNetwork PrivateMTU LoadBalancer CloudNetwork DiskPolicy Secrets",
+		"ID KubernetesUpgrade AcceptedSecrets FormerCAs CreatedAt BootstrapServerID BootstrappedAt Health Cloud Balancer",
 	},
 	reflect.TypeFor[fleet.Assignment]():       {"ClusterID Role ConfigID Hostname PrivateIP InstallDisk DiskPolicy EphemeralDisk SchematicID Draft", ""},
 	reflect.TypeFor[fleet.Policy]():           {"Channel Windows TimeZone Freeze Apply Approve Nodes Canary CanaryCluster Soak", "ClusterID Revision Progress"},

@@ -67,6 +67,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep firewalls", r.KeepFirewalls) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "take up orders", r.Cloud.KeepOrders) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })

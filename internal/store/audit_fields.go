@@ -29,7 +29,7 @@ type auditedTable struct {
 var auditedTables = map[string]auditedTable{
 	"accounts": {"account", "id", `name, provider, token, login, password`},
 	"clusters": {"cluster", "id", `name, endpoint, talos_version, kubernetes_version, wanted_talos, wanted_kubernetes, private_network,
-		private_mtu, disk_policy, issuer, secrets, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic") + `, ` + nameOf("vswitches", "vswitch")},
+		private_mtu, load_balancer, cloud_network, disk_policy, issuer, secrets, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic") + `, ` + nameOf("vswitches", "vswitch")},
 	"servers": {"server", "id", `name, provider_id AS address, role, hostname, private_ip, install_disk, ephemeral_disk, disk_policy, uuid_override,
 		CASE WHEN draft THEN 'yes' END AS draft, ` + nameOf("clusters", "cluster") + `, ` + nameOf("configs", "config") + `, ` + nameOf("schematics", "schematic")},
 	"rules": {"rule", "id", `name, COALESCE(off_pattern, pattern) AS pattern, labels, taints, CASE WHEN off_pattern IS NOT NULL THEN 'yes' END AS switched_off, ` +

@@ -20,6 +20,9 @@ func clusterSettings(c *fleet.Cluster) columns {
 		{"vswitch_id", nullStringAdapter{&c.VSwitchID}},
 		{"private_network", &c.PrivateNetwork},
 		{"private_mtu", &c.PrivateMTU},
+		{"load_balancer", &c.LoadBalancer},
+		{"cloud_network", &c.CloudNetwork},
+		{"cloud", jsonAdapter{&c.Cloud}},
 		{"disk_policy", &c.DiskPolicy},
 		{"issuer", &c.Issuer},
 		{"wanted_talos", &c.WantedTalos},
@@ -46,6 +49,8 @@ func (s *Store) clusterColumns(c *fleet.Cluster) columns {
 	return append(s.clusterInsertColumns(c), columns{
 		kubernetesUpgradeColumn(c),
 		{"health", jsonAdapter{&c.Health}},
+		{"balancer", jsonAdapter{&c.Balancer}},
+		{"balancer_revision", &c.Balancer.Revision},
 		s.secretColumn("clusters", "accepts", &c.ID, &c.AcceptedSecrets),
 		{"former", &c.FormerCAs},
 	}...)
@@ -223,4 +228,22 @@ func (s *Store) SetClusterHealth(ctx context.Context, clusterID string, h fleet.
 		t.markChangedForReaders("clusters", clusterID)
 		return requireRow(n, err, "cluster", clusterID)
 	})
+}
+
+// SetBalancerStatus stores the status of a cluster's load balancer and raises its revision. The error is fleet.Conflict if it
+// has changed since it was read.
+func (s *Store) SetBalancerStatus(ctx context.Context, clusterID string, status *fleet.BalancerStatus) error {
+	err := s.write(ctx, "note the load balancer of cluster "+clusterID, func(t *tx) error {
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE clusters SET balancer = $2, balancer_revision = balancer_revision + 1
+			WHERE id = $1 AND balancer_revision = $3`, clusterID, mustJSON(status), status.Revision))
+		if err == nil && n == 0 {
+			return fleet.Errorf(fleet.Conflict, "somebody else is looking after the load balancer of cluster %s", clusterID)
+		}
+		t.markChangedForReaders("clusters", clusterID)
+		return err
+	})
+	if err == nil {
+		status.Revision++
+	}
+	return err
 }

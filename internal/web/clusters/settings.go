@@ -38,7 +38,7 @@ type changePreview struct {
 }
 
 // networkFields are the fields of the network card. All other labelled fields of a cluster appear in the defaults card.
-var networkFields = []string{"privateNetwork", "privateMTU"}
+var networkFields = []string{"privateNetwork", "privateMTU", "cloudNetwork", "loadBalancer"}
 
 // LoadSettingsPage loads the tab with a cluster's settings. With ?plan=yes it previews the change in the query.
 func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {

@@ -1,0 +1,184 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/rights"
+)
+
+// linkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
+// only about a reference that is new, because forms and files repeat the old ones.
+func (m *Manager) linkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
+	if balancer != nil && (!isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) || c.BalancerStatus().Gone) {
+		name, link, err := m.findBalancer(ctx, c, strings.TrimSpace(*balancer))
+		if err == nil {
+			c.LoadBalancer, c.Cloud.Balancer = name, link
+		} else if !isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) { // one that is still gone blocks no other change
+			return err
+		}
+	}
+	if network == nil || isLinked(*network, c.CloudNetwork, c.Cloud.Network) {
+		return nil
+	}
+	name, link, err := m.findNetwork(ctx, strings.TrimSpace(*network))
+	if err == nil {
+		c.CloudNetwork, c.Cloud.Network = name, link
+	}
+	return err
+}
+
+func isLinked(ref, name string, link fleet.CloudLink) bool { return ref == name || ref == link.ID }
+
+// lookUpLinks returns a function that gives a cluster the load balancer and the network that a change names. It may call the
+// provider, so it runs before locks are taken.
+func (m *Manager) lookUpLinks(ctx context.Context, ref string, change client.ClusterChange) (set func(*fleet.Cluster), err error) {
+	if change.LoadBalancer == nil && change.CloudNetwork == nil {
+		return func(*fleet.Cluster) {}, nil
+	}
+	found, err := m.Store.Cluster(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	err = m.linkCloud(ctx, &found, change.LoadBalancer, change.CloudNetwork)
+	return func(c *fleet.Cluster) {
+		if change.LoadBalancer != nil {
+			c.LoadBalancer, c.Cloud.Balancer = found.LoadBalancer, found.Cloud.Balancer
+		}
+		if change.CloudNetwork != nil {
+			c.CloudNetwork, c.Cloud.Network = found.CloudNetwork, found.Cloud.Network
+		}
+	}, err
+}
+
+func (m *Manager) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) (name string, link fleet.CloudLink, err error) {
+	if ref == "" {
+		return "", link, nil
+	}
+	found, err := findInCloud(ctx, m, "load balancer", ref, provider.NetworkDriver.LoadBalancers, func(b provider.LoadBalancer) (string, string) { return b.ID, b.Name })
+	if err != nil {
+		return "", link, err
+	}
+	b := found.object
+	port, err := b.KubernetesService()
+	if err != nil {
+		return "", link, err
+	}
+	link = fleet.CloudLink{AccountID: found.accountID, ID: b.ID, Zone: b.Zone, Endpoint: fmt.Sprintf("https://%s:%d", b.Address, port)}
+	return found.name, link, m.checkBalancerFits(ctx, c, b)
+}
+
+func (m *Manager) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provider.LoadBalancer) error {
+	clusters, err := m.Store.Clusters(ctx)
+	if err != nil {
+		return err
+	}
+	for _, other := range clusters {
+		if other.ID != c.ID && other.Cloud.Balancer.ID == b.ID {
+			return fleet.Errorf(fleet.Refused, "load balancer %s serves cluster %s, and would send its requests to both clusters", b.Name, other.Name).
+				WithHint("each cluster needs its own")
+		}
+	}
+	firewall, err := m.Store.Firewall(ctx, c.ID)
+	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
+		return fleet.Errorf(fleet.Refused, "the firewall of %s limits the Kubernetes API to some networks, and would shut out load balancer %s", c.Name, b.Name).
+			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes", "everywhere"))
+	}
+	return err
+}
+
+func (m *Manager) findNetwork(ctx context.Context, ref string) (name string, link fleet.CloudLink, err error) {
+	if ref == "" {
+		return "", link, nil
+	}
+	found, err := findInCloud(ctx, m, "Cloud network", ref, provider.NetworkDriver.Networks, func(n provider.Network) (string, string) { return n.ID, n.Name })
+	if err != nil {
+		return "", link, err
+	}
+	n := found.object
+	if n.Zone == "" {
+		return "", link, fleet.Errorf(fleet.Refused, "Cloud network %s has no subnet for Cloud servers", n.Name).WithHint("add one of the type cloud at Hetzner")
+	}
+	return found.name, fleet.CloudLink{AccountID: found.accountID, ID: n.ID, Zone: n.Zone, Range: n.Range.String()}, nil
+}
+
+// checkCloudLinks refuses a Cloud network whose addresses could not be the private addresses of the cluster's servers.
+func checkCloudLinks(c fleet.Cluster) error {
+	private, privateErr := netip.ParsePrefix(c.PrivateNetwork)
+	cloud, cloudErr := netip.ParsePrefix(c.Cloud.Network.Range)
+	if privateErr == nil && cloudErr == nil && (private.Bits() > cloud.Bits() || !private.Contains(cloud.Addr())) {
+		return fleet.Errorf(fleet.Invalid, "cluster %s: its private network %s does not contain Cloud network %s, which has %s", c.Name, private, c.CloudNetwork, cloud).
+			WithHint("set the private network to %s, or leave it empty", cloud)
+	}
+	return nil
+}
+
+// cloudObject is a load balancer or a network with its account.
+type cloudObject[T any] struct {
+	object    T
+	accountID string
+	name      string // ACCOUNT/NAME if several accounts have the name
+}
+
+// findInCloud finds a load balancer or a network in all Cloud accounts, by ID, name or ACCOUNT/NAME.
+func findInCloud[T any](
+	ctx context.Context, m *Manager, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
+) (found cloudObject[T], err error) {
+	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}); err != nil { // they belong to the account, not to a cluster
+		return found, err
+	}
+	accounts, err := m.Store.Accounts(ctx)
+	if err != nil {
+		return found, err
+	}
+
+	var matches []cloudObject[T]
+	var names, qualified []string
+	var listErr error
+	for _, a := range accounts {
+		if a.Provider != fleet.HetznerCloud {
+			continue
+		}
+		var all []T
+		driver, err := m.networkDriver(ctx, a.ID)
+		if err == nil {
+			all, err = list(driver, ctx)
+		}
+		listErr = cmp.Or(listErr, err)
+		for _, object := range all {
+			id, name := identify(object)
+			if names = append(names, name); ref == id || ref == name || ref == a.Name+"/"+name {
+				matches, qualified = append(matches, cloudObject[T]{object, a.ID, name}), append(qualified, a.Name+"/"+name)
+			}
+		}
+	}
+
+	switch {
+	case len(matches) == 1:
+		if ref == qualified[0] {
+			matches[0].name = ref
+		}
+		return matches[0], nil
+	case len(matches) > 1:
+		return found, fleet.Errorf(fleet.Invalid, "several accounts have a %s %q", kind, ref).WithHint("write %s", strings.Join(qualified, " or "))
+	case listErr != nil:
+		return found, listErr
+	case len(names) == 0:
+		return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have none: create it at https://console.hetzner.cloud")
+	}
+	return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have %s", fleet.JoinTruncated(names, 10))
+}
+
+func (m *Manager) networkDriver(ctx context.Context, accountID string) (provider.NetworkDriver, error) {
+	driver, err := m.Drivers.Driver(ctx, accountID)
+	if err != nil {
+		return nil, err
+	}
+	return provider.AsNetworkDriver(driver)
+}

@@ -1,0 +1,195 @@
+package operation
+
+import (
+	"context"
+	"maps"
+	"net"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	// A load balancer is read at once when its targets must change, and otherwise at these intervals.
+	balancerCheckInterval   = 5 * time.Minute
+	balancerRecheckInterval = time.Minute // while something is wrong
+
+	// targetGrace is how long a control plane may be silent and stay a target. The balancer's own check bridges a restart.
+	targetGrace = 2 * time.Minute
+
+	balancerActor = "talos-manager"
+)
+
+// KeepBalancer keeps the targets of a cluster's load balancer, if it has one, to the control planes whose API answers. The error is
+// fleet.Conflict if somebody else is doing so.
+func (r *Runner) KeepBalancer(ctx context.Context, clusterID string) error {
+	return r.keepBalancer(ctx, clusterID, nil)
+}
+
+// LeaveBalancer takes a control plane out of its cluster's load balancer, and keeps it out until the operation ends. It does nothing
+// for other servers, and leaves the last target that works. A failure is only logged: the balancer's own check follows soon.
+func (r *Runner) LeaveBalancer(ctx context.Context, run *workflow.Run, s fleet.Server) {
+	if s.Assignment.Role != fleet.ControlPlane {
+		return
+	}
+	r.keepBalancerFor(ctx, run, s.Assignment.ClusterID, map[string]string{s.ID: run.Operation().ID})
+}
+
+// UpdateBalancer is KeepBalancer for an operation that has brought up a control plane. A failure is only logged.
+func (r *Runner) UpdateBalancer(ctx context.Context, run *workflow.Run, clusterID string) {
+	r.keepBalancerFor(ctx, run, clusterID, nil)
+}
+
+func (r *Runner) keepBalancerFor(ctx context.Context, run *workflow.Run, clusterID string, hold map[string]string) {
+	const maxTries = 5
+	var err error
+	tries := 0
+	_ = wait.Until(ctx, "the load balancer", r.Paced(time.Second), func(ctx context.Context) (bool, error) { // err has the outcome
+		err, tries = r.keepBalancer(ctx, clusterID, hold), tries+1
+		return fleet.KindOf(err) != fleet.Conflict || tries == maxTries, nil
+	})
+	if err != nil {
+		run.Warn(ctx, "the load balancer may have the wrong targets for a moment: %v", err)
+	}
+}
+
+// balancerRound is one look at a cluster's load balancer.
+type balancerRound struct {
+	*Runner
+	cluster fleet.Cluster
+	status  fleet.BalancerStatus
+	planes  []fleet.Server
+	answers map[string]bool // by server ID
+}
+
+func (r *Runner) keepBalancer(ctx context.Context, clusterID string, hold map[string]string) error {
+	c, err := r.Store.Cluster(ctx, clusterID)
+	if err != nil || c.Cloud.Balancer.ID == "" {
+		return err
+	}
+	stored := c.BalancerStatus()
+	b := balancerRound{Runner: r, cluster: c, status: stored}
+	b.status.Targets = slices.Clone(stored.Targets)
+	if b.status.Held, err = r.activeHolds(ctx, stored.Held, hold); err != nil {
+		return err
+	}
+	if b.planes, err = r.Store.ControlPlanes(ctx, c, fleet.NodeStates...); err != nil {
+		return err
+	}
+	b.probe(ctx)
+
+	if len(hold) > 0 && len(b.surplus()) > 0 || b.isDue() {
+		b.status.CheckedAt = r.Now()
+		if err := b.save(ctx); err != nil { // only one replica gets past this
+			return err
+		}
+		return b.update(ctx)
+	}
+	if reflect.DeepEqual(b.status, stored) {
+		return nil
+	}
+	return b.save(ctx)
+}
+
+func (b *balancerRound) save(ctx context.Context) error {
+	return b.Store.SetBalancerStatus(ctx, b.cluster.ID, &b.status)
+}
+
+// activeHolds returns the stored holds whose operations have not ended, and the added ones.
+func (r *Runner) activeHolds(ctx context.Context, stored, added map[string]string) (map[string]string, error) {
+	all := map[string]string{}
+	for serverID, id := range stored {
+		op, err := r.Store.Operation(ctx, id)
+		if err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return nil, err
+		}
+		if err == nil && !op.State.IsFinal() {
+			all[serverID] = id
+		}
+	}
+	if maps.Copy(all, added); len(all) == 0 {
+		return nil, nil
+	}
+	return all, nil
+}
+
+// probe asks the API of each control plane, and notes since when targets have been silent. While none answers, the manager may
+// be the one that is cut off, and that time does not count.
+func (b *balancerRound) probe(ctx context.Context) {
+	b.answers = map[string]bool{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, s := range b.planes {
+		if s.IsLost() || b.cluster.BootstrappedAt.IsZero() && b.cluster.BootstrapServerID == "" {
+			continue
+		}
+		wg.Go(func() {
+			if _, err := b.KubernetesVersionAt(ctx, b.cluster, "https://"+net.JoinHostPort(s.Address(), APIPort)); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				b.answers[s.ID] = true
+			}
+		})
+	}
+	wg.Wait()
+
+	for i, t := range b.status.Targets {
+		if b.answers[t.ServerID] || len(b.answers) == 0 {
+			b.status.Targets[i].SilentSince = time.Time{}
+		} else if t.SilentSince.IsZero() {
+			b.status.Targets[i].SilentSince = b.Now()
+		}
+	}
+}
+
+// isDue reports whether the provider must be asked. After a failure it is not asked again at once.
+func (b *balancerRound) isDue() bool {
+	age := b.Now().Sub(b.status.CheckedAt)
+	switch {
+	case b.status.Health.Failing():
+	case len(b.missing())+len(b.surplus()) > 0:
+		return true
+	case !slices.ContainsFunc(b.status.Targets, func(t fleet.BalancerTarget) bool { return t.Health != fleet.TargetHealthy }):
+		return age >= b.Paced(balancerCheckInterval)
+	}
+	return age >= b.Paced(balancerRecheckInterval)
+}
+
+func (b *balancerRound) isFit(serverID string) bool {
+	return b.answers[serverID] && b.status.Held[serverID] == ""
+}
+
+// missing returns the control planes that should be targets, and are not known to be. A balancer sends requests to a new target
+// before it has checked it.
+func (b *balancerRound) missing() []fleet.Server {
+	return slices.DeleteFunc(slices.Clone(b.planes), func(s fleet.Server) bool {
+		return !b.isFit(s.ID) || slices.ContainsFunc(b.status.Targets, func(t fleet.BalancerTarget) bool { return t.ServerID == s.ID && t.Health != "" })
+	})
+}
+
+// surplus returns the targets to remove: none unless one stays that works for both the manager and the balancer.
+func (b *balancerRound) surplus() []fleet.BalancerTarget {
+	if !slices.ContainsFunc(b.status.Targets, func(t fleet.BalancerTarget) bool {
+		return b.isFit(t.ServerID) && t.Health != "" && t.Health != fleet.TargetUnhealthy
+	}) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(b.status.Targets), func(t fleet.BalancerTarget) bool { return b.reasonToRemove(t) == "" })
+}
+
+func (b *balancerRound) reasonToRemove(t fleet.BalancerTarget) string {
+	switch {
+	case !slices.ContainsFunc(b.planes, func(s fleet.Server) bool { return s.ID == t.ServerID }):
+		return "it is no control plane any more"
+	case b.status.Held[t.ServerID] != "":
+		return "it is going down"
+	case !t.SilentSince.IsZero() && b.Now().Sub(t.SilentSince) >= b.Paced(targetGrace):
+		return "its API does not answer"
+	}
+	return ""
+}
