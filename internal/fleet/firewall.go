@@ -95,8 +95,9 @@ func (r PortRange) String() string {
 // NodeNetwork is what a machine config, or a running node, means for the firewall.
 type NodeNetwork struct {
 	// Addresses are the static addresses of a config, and all addresses of a running node.
-	Addresses []netip.Addr `json:"addresses,omitempty"`
-	KubeSpan  bool         `json:"kubeSpan,omitempty"`
+	Addresses []netip.Addr   `json:"addresses,omitempty"`
+	Subnets   []netip.Prefix `json:"subnets,omitempty"` // from which the kubelet and etcd take their addresses, if the config says
+	KubeSpan  bool           `json:"kubeSpan,omitempty"`
 	// Tunneled is set if all traffic to known nodes takes KubeSpan's tunnel, or is dropped.
 	Tunneled   bool           `json:"tunneled,omitempty"`
 	PeersUp    bool           `json:"peersUp,omitempty"`    // of a running node: KubeSpan has peers, and all are up

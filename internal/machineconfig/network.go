@@ -45,10 +45,16 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 	if pods := c.K8sNetworkConfig(); pods != nil {
 		n.Pods = pods.PodCIDRs()
 	}
+	if node := c.K8sNodeConfig(); node != nil && node.NodeIP() != nil {
+		n.Subnets = includedSubnets(node.NodeIP().ValidSubnets())
+	}
 	if !c.Machine().Type().IsControlPlane() {
 		return n
 	}
 
+	if c.Cluster() != nil && c.Cluster().Etcd() != nil {
+		n.Subnets = append(n.Subnets, includedSubnets(c.Cluster().Etcd().AdvertisedSubnets())...)
+	}
 	n.Untainted = configuredTaints(c)[constants.LabelNodeRoleControlPlane] == ""
 	if api := c.K8sAPIServerConfig(); api != nil {
 		n.APIPort = uint16(api.APIPort())
@@ -57,6 +63,16 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 		n.Flannel = flannel.BackendPort().ValueOr(constants.FlannelDefaultBackendPort)
 	}
 	return n
+}
+
+// includedSubnets returns the networks of a filter, without those that it excludes.
+func includedSubnets(filter []string) (all []netip.Prefix) {
+	for _, text := range filter {
+		if p, err := netip.ParsePrefix(text); err == nil {
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // IsTunnelAddress reports whether an address exists only inside KubeSpan or SideroLink, whose traffic Talos' firewall never drops.

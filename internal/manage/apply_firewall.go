@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // stageFirewall only saves the settings. The reconciler starts the update, which stops if they do not fit the running cluster.
@@ -30,7 +29,7 @@ func (a *applier) stageFirewall(c fleet.Cluster, doc *client.FirewallSettings) (
 		a.warn("firewall", fleet.Errorf(fleet.Invalid, "the firewall of %s %s", c.Name, warning))
 	}
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.SetFirewallSettings(ctx, c.ID, s) })
-	a.addEvent(verb.Firewall.Kind, "cluster", c.ID, "firewall of "+c.Name+": "+firewall.Summary(s))
+	a.addEvent("firewall.set", "cluster", c.ID, "firewall of "+c.Name+": "+firewall.Summary(s))
 	return nil
 }
 

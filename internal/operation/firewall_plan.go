@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -116,9 +117,9 @@ func (r *Runner) ActiveOperationsByServer(ctx context.Context, clusterID string)
 }
 
 // belongs reports whether the server is a node, may run as one, or is becoming one. The provider gives the address of a server that
-// is gone to its next customer.
+// is gone to its next customer. One that was Ready after it went missing has only moved to another account.
 func (m *FirewallMember) belongs() bool {
-	if !m.MissingAt.IsZero() && m.State != fleet.Ready {
+	if !m.MissingAt.IsZero() && m.State != fleet.Ready && m.StateSince.Sub(m.MissingAt) < time.Hour {
 		return false
 	}
 	return m.State != fleet.Known || m.IsUnadopted() || m.Operation.Kind == verb.Install.Kind
@@ -160,7 +161,8 @@ func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
 		f.APIPort, f.Flannel = cmp.Or(f.APIPort, m.Running.APIPort), cmp.Or(f.Flannel, m.Wanted.Flannel)
 		f.ControlPlanesRunPods = f.ControlPlanesRunPods || m.Wanted.Untainted || m.Running.Untainted
 		f.KubeSpan = f.KubeSpan || m.Wanted.KubeSpan || m.Running.KubeSpan
-		f.Network.Private = f.Network.Private && slices.ContainsFunc(m.Addresses, f.Private.Overlaps)
+		f.Network.Private = f.Network.Private && slices.ContainsFunc(m.Addresses, f.Private.Overlaps) &&
+			!slices.ContainsFunc(m.Wanted.Subnets, func(p netip.Prefix) bool { return !f.Private.Overlaps(p) }) // it is about to leave it
 	}
 
 	for _, n := range p.Record.Network.Strangers {

@@ -6,7 +6,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // SetFirewall saves the settings of a cluster's firewall, and returns the update that puts them into effect. It saves nothing if
@@ -20,7 +19,7 @@ func (r *Runner) SetFirewall(ctx context.Context, actor, clusterRef string, sett
 	if err := r.Store.Edit(ctx, "set the firewall of "+c.Name, nil, func(e *store.Edit) error { return e.SetFirewallSettings(ctx, c.ID, settings) }); err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := r.Audit(ctx, actor, verb.Firewall.Kind, "cluster", c.ID, "firewall of "+c.Name+": "+firewall.Summary(settings)); err != nil {
+	if err := r.Audit(ctx, actor, "firewall.set", "cluster", c.ID, "firewall of "+c.Name+": "+firewall.Summary(settings)); err != nil {
 		return fleet.Operation{}, err
 	}
 	return r.StartFirewallUpdate(ctx, actor, c.ID)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
@@ -42,7 +43,12 @@ func (c *firewallCheck) tryPaths(ctx context.Context) (paths []*checkedPath) {
 			}
 		}
 	}
-	probeAll(ctx, paths, maxParallelCalls, tryPath)
+	lastRetry := time.Now().Add(checkStageTimeout / 2)
+	probeAll(ctx, paths, maxParallelCalls, func(ctx context.Context, p *checkedPath) {
+		if tryPath(ctx, p); p.large != client.LargePass && !p.isExplained && !p.tunnelIsDown && time.Now().Before(lastRetry) { // a busy node misses one timeout too
+			tryPath(ctx, p)
+		}
+	})
 	return paths
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	skippedKey = "skipped" // by server ID, the hash of the rules that a node has not taken
+	skippedKey = "skipped" // by server ID, the hash of the rules that need no further try
 
 	ingressPollInterval = 2 * time.Second
 	ingressNodeTimeout  = 10 * time.Minute
@@ -62,7 +62,8 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	hash := u.plan.Ingress.Of(role).Hash
 	pending := slices.DeleteFunc(slices.Clone(u.plan.Members), func(m operation.FirewallMember) bool {
 		skipped, ok := u.skipped[m.ID]
-		return m.Assignment.Role != role || !u.plan.IsBehind(m) || ok && skipped == hash && !u.waitsFor(m)
+		isDue := u.plan.IsBehind(m) || m.State == fleet.Broken // one whose install has stopped may run, even in etcd
+		return m.Assignment.Role != role || !isDue || ok && skipped == hash && !u.waitsFor(m)
 	})
 	slices.SortStableFunc(pending, func(a, b operation.FirewallMember) int { return trialRank(a) - trialRank(b) })
 
@@ -130,9 +131,11 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 	skips := false
 	for i, m := range batch {
 		switch kind := fleet.KindOf(errs[i]); {
-		case errs[i] == nil:
+		case errs[i] == nil && m.IsNode():
 			updated = true
-		case kind != fleet.Unavailable && kind != fleet.Forbidden:
+		case errs[i] == nil: // no record shows its rules
+			u.skipped[m.ID], skips = u.plan.Ingress.Of(m.Assignment.Role).Hash, true
+		case kind != fleet.Unavailable && kind != fleet.Forbidden && m.IsNode():
 			err = cmp.Or(err, errs[i])
 		case u.waitsFor(m):
 			err = cmp.Or(err, u.silentNodePause(m, errs[i]))
