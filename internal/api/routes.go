@@ -92,6 +92,9 @@ func (a *api) accountRoutes(h huma.API) {
 	addRoute(a, h, "check-account", "POST /accounts/{ref}/check", "Test the credentials of an account", a.checkAccount)
 	addRoute(a, h, "rotate-account", "PUT /accounts/{ref}/credentials", "Test and replace the credentials of an account", a.rotateCredentials)
 	addRoute(a, h, "list-budgets", "GET /accounts/{ref}/budgets", "Show how many calls an account has left at its provider", a.listBudgets)
+	addRoute(a, h, "list-leftovers", "GET /leftovers", "List what costs money in Cloud projects and belongs to nobody", a.listLeftovers)
+	addRoute(a, h, "take-over-leftover", "POST /accounts/{ref}/leftovers/{id}/take-over", "Make an order for a server that has the manager's label", a.takeOverLeftover)
+	addRoute(a, h, "destroy-leftover", "POST /accounts/{ref}/leftovers/{id}/destroy", "Delete a server that has the manager's label and is in no cluster", a.destroyLeftover, statusAccepted)
 	addRoute(a, h, "sync-account", "POST /accounts/{ref}/sync", "Read the servers of an account from its provider now", a.syncAccount)
 }
 

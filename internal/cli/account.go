@@ -14,7 +14,7 @@ import (
 )
 
 func (p *program) accountCommand() *cobra.Command {
-	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountRotate(), p.accountRemove())
+	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountLeftovers(), p.accountRotate(), p.accountRemove())
 }
 
 func (p *program) accountAdd() *cobra.Command {

@@ -15,7 +15,8 @@ import (
 type Snapshot struct {
 	Now      time.Time
 	Clusters []fleet.Cluster
-	Accounts []fleet.Account         // only failing ones
+	Accounts []fleet.Account // only failing ones
+	Unknown  []UnknownServers
 	Faults   []fleet.Fault           // open, at any stage, oldest first
 	Servers  map[string]fleet.Server // by ID: servers that need attention, or that Faults and Stopped name
 
@@ -81,6 +82,9 @@ func Causes(s Snapshot) []Cause {
 	}
 	for _, a := range s.Accounts {
 		all = append(all, accountCause(a))
+	}
+	for _, u := range s.Unknown {
+		all = append(all, unknownServersCause(u))
 	}
 
 	for i := range all {

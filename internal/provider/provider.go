@@ -76,6 +76,7 @@ type Server struct {
 	Status       string
 	Power        fleet.Power // PowerUnknown if the listing does not include it
 	Locked       bool
+	Protected    bool // against deletion
 	Cancelled    bool
 	IPv4         string // "" if none
 	IPv6Net      string // "2001:db8::/64", "" if none

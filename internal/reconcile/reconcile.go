@@ -70,6 +70,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
+	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "compare servers and orders", r.CompareOrders) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
 	wg.Wait()

@@ -72,6 +72,10 @@ var rules = map[string]Rule{
 	"remove-account": administerAll,
 	"rotate-account": administerAll,
 
+	"list-leftovers":     operateAll, // it uses the account's calls
+	"take-over-leftover": administerAll,
+	"destroy-leftover":   administerAll,
+
 	// Servers and nodes.
 	"list-servers":                read,
 	"resolve-servers":             read,

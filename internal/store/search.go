@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"maps"
+	"slices"
 )
 
 // NamedRecord is a search result.
@@ -36,7 +38,17 @@ func (s *Store) ServerNames(ctx context.Context, ids []string) (map[string]strin
 	}
 	f := filter{}
 	whereIDIn(&f, "id", ids)
-	return s.queryNames(ctx, "servers", `SELECT id, name FROM servers`+f.where(), f.args...)
+	names, err := s.queryNames(ctx, "servers", `SELECT id, name FROM servers`+f.where(), f.args...)
+	forgotten := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == "" || names[id] != "" })
+	if err != nil || len(forgotten) == 0 {
+		return names, err
+	}
+
+	f = filter{} // the operations of a destroyed server keep its name
+	whereIDIn(&f, "server_id", forgotten)
+	ordered, err := s.queryNames(ctx, "servers", `SELECT server_id, name FROM orders`+f.where(), f.args...)
+	maps.Copy(names, ordered)
+	return names, err
 }
 
 // ClusterNames returns the names of all clusters, by ID, without unsealing their secrets.

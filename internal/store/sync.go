@@ -53,7 +53,11 @@ func (e *Edit) SyncServers(ctx context.Context, accountID string, servers []flee
 	if known, err = e.withoutUnlistedNewServers(ctx, accountID, known, servers); err != nil {
 		return SyncResult{}, err
 	}
-	result := diffListing(known, normalizeListing(accountID, servers, ids), now)
+	listed, err := e.withoutDeletedServers(ctx, accountID, normalizeListing(accountID, servers, ids), now)
+	if err != nil {
+		return SyncResult{}, err
+	}
+	result := diffListing(known, listed, now)
 	return result, e.s.writeSync(ctx, e.t, accountID, result, now)
 }
 

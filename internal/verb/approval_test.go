@@ -38,6 +38,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"server.renew-etcd":        {"": always},
 		"server.reset":             {"": always, `{"yes": true}`: always},
 		"server.leave":             {"": always, `{"lost": true}`: always},
+		"server.destroy":           {"": always, `{"lost": true}`: always},
 		"server.replace":           {"": always},
 
 		"cluster.bootstrap":         {"": never},
@@ -53,6 +54,7 @@ func TestEveryOperationIsClassifiedForApproval(t *testing.T) {
 		"cluster.extension.install": {"": never, quorum: always},
 		"cluster.extension.remove":  {"": never, quorum: always},
 		"cluster.etcd.defragment":   {"": never},
+		"cluster.destroy":           {"": always},
 		"cluster.recover":           {"": always},
 		"cluster.rotate-ca":         {"": never},
 		"cluster.backup":            {"": never},

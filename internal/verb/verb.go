@@ -60,6 +60,7 @@ type Verb struct {
 	CordonedOnly      bool
 	UncordonedOnly    bool
 	ProviderOnly      bool     // not for manually added servers
+	CloudOnly         bool     // menus offer it only for Cloud servers
 	StopsNode         bool     // the node is down meanwhile
 	Wipes             bool     // can delete or overwrite data on its servers
 	RescueSteps       []string // stopping at these leaves the server in the rescue system
@@ -127,7 +128,7 @@ type CancelEffect struct {
 }
 
 // registry holds all operations in display order.
-var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Firewall, Order, ReplaceWorker, Backup, Request}
+var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover, DestroyCluster, RotateCA, Firewall, Order, ReplaceWorker, Backup, Request}
 
 // All returns all operations in display order.
 func All() []Verb { return slices.Clone(registry) }
@@ -164,7 +165,8 @@ func GeneratedFor(target Target) []Verb {
 // AvailableFor returns the generated operations that apply to s in its current state.
 func AvailableFor(s fleet.Server) []Verb {
 	return slices.DeleteFunc(GeneratedFor(Server), func(v Verb) bool {
-		return v.TrialOnly || v.NodesOnly && !s.IsNode() || v.ControlPlanesOnly && s.Assignment.Role != fleet.ControlPlane || v.ProviderOnly && s.Provider == fleet.Manual
+		return v.TrialOnly || v.NodesOnly && !s.IsNode() || v.ControlPlanesOnly && s.Assignment.Role != fleet.ControlPlane || v.ProviderOnly && s.Provider == fleet.Manual ||
+			v.CloudOnly && s.Provider != fleet.HetznerCloud
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -119,8 +120,21 @@ func lastControlPlaneError(req operation.Request) error {
 			fleet.Command("server reset", req.Server.Ref(), "--lose-quorum"), fleet.UnassignCommand(req.Server.Ref()), fleet.Command("cluster delete", req.Cluster.Name))
 }
 
-// leaveQuestion describes what is deleted and how the cluster is affected.
+// leaveQuestion also says if the server is one that the manager has created, which people may expect to end with its node.
 func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	q, err := o.describeLeave(ctx, req)
+	if err != nil {
+		return q, err
+	}
+	order, err := manage.OrderOfServer(ctx, o.Store, req.Server)
+	if order.ID != "" && order.State.IsOpen() {
+		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and goes on costing about %s a month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
+	}
+	return q, err
+}
+
+// describeLeave describes what is deleted and how the cluster is affected.
+func (o *Operations) describeLeave(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	s, c := req.Server, req.Cluster.Name
 	q := fleet.Question{Title: fmt.Sprintf("Take server %s out of cluster %s, and delete what is on it?", s.Name, c), Answers: []string{s.Name}}
 	if isDeclaredLost(req) {

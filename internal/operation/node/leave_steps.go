@@ -46,8 +46,15 @@ func memberIndexOf(view etcd.View, s fleet.Server) int {
 // wiped without leaving.
 func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
-	if err != nil || !operation.HasVote(req) {
+	if err != nil {
 		return err
+	}
+	return o.removeFromEtcd(ctx, run, req)
+}
+
+func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !operation.HasVote(req) {
+		return nil
 	}
 	if err := o.checkStillLost(ctx, req); err != nil {
 		return err
@@ -82,8 +89,15 @@ func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Ru
 // deleteNode deletes the node from Kubernetes, which then starts its pods elsewhere.
 func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
-	if err != nil || !req.Server.Assignment.Assigned() || req.Cluster.BootstrappedAt.IsZero() {
+	if err != nil {
 		return err
+	}
+	return o.deleteNodeOf(ctx, run, req)
+}
+
+func (o *Operations) deleteNodeOf(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !req.Server.Assignment.Assigned() || req.Cluster.BootstrappedAt.IsZero() {
+		return nil
 	}
 	if err := o.checkStillLost(ctx, req); err != nil {
 		return err
@@ -91,7 +105,7 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
 	if err := o.RecordNodeLeft(ctx, req.Cluster.ID, req.Server.Hostname()); err != nil {
 		return err
 	}
-	err = o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
+	err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
 	_, paused := errors.AsType[*workflow.Pause](err)
 	switch {
 	case paused && req.Options.(disruptionOptions).AllowsQuorumLoss():

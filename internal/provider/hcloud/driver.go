@@ -90,6 +90,7 @@ func convertServer(s *hcloud.Server) provider.Server {
 	if s.Location != nil {
 		p.Location = s.Location.Name
 	}
+	p.Protected = s.Protection.Delete
 
 	if !s.PublicNet.IPv4.IsUnspecified() {
 		p.IPv4 = s.PublicNet.IPv4.IP.String()

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+)
+
+// Kinds of leftovers.
+const (
+	UnknownServer = "unknown-server" // it has the manager's label and no order, as after a database was restored
+	IdleServer    = "idle-server"    // the manager has created it, and it is in no cluster
+)
+
+// Leftover is something in a Cloud project that costs money and belongs to nobody.
+type Leftover struct {
+	Account  Ref    `json:"account"`
+	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster"`
+	ID       string `json:"id" doc:"its ID at Hetzner"`
+	Name     string `json:"name"`
+	Detail   string `json:"detail,omitempty" doc:"its type, size or address"`
+	Location string `json:"location,omitempty"`
+	Net      string `json:"net,omitempty" doc:"its price a month today, as a decimal number; absent: Hetzner names none"`
+	Gross    string `json:"gross,omitempty"`
+	Currency string `json:"currency,omitempty"`
+	Next     string `json:"next" doc:"what you can do about it"`
+}
+
+// IsServer reports whether DestroyLeftover can delete it.
+func (l Leftover) IsServer() bool { return l.Kind == UnknownServer || l.Kind == IdleServer }
+
+// Leftovers lists what costs money and belongs to nobody.
+type Leftovers struct {
+	Items    []Leftover `json:"items"`
+	Sums     []string   `json:"sums,omitempty" doc:"what all items cost a month, one for each currency: 5.72 EUR net (6.81 gross)"`
+	Problems []string   `json:"problems,omitempty" doc:"why accounts could not be read; their items are missing"`
+}
+
+// LeftoverFilter selects leftovers.
+type LeftoverFilter struct {
+	Account string // ID or name; "" selects all Cloud accounts
+}
+
+// LeftoverConsent is the request for TakeOverLeftover and DestroyLeftover.
+type LeftoverConsent struct {
+	Name string `json:"name" doc:"the server's name, as the list shows it: this is the yes"`
+}
+
+// Leftovers asks Hetzner what costs money and belongs to nobody.
+func (c *Client) Leftovers(ctx context.Context, f LeftoverFilter) (l Leftovers, err error) {
+	query := url.Values{}
+	if f.Account != "" {
+		query.Set("account", f.Account)
+	}
+	return l, c.call(ctx, http.MethodGet, apiPath("/leftovers"), query, nil, &l)
+}
+
+// TakeOverLeftover makes an order for a server with the manager's label, so that the manager may delete it. id is Hetzner's.
+func (c *Client) TakeOverLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (s Ref, err error) {
+	return s, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/take-over", account, id), nil, yes, &s)
+}
+
+// DestroyLeftover takes over a server that is in no cluster, and starts its destruction.
+func (c *Client) DestroyLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (op Operation, err error) {
+	return op, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/destroy", account, id), nil, yes, &op)
+}

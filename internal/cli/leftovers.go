@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func (p *program) accountLeftovers() *cobra.Command {
+	var takeOver, remove string
+	var yes bool
+	var w waitFlags
+	cmd := &cobra.Command{
+		Use: "leftovers [ACCOUNT]", Short: "List what costs money in Cloud projects and belongs to nobody",
+		Long: `List what costs money in Cloud projects and belongs to nobody, at today's prices: servers that the manager has created and that
+are in no cluster or have no order, as after a database was restored; and volumes and addresses that no server uses.
+
+The manager takes over and deletes only servers with its own label. It never deletes a volume or an address.`,
+		Example: `  talos-manager account leftovers
+  talos-manager account leftovers cloud --take-over prod-worker-4
+  talos-manager account leftovers cloud --delete prod-worker-4 --wait`,
+		Args: expectArgs("[ACCOUNT]"), ValidArgsFunction: p.completeArgs(accountNames, false),
+	}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if takeOver != "" && remove != "" {
+			return &usageError{text: "account leftovers: --take-over and --delete exclude each other", hint: cmd.UseLine()}
+		}
+		l, err := c.Leftovers(ctx, client.LeftoverFilter{Account: strings.Join(args, "")})
+		if err != nil {
+			return err
+		}
+		if takeOver+remove == "" {
+			return p.showLeftovers(l)
+		}
+		s, err := findLeftoverServer(l, takeOver+remove)
+		if err != nil {
+			return err
+		}
+		if takeOver != "" {
+			return p.takeOverLeftover(ctx, c, s, yes)
+		}
+		return p.destroyLeftover(ctx, c, s, yes, w)
+	})
+	cmd.Flags().StringVar(&takeOver, "take-over", "", "make an order for the server with this name at Hetzner; it stays as it is")
+	cmd.Flags().StringVar(&remove, "delete", "", "delete the server with this name at Hetzner")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	w.addFlags(cmd)
+	return cmd
+}
+
+// showLeftovers fails after the list if an account could not be read, because the list is then incomplete.
+func (p *program) showLeftovers(l client.Leftovers) error {
+	err := p.show(l, func(t *table) {
+		for i, item := range l.Items {
+			if i == 0 {
+				t.row("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
+			}
+			t.row(item.Account.Name, item.Kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
+		}
+	})
+	if len(l.Items)+len(l.Problems) == 0 {
+		p.notef("nothing is left over")
+	}
+	if len(l.Sums) > 0 {
+		p.notef("together %s a month, at today's prices", strings.Join(l.Sums, " and "))
+	}
+	for _, item := range l.Items {
+		p.notef("%s: %s", item.Name, item.Next)
+	}
+	return cmp.Or(err, leftoverProblems(l))
+}
+
+func leftoverProblems(l client.Leftovers) error {
+	var errs []error
+	for _, problem := range l.Problems {
+		errs = append(errs, fleet.Errorf(fleet.Unavailable, "%s", problem))
+	}
+	return errors.Join(errs...)
+}
+
+func findLeftoverServer(l client.Leftovers, name string) (client.Leftover, error) {
+	found := slices.DeleteFunc(slices.Clone(l.Items), func(item client.Leftover) bool { return !item.IsServer() || item.Name != name })
+	switch {
+	case len(l.Problems) > 0:
+		return client.Leftover{}, leftoverProblems(l)
+	case len(found) == 0:
+		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no server named %q is left over", name).WithHint("list them: %s", fleet.Command("account leftovers", ""))
+	case len(found) > 1:
+		return client.Leftover{}, &usageError{text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), hint: "name the account"}
+	}
+	return found[0], nil
+}
+
+func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool) error {
+	question := fmt.Sprintf("Take over server %s of account %s? It keeps running, and the manager may then destroy it.", s.Name, s.Account.Name)
+	if !yes && !p.isInteractive() {
+		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", question).WithHint("add --yes if you want that")
+	}
+	if !yes {
+		if err := p.confirmYes(ctx, question); err != nil {
+			return err
+		}
+	}
+	if _, err := c.TakeOverLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name}); err != nil {
+		return err
+	}
+	p.notef("server %s is taken over", s.Name)
+	return nil
+}
+
+func (p *program) destroyLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool, w waitFlags) error {
+	loss := fmt.Sprintf("server %s of account %s, with its disk,", s.Name, s.Account.Name)
+	if s.Kind == client.UnknownServer {
+		p.notef("warning: %s may be a running node. No pod is moved, and it does not leave etcd", s.Name)
+	}
+	if err := p.confirmLoss(ctx, yes, loss, func(typed string) error { return checkTypedName(typed, s.Name) }); err != nil {
+		return err
+	}
+	w.since = time.Now()
+	return p.startOperations(ctx, c, []string{s.Name}, w, func(ctx context.Context, _ string) (client.Operation, error) {
+		return c.DestroyLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name})
+	})
+}

@@ -1,0 +1,366 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	inspectServerStep = "look at the server"
+	deleteServerStep  = "delete the server"
+	destroyPlanKey    = "destroy"
+)
+
+// destroyDefinition returns the steps of a leave, with the deletion between etcd and Kubernetes: a kubelet that still ran would
+// register its node again.
+func (o *Operations) destroyDefinition() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Destroy, Precheck: o.checkDestroy, Confirmation: o.destroyQuestion, RetryPoint: o.destroyRetryPoint, OnFail: o.keepServer, OnCancel: o.keepServer,
+		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
+			var options verb.DestroyOptions
+			err := run.Input(&options)
+			leave := []workflow.Step{{Name: inspectNodeStep, Do: o.verifyLost}}
+			if !options.Lost {
+				move := workflow.Step{Name: o.moveEndpointStep().Name, Do: o.moveEndpointFirst}
+				leave = slices.Concat(slices.Insert(o.beforeWipeSteps(options.MovesPods()), 1, move), stepsIf(destroyPlan.wipes, o.wipeSteps()))
+			}
+			return slices.Concat([]workflow.Step{{Name: inspectServerStep, Do: o.planDestroy}}, stepsIf(destroyPlan.isLiveNode, leave), o.afterLeaveSteps()), err
+		},
+	}
+}
+
+func (o *Operations) afterLeaveSteps() []workflow.Step {
+	return []workflow.Step{
+		{Name: "take it out of etcd", Do: o.removeDestroyedFromEtcd},
+		{Name: deleteServerStep, Do: o.deleteServer},
+		{Name: "delete its node", Do: o.deleteDestroyedNode},
+		{Name: "free the server", Do: o.unassignAndMoveEndpointIfAny},
+		{Name: "see what stays", Do: o.finishDestroy},
+	}
+}
+
+// destroyPlan holds what the first step has found.
+type destroyPlan struct {
+	Name         string              `json:"name"`
+	OrderID      string              `json:"order,omitempty"`
+	StateBefore  fleet.OrderState    `json:"stateBefore,omitempty"`
+	Ours         bool                `json:"ours,omitempty"` // it is deleted, and not only let go of
+	Gone         bool                `json:"gone,omitempty"` // the provider had no such server
+	Node         bool                `json:"node,omitempty"`
+	ControlPlane bool                `json:"controlPlane,omitempty"`
+	Stays        []provider.Resource `json:"stays,omitempty"`
+}
+
+func (p destroyPlan) isLiveNode() bool { return p.Node && !p.Gone }
+
+// wipes reports whether Talos resets the node. That is how a control plane leaves etcd; a worker's disk is deleted anyway.
+func (p destroyPlan) wipes() bool { return !p.Ours || p.ControlPlane }
+
+func loadDestroyPlan(run *workflow.Run) (p destroyPlan, err error) {
+	_, err = run.Get(destroyPlanKey, &p)
+	return p, err
+}
+
+// stepsIf makes steps do nothing unless the plan needs them.
+func stepsIf(needed func(destroyPlan) bool, steps []workflow.Step) []workflow.Step {
+	for i, step := range steps {
+		steps[i].Do = func(ctx context.Context, run *workflow.Run) error {
+			p, err := loadDestroyPlan(run)
+			if err != nil || !needed(p) {
+				return err
+			}
+			return step.Do(ctx, run)
+		}
+	}
+	return steps
+}
+
+func (o *Operations) checkDestroy(ctx context.Context, req operation.Request) error {
+	own, err := o.ownershipOf(ctx, req.Server)
+	if err != nil {
+		return err
+	}
+	return o.checkCanDestroy(ctx, req, own)
+}
+
+// checkCanDestroy refuses a protected server, and whatever a leave would refuse.
+func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request, own ownership) error {
+	s, lost := req.Server, isDeclaredLost(req)
+	if err := own.checkUnprotected(); err != nil {
+		return err
+	}
+	switch {
+	case !own.ours && !s.IsNode():
+		return fleet.Errorf(fleet.Refused, "server %s is no node, and is not deleted: %s", s.Name, own.whyNot).WithHint("if nobody needs it, delete or cancel it at its provider")
+	case !own.ours:
+		return o.checkLeave(ctx, req)
+	case !s.IsNode() && s.Assignment.Assigned():
+		return o.checkNeverJoinedEtcd(ctx, req)
+	case !s.IsNode():
+		return nil
+	}
+
+	if !own.gone {
+		gracefulHint := fleet.Advicef("move its pods first: %s", fleet.Command("server destroy", s.Ref()))
+		lostHint := fleet.Advicef("To delete it without moving its pods: %s", fleet.Command("server destroy", s.Ref(), "--lost"))
+		err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
+		if !lost && (err != nil || operation.HasVote(req)) {
+			err = o.checkWipe(ctx, req, err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := o.checkCanLeaveEtcd(ctx, req)
+	if fleet.CauseOf(err).Code == fleet.CodeNoControlPlane {
+		return fleet.Errorf(fleet.Refused, "%s", err.Error()).WithCause(fleet.CauseOf(err)).
+			WithHint("install another control plane first. To end the whole cluster: %s", fleet.Command("cluster destroy", req.Cluster.Name))
+	}
+	return err
+}
+
+// checkNeverJoinedEtcd refuses a control plane whose install has stopped after it became a member.
+func (o *Operations) checkNeverJoinedEtcd(ctx context.Context, req operation.Request) error {
+	if req.Server.Assignment.Role != fleet.ControlPlane || req.Cluster.BootstrappedAt.IsZero() {
+		return nil
+	}
+	return o.Etcd.CheckNotMember(ctx, req.Cluster, req.Server)
+}
+
+// destroyQuestion says whether the server is deleted or only let go of, what is lost, and what goes on costing money.
+func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	s := req.Server
+	own, err := o.ownershipOf(ctx, s)
+	if err != nil {
+		return fleet.Question{}, err
+	}
+	if !own.ours {
+		q, err := o.describeLeave(ctx, req)
+		q.Text += req.Warn(fmt.Sprintf("The server is NOT deleted: %s. %s", own.whyNot, o.describePayer(ctx, s)))
+		return q, err
+	}
+
+	q := fleet.Question{Title: fmt.Sprintf("Delete server %s at Hetzner?", s.Name), Answers: []string{s.Name}}
+	if own.gone {
+		q.Title = fmt.Sprintf("Forget server %s, which no longer exists at Hetzner?", s.Name)
+	}
+	loss, err := o.describeDeletion(ctx, req, own)
+	if err != nil {
+		return q, err
+	}
+	etcdText, err := o.describeEtcdAfterLeave(ctx, req)
+	if err != nil {
+		return q, err
+	}
+	stays, err := own.resources(ctx)
+	q.Text = q.Title + loss + etcdText + endpointMoveText(req) + req.Warn(describeStaying(stays))
+	if own.order.GroupID != "" && (own.order.State == fleet.OrderJoined || own.order.State == fleet.OrderCreated) {
+		q.Text += " It belongs to a group of workers, which orders another server if it is then short of one."
+	}
+	return q, err
+}
+
+// describeDeletion describes, with a leading space, what happens to the server's data and pods.
+func (o *Operations) describeDeletion(ctx context.Context, req operation.Request, own ownership) (string, error) {
+	s, text := req.Server, " Its disk is lost for good, with the volumes that pods keep on it, and so are its backups and its addresses."
+	switch {
+	case own.gone && s.Assignment.Assigned():
+		return " Its node is deleted from cluster " + req.Cluster.Name + ".", nil
+	case own.gone:
+		return "", nil
+	case !s.IsNode():
+		if o.ProbeTalos(ctx, s).Configured {
+			text += req.Warn("Talos runs on it with a machine config: it may be a node that the records do not know. No pod is moved, and it does not leave etcd.")
+		}
+		return text, nil
+	case !o.needsDrain(req) || o.isAlreadyWiped(ctx, req):
+		return text + " It leaves cluster " + req.Cluster.Name + ", and no pod is moved first.", nil
+	}
+	pods, err := o.previewPods(ctx, req)
+	return text + " It leaves cluster " + req.Cluster.Name + ". " + pods, err
+}
+
+// planDestroy checks the request again, notes what it found, and marks the order as leaving.
+func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	s := req.Server
+	if err := operation.CheckSameCluster(run.Operation(), s); err != nil {
+		return err
+	}
+	own, err := o.ownershipOf(ctx, s)
+	if err != nil {
+		return err
+	}
+	if err := o.checkCanDestroy(ctx, req, own); err != nil {
+		return err
+	}
+	earlier, err := loadDestroyPlan(run)
+	if err != nil {
+		return err
+	}
+	if earlier.Name != "" && !earlier.Ours && own.ours {
+		return fleet.Errorf(fleet.Refused, "server %s would now be deleted, and was only to be let go of when this was confirmed", s.Name).WithHint("start a new destruction, which asks again")
+	}
+
+	p := destroyPlan{
+		Name: s.Name, OrderID: own.order.ID, StateBefore: cmp.Or(earlier.StateBefore, own.order.State),
+		Ours: own.ours, Gone: own.gone, Node: s.IsNode(), ControlPlane: operation.HasVote(req), Stays: earlier.Stays,
+	}
+	if err := run.Set(ctx, destroyPlanKey, p); err != nil {
+		return err
+	}
+	if err := o.saveOldEndpoint(ctx, run); err != nil {
+		return err
+	}
+	return o.moveOrder(ctx, p.OrderID, fleet.OrderLeaving, fleet.OrderCreated, fleet.OrderJoined)
+}
+
+// requestAfterLeave returns the request of the operation. Once a server is deleted, another one may answer at its address, so the
+// request then no longer declares it lost, which would have that address probed.
+func (o *Operations) requestAfterLeave(ctx context.Context, run *workflow.Run, deleted func(destroyPlan) bool) (operation.Request, error) {
+	p, err := loadDestroyPlan(run)
+	if err != nil {
+		return operation.Request{}, err
+	}
+	req, err := o.RequestOf(ctx, run)
+	if deleted(p) {
+		req.Options = verb.DestroyOptions{}
+	}
+	return req, err
+}
+
+func (o *Operations) removeDestroyedFromEtcd(ctx context.Context, run *workflow.Run) error {
+	req, err := o.requestAfterLeave(ctx, run, func(p destroyPlan) bool { return p.Gone })
+	if err != nil {
+		return err
+	}
+	return o.removeFromEtcd(ctx, run, req)
+}
+
+func (o *Operations) deleteDestroyedNode(ctx context.Context, run *workflow.Run) error {
+	req, err := o.requestAfterLeave(ctx, run, func(p destroyPlan) bool { return p.Ours })
+	if err != nil {
+		return err
+	}
+	return o.deleteNodeOf(ctx, run, req)
+}
+
+// deleteServer notes what stays, which no longer names the server afterwards, and deletes the server.
+func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error {
+	p, err := loadDestroyPlan(run)
+	if err != nil || !p.Ours {
+		return err
+	}
+	return o.deleteOrdered(ctx, run, p.OrderID, func(own ownership) error {
+		req, err := o.RequestOf(ctx, run)
+		if err != nil {
+			return err
+		}
+		if own.order.State != fleet.OrderDeleting && p.Node {
+			if err := o.checkStillLost(ctx, req); err != nil {
+				return err
+			}
+		}
+		stays, err := own.resources(ctx)
+		if err != nil {
+			return err
+		}
+		p.Stays = unionOfResources(p.Stays, stays)
+		return run.Set(ctx, destroyPlanKey, p)
+	})
+}
+
+func (o *Operations) unassignAndMoveEndpointIfAny(ctx context.Context, run *workflow.Run) error {
+	if run.Operation().ClusterID == "" {
+		return nil
+	}
+	if err := o.unassignAndMoveEndpoint(ctx, run); err != nil {
+		return err
+	}
+	if p, err := loadDestroyPlan(run); err != nil || !p.ControlPlane {
+		return err
+	}
+	o.UpdateBalancer(ctx, run, run.Operation().ClusterID) // somebody else may get the address of a lost one
+	return nil
+}
+
+// finishDestroy forgets a deleted server, and says what goes on costing money.
+func (o *Operations) finishDestroy(ctx context.Context, run *workflow.Run) error {
+	p, err := loadDestroyPlan(run)
+	if err != nil {
+		return err
+	}
+	if !p.Ours {
+		s, err := o.Store.Server(ctx, run.Operation().ServerID)
+		if err == nil {
+			run.Warn(ctx, "%s is not deleted. %s", s.Name, o.describePayer(ctx, s))
+			run.SetOutcome(s.Name + " has left its cluster, and is not deleted")
+		}
+		return err
+	}
+
+	if err := o.forgetServer(ctx, run, run.Operation().ServerID, p.Name); err != nil {
+		return err
+	}
+	run.SetOutcome(p.Name + " is deleted")
+	return o.tidyUp(ctx, run, []string{p.OrderID}, p.Stays)
+}
+
+// keepServer undoes what a stopped destruction can: a server that is neither wiped nor deleted counts again, and takes pods.
+func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
+	p, err := loadDestroyPlan(run)
+	if err != nil || p.Name == "" || p.Gone {
+		return err
+	}
+	order, err := o.orderByID(ctx, p.OrderID)
+	if err != nil || p.Ours && order.State != fleet.OrderLeaving && order.State != p.StateBefore {
+		return err
+	}
+	downtime, err := loadDowntimeState(run)
+	if err == nil && downtime.RequestedAt.IsZero() {
+		err = o.moveOrder(ctx, p.OrderID, p.StateBefore, fleet.OrderLeaving)
+	}
+	return cmp.Or(err, o.releaseCordonUnlessWiping(ctx, run))
+}
+
+// destroyRetryPoint continues with a server that is wiped or may be deleted. Otherwise it starts over, because the node was
+// uncordoned when the operation stopped.
+func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	if !operation.HasReachedStep(op, inspectServerStep) { // it has not been confirmed yet
+		return "", nil, nil
+	}
+	order, err := manage.OrderOfServer(ctx, o.Store, s)
+	if err != nil {
+		return "", nil, err
+	}
+	downtime, err := o.downtimeStateOf(ctx, op.ID)
+	if err != nil {
+		return "", nil, err
+	}
+
+	values := map[string]any{retryChildKey: true}
+	hasLeft := slices.ContainsFunc(o.afterLeaveSteps(), func(st workflow.Step) bool { return st.Name == op.Step })
+	deleting := order.State == fleet.OrderDeleting || order.State == fleet.OrderGone
+	switch {
+	case hasLeft && (op.Step != deleteServerStep || deleting || !downtime.RequestedAt.IsZero()):
+		return "", values, nil
+	case !downtime.RequestedAt.IsZero() && !deleting:
+		if _, bootErr := o.BootID(ctx, s); bootErr != nil {
+			return waitWipedStep, nil, nil
+		}
+	}
+	values[downtimeKey], values[stuckPodsKey] = nil, nil
+	return inspectServerStep, values, nil
+}

@@ -1,0 +1,81 @@
+package verb
+
+import "time"
+
+// Destroy takes a server out of its cluster, and deletes it at its provider if the manager has created it.
+var Destroy = Verb{
+	Kind: "server.destroy", Title: "Destroy", ProgressTitle: "Destroying", Noun: "destruction", StopsNode: true, Wipes: true, CloudOnly: true,
+	Short:   "Take servers out of their cluster, and delete the Cloud servers that the manager has created",
+	Options: DestroyOptions{},
+	Does: []string{
+		"The pods of the node move to other nodes. A control plane leaves etcd, and the endpoint moves if it is an address of the node.",
+		"If the manager has created the server, it deletes it at Hetzner, deletes its node from Kubernetes, and forgets it. Then it lists what stays and costs money.",
+		"Any other server is wiped and leaves its cluster. It keeps running, and you go on paying for it.",
+	},
+	Loses: "the server with its disk, its backups and its addresses. Cloud volumes, floating IPs and snapshots stay.",
+	Guards: []string{
+		downtimeGuards[0],
+		"A server is deleted only if its ID, its creation time and both its labels are those of an order of this manager.",
+		"A server that is protected at Hetzner is refused before any pod moves.",
+		"The last control plane of a cluster cannot leave, nor can a control plane that etcd needs for its quorum.",
+	},
+	CancelEffects: []CancelEffect{
+		{nil, "nothing: it is a node as before, and takes pods again."},
+		{[]string{"move the endpoint"}, "a node as before, which takes pods again. If the endpoint has changed, the new one stays."},
+		{[]string{"reset the server"}, "a server that may be wiped, and still costs money. Try it again to finish."},
+		{[]string{"delete the server"}, "a server that may be deleted already. Try it again to take it out of the records."},
+	},
+	RetryHelp: "If the server is wiped or deleted by now, it continues from there. Otherwise it starts over.",
+	Duration:  3 * time.Minute,
+	Page: Page{
+		Label: "Destroy", WorksWhenOff: true, Keywords: "delete cloud hetzner terminate cancel cost",
+		Summary: "It leaves its cluster. If the manager has created it, it is deleted at Hetzner. Any other server is only wiped, and keeps running.",
+	},
+}
+
+type DestroyOptions struct {
+	Confirmation
+	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
+	Lost bool   `json:"lost,omitempty" doc:"the server does not answer: take it out of the cluster without it. Not needed for one that was deleted at Hetzner" label:"The server does not answer" hint:"No pod is moved first." summary:"It is removed from etcd and from Kubernetes without being contacted. If the manager has created it, it is deleted at Hetzner."`
+}
+
+// MovesPods reports whether pods are evicted first.
+func (o DestroyOptions) MovesPods() bool { return !o.Lost && o.Pods != "stop" }
+
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o DestroyOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
+
+// AllowsQuorumLoss returns false: this operation must never break the quorum.
+func (o DestroyOptions) AllowsQuorumLoss() bool { return false }
+
+// IsLost reports whether the user declared the server permanently lost.
+func (o DestroyOptions) IsLost() bool { return o.Lost }
+
+// LeavesEtcd returns true: the node's etcd member does not come back.
+func (o DestroyOptions) LeavesEtcd() bool { return true }
+
+// DestroyCluster deletes all servers of a cluster that consists of Cloud servers that the manager has created.
+var DestroyCluster = Verb{
+	Kind: "cluster.destroy", Title: "Destroy", ProgressTitle: "Destroying", Noun: "destruction", Wipes: true,
+	Short:   "End clusters of Cloud servers that the manager has created: delete all their servers",
+	Options: DestroyClusterOptions{},
+	Does: []string{
+		"The groups of workers end. Then all servers of the cluster are deleted at Hetzner, the control planes too. No pod is moved.",
+		"It lists what stays and costs money. The cluster's record stays with its secrets and backups, until you delete it.",
+	},
+	Loses: "the cluster: etcd, all pods, and the disks of all servers. Cloud volumes, floating IPs, snapshots and load balancers stay.",
+	Guards: []string{
+		"A cluster with a server that the manager has not created, or that is protected at Hetzner, is refused.",
+		"It does not begin while another operation works on the cluster.",
+	},
+	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"end the groups"}, "a cluster without groups, and without the servers that are deleted by now. The others still cost money."}},
+	RetryHelp:     "It continues with the servers that are left.",
+	Page: Page{
+		Label: "Destroy all servers", Heading: "Destroy all servers of %s", Keywords: "delete end cloud hetzner terminate tear down cost",
+		Summary: "All its servers are deleted at Hetzner, with all their data. Only for a cluster whose servers the manager has created.",
+	},
+}
+
+type DestroyClusterOptions struct {
+	Confirmation
+}
