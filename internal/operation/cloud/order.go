@@ -2,7 +2,11 @@ package cloud
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -11,19 +15,222 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+// Keys of the operation's values.
+const (
+	ordersKey  = "orders"  // the IDs of the orders that it has worked on
+	retriedKey = "retried" // set by a person's retry, which takes up every stopped order
+)
+
+const (
+	stepResume        = "take up stopped orders"
+	orderStepTimeout  = 5 * time.Minute
+	orderPollInterval = 3 * time.Second
+)
+
+// The operation has no options: it brings every unfinished order of its cluster forward, also those that arrive while it runs. Both
+// long steps do the same work, so that no server waits for a slower one. They differ only in when they are done.
 func (o *Operations) orderDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Order, Steps: operation.FixedSteps()}
+	return operation.Definition{
+		Verb: verb.Order,
+		Steps: operation.FixedSteps(
+			workflow.Step{Name: stepResume, Do: o.resumeOrders},
+			workflow.Step{Name: "create the servers", Do: o.createServers, Timeout: orderStepTimeout},
+			workflow.Step{Name: "install the servers", Do: o.installServers, Timeout: orderStepTimeout},
+		),
+		OnCancel:    o.cancelOrders,
+		CheckRights: func(ctx context.Context, _ fleet.Operation, _ []byte) error { return checkMayOrder(ctx) },
+		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+			return stepResume, map[string]any{retriedKey: true}, nil
+		},
+	}
 }
 
-// StartOrders returns the active operation that works off a cluster's orders, and starts one if there is none.
-func (o *Operations) StartOrders(ctx context.Context, actor, clusterID string) (fleet.Operation, error) {
-	return o.Enqueue(ctx, workflow.Request{Kind: verb.Order.Kind, ClusterID: clusterID, Actor: actor})
+// resumeOrders takes up the stopped orders whose pause is over, or all of them if a person asks for it.
+func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error {
+	var retried bool
+	if _, err := run.Get(retriedKey, &retried); err != nil {
+		return err
+	}
+	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)
+	if err != nil {
+		return err
+	}
+
+	for _, order := range orders {
+		if order.Problem == "" || !retried && !o.isDue(order) {
+			continue
+		}
+		if retried {
+			if err := o.retryInstall(ctx, run, &order); err != nil {
+				run.Warn(ctx, "%s: %v", order.Name, err)
+				continue
+			}
+		}
+		order.Problem, order.StoppedAt, order.RetryAt, order.Failures = "", time.Time{}, time.Time{}, 0
+		order.Cancelled = order.Cancelled && !retried
+		if err := o.saveOrder(ctx, &order, order.State, ""); err != nil && !errors.Is(err, store.ErrStale) {
+			return err
+		}
+	}
+	return nil
 }
 
-// KeepOrders starts the operation of each cluster that has none, and has an order that is due.
-func (o *Operations) KeepOrders(context.Context) error { return nil }
+func (o *Operations) createServers(ctx context.Context, run *workflow.Run) error {
+	orders, err := o.advanceOrders(ctx, run)
+	if err != nil {
+		return err
+	}
+	return o.waitForOrders(slices.DeleteFunc(orders, func(order fleet.Order) bool { return order.InstallID != "" }))
+}
+
+func (o *Operations) installServers(ctx context.Context, run *workflow.Run) error {
+	orders, err := o.advanceOrders(ctx, run)
+	if err != nil {
+		return err
+	}
+	if err := o.waitForOrders(orders); err != nil {
+		return err
+	}
+	return o.reportOrders(ctx, run, orders)
+}
+
+// advanceOrders takes each order as far as it can go now. It returns all orders that the operation has worked on.
+func (o *Operations) advanceOrders(ctx context.Context, run *workflow.Run) ([]fleet.Order, error) {
+	orders, err := o.claimOrders(ctx, run)
+	if err != nil {
+		return nil, err
+	}
+	p := o.newPass(run)
+	for _, stage := range []func(context.Context, []fleet.Order) error{p.createAll, p.installAll} {
+		if err := stage(ctx, orders); err != nil {
+			return nil, err
+		}
+	}
+
+	if orders, err = o.claimOrders(ctx, run); err != nil {
+		return nil, err
+	}
+	run.Progress(ctx, int64(countJoined(orders)), int64(len(orders)), "nodes")
+	return orders, nil
+}
+
+// claimOrders adds the cluster's running orders to those that the operation works on, and returns them all, control planes first.
+func (o *Operations) claimOrders(ctx context.Context, run *workflow.Run) ([]fleet.Order, error) {
+	var ids []string
+	if _, err := run.Get(ordersKey, &ids); err != nil {
+		return nil, err
+	}
+	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: run.Operation().ClusterID})
+	if err != nil {
+		return nil, err
+	}
+	orders = slices.DeleteFunc(orders, func(order fleet.Order) bool { return !isRunning(order) && !slices.Contains(ids, order.ID) })
+	slices.SortStableFunc(orders, func(a, b fleet.Order) int { return strings.Compare(string(a.Role), string(b.Role)) })
+	if len(orders) == len(ids) {
+		return orders, nil
+	}
+
+	ids = nil
+	for _, order := range orders {
+		ids = append(ids, order.ID)
+	}
+	return orders, run.Set(ctx, ordersKey, ids)
+}
+
+// waitForOrders returns a pause unless all orders have finished or stopped. It has no timeout: slow is not failed.
+func (o *Operations) waitForOrders(orders []fleet.Order) error {
+	var creating, installing []string
+	for _, order := range orders {
+		switch {
+		case !isRunning(order):
+		case order.InstallID == "":
+			creating = append(creating, order.Name)
+		default:
+			installing = append(installing, order.Name)
+		}
+	}
+	switch {
+	case len(creating) > 0:
+		return workflow.Wait("Hetzner to create "+fleet.JoinTruncated(creating, 2), o.Paced(orderPollInterval))
+	case len(installing) > 0:
+		return workflow.Wait(fleet.JoinTruncated(installing, 2)+" to be installed", o.Paced(operation.ChildPollInterval))
+	}
+	return nil
+}
+
+// reportOrders fails the operation if one of its orders has stopped.
+func (o *Operations) reportOrders(ctx context.Context, run *workflow.Run, orders []fleet.Order) error {
+	var problems []string
+	names := map[string][]string{}
+	retriesItself := false
+	for _, order := range orders {
+		if order.Problem == "" || !order.State.IsUnfinished() && order.State != fleet.OrderGone {
+			continue
+		}
+		if names[order.Problem] == nil {
+			problems = append(problems, order.Problem)
+		}
+		names[order.Problem] = append(names[order.Problem], order.Name)
+		retriesItself = retriesItself || !order.RetryAt.IsZero()
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+
+	for i, problem := range problems {
+		problems[i] = fleet.JoinTruncated(names[problem], 3) + ": " + problem
+	}
+	if len(problems) > 3 {
+		problems = append(problems[:3], fmt.Sprintf("and %d more", len(problems)-3))
+	}
+	err := fleet.Errorf(fleet.Refused, "%d of %d servers have joined. %s", countJoined(orders), len(orders), strings.Join(problems, "; "))
+	list := fleet.Command("server orders", "")
+	if retriesItself {
+		return err.WithHint("they are tried again by themselves. To try now: %s. To see when, or to give one up: %s", operation.RetryCommand(run), list)
+	}
+	return err.WithHint("servers that exist cost money: %s lists them. To try again: %s", list, operation.RetryCommand(run))
+}
+
+func countJoined(orders []fleet.Order) (n int) {
+	for _, order := range orders {
+		if order.State == fleet.OrderJoined {
+			n++
+		}
+	}
+	return n
+}
+
+// isRunning reports whether an order is unfinished and has not stopped.
+func isRunning(order fleet.Order) bool { return order.State.IsUnfinished() && order.Problem == "" }
 
 func (o *Operations) unfinishedOrders(ctx context.Context, clusterID string) ([]fleet.Order, error) {
 	all, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: clusterID, Open: true})
 	return slices.DeleteFunc(all, func(order fleet.Order) bool { return !order.State.IsUnfinished() }), err
+}
+
+// saveOrder moves an order to a state and writes its progress, with an event unless that is "". The error is store.ErrStale if
+// somebody else has moved it.
+func (o *Operations) saveOrder(ctx context.Context, order *fleet.Order, to fleet.OrderState, event string) error {
+	err := o.Store.Edit(ctx, "write the order of "+order.Name, nil, func(e *store.Edit) error { return writeOrder(ctx, e, *order, to, event) })
+	if err == nil {
+		order.State = to
+	}
+	return err
+}
+
+func writeOrder(ctx context.Context, e *store.Edit, order fleet.Order, to fleet.OrderState, event string) error {
+	stored, err := e.Orders(ctx, store.OrderFilter{ID: order.ID})
+	if err != nil {
+		return err
+	}
+	if len(stored) == 0 {
+		return store.ErrStale
+	}
+
+	from := order.State
+	order.State, order.GroupID, order.OrderSpec = to, stored[0].GroupID, stored[0].OrderSpec // its group may have changed these
+	if err := e.UpdateOrder(ctx, from, order); err != nil || event == "" {
+		return err
+	}
+	return e.Audit(ctx, order.Actor, "order.update", "cluster", order.ClusterID, event)
 }

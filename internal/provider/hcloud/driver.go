@@ -75,7 +75,7 @@ func convertServer(s *hcloud.Server) provider.Server {
 	p := provider.Server{
 		ProviderID: strconv.FormatInt(s.ID, 10), Name: s.Name, Architecture: fleet.AMD64,
 		Status: string(s.Status), Power: powerFromStatus(s.Status), Locked: s.Locked, RescueArmed: s.RescueEnabled, CreatedAt: s.Created,
-		InNetwork: len(s.PrivateNet) > 0,
+		InNetwork: len(s.PrivateNet) > 0, Order: s.Labels[provider.OrderLabel], Manager: s.Labels[provider.ManagerLabel],
 	}
 	if s.ServerType != nil {
 		p.Product = s.ServerType.Name

@@ -1,0 +1,204 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// installAll starts the install of each server that Hetzner has finished, and follows the installs that run.
+func (p *pass) installAll(ctx context.Context, orders []fleet.Order) error {
+	servers, errs := make([]fleet.Server, len(orders)), make([]error, len(orders))
+	operation.ForEachParallel(len(orders), func(i int) {
+		order := &orders[i]
+		var err error
+		switch {
+		case !p.isReady(*order) || order.State != fleet.OrderCreated:
+		case order.Cancelled:
+			err = stopError{error: errCancelled}
+		case order.InstallID == "":
+			servers[i], err = p.finishedServer(ctx, order)
+		default:
+			err = p.followInstall(ctx, order)
+		}
+		errs[i] = p.noteResult(ctx, order, err)
+	})
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+
+	// All are assigned before any install starts, so that the cluster's firewall is updated once for them.
+	for _, do := range []func(*fleet.Order, *fleet.Server) error{
+		func(order *fleet.Order, s *fleet.Server) error { return p.assign(ctx, order, s, orders) },
+		func(order *fleet.Order, s *fleet.Server) error { return p.startInstall(ctx, order, *s) },
+	} {
+		for i := range orders {
+			if servers[i].ID == "" || !p.isReady(orders[i]) {
+				continue
+			}
+			if err := p.noteResult(ctx, &orders[i], do(&orders[i], &servers[i])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// finishedServer returns the current record of an order's server once Hetzner has created it, and the zero server until then.
+func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record fleet.Server, err error) {
+	driver, err := p.CloudDriver(ctx, order.AccountID)
+	if err != nil {
+		return record, err
+	}
+	switch err := driver.Creation(ctx, order.ProviderID); {
+	case err == nil:
+	case fleet.KindOf(err) == fleet.Conflict: // each look takes two calls of the project's budget
+		order.RetryAt, order.Failures = p.Now().Add(min(p.Now().Sub(order.SentAt)/4, p.Paced(time.Minute))), 0
+		return record, p.saveOrder(ctx, order, order.State, "")
+	case fleet.KindOf(err) == fleet.Refused:
+		return record, stopError{error: fleet.Errorf(fleet.Refused, "%w", err).WithHint("the server exists, and costs money. To delete it: %s", fleet.Command("server destroy", order.Name))}
+	case fleet.KindOf(err) == fleet.NotFound && p.Now().Sub(order.SentAt) < p.Paced(time.Minute): // too new to be sure
+		return record, nil
+	case fleet.KindOf(err) == fleet.NotFound:
+		order.Problem, order.ClosedAt, order.RetryAt = "its server has vanished at Hetzner before it was installed", p.Now(), time.Time{}
+		return record, p.saveOrder(ctx, order, fleet.OrderGone, "the order of "+order.Name+" has ended: "+order.Problem)
+	default:
+		return record, err
+	}
+
+	s, err := driver.Server(ctx, order.ProviderID)
+	if err != nil {
+		return record, err
+	}
+	err = p.Store.Edit(ctx, "record server "+s.Name, nil, func(e *store.Edit) (err error) {
+		record, err = e.RecordServer(ctx, order.AccountID, recordOf(s), p.Now())
+		return err
+	})
+	if err != nil {
+		return fleet.Server{}, err
+	}
+	order.ServerID = record.ID
+	return record, nil
+}
+
+// assign puts a server into its cluster, unless it has to wait for the cluster's endpoint.
+func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, all []fleet.Order) (err error) {
+	switch s.Assignment.ClusterID {
+	case order.ClusterID:
+		return nil
+	case "":
+	default:
+		return stopError{error: errors.New("somebody has assigned its server to another cluster")}
+	}
+	if known, err := p.ensureEndpoint(ctx, order, *s, all); err != nil || !known {
+		return err
+	}
+
+	m := p.Manager // without its probe for a running node, which a server that is switched off never answers
+	assigner := &manage.Manager{Layers: m.Layers, Drivers: m.Drivers, Factory: m.Factory, Images: m.Images, Log: m.Log, Now: m.Now}
+	assigned, err := assigner.Assign(ctx, order.Actor, s.ID, client.AssignmentChange{Cluster: &order.ClusterID, Role: new(string(order.Role))})
+	if err == nil {
+		*s = assigned
+	}
+	return err
+}
+
+// ensureEndpoint replaces a pending endpoint with the balancer's, or else with the address of s if that is a control plane. It
+// reports whether the cluster has an endpoint.
+func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.Server, all []fleet.Order) (bool, error) {
+	c, err := p.Store.Cluster(ctx, order.ClusterID)
+	if err != nil || c.Endpoint != fleet.PendingEndpoint {
+		return err == nil, err
+	}
+	updated := c
+	if updated.Endpoint, err = p.balancerEndpoint(ctx, c); err != nil {
+		return false, err
+	}
+
+	if order.Role == fleet.ControlPlane {
+		updated.Endpoint = cmp.Or(updated.Endpoint, "https://"+net.JoinHostPort(s.Address(), operation.APIPort))
+	}
+	if updated.Endpoint == "" {
+		if slices.ContainsFunc(all, func(other fleet.Order) bool { return isRunning(other) && other.Role == fleet.ControlPlane }) {
+			return false, nil
+		}
+		return false, stopError{errors.New("its server waits for a control plane"), retryPause}
+	}
+
+	if err := p.Store.PatchCluster(ctx, c, updated); err != nil {
+		return false, err
+	}
+	p.run.Log(ctx, "the endpoint of %s is %s", c.Name, updated.Endpoint)
+	return true, p.Audit(ctx, order.Actor, verb.Endpoint.Kind, "cluster", c.ID, c.Name+": endpoint "+updated.Endpoint)
+}
+
+// startInstall starts an ordinary install. That overwrites an image that has never run without asking, and asks about anything else.
+func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Server) error {
+	switch {
+	case s.Assignment.ClusterID != order.ClusterID:
+		return nil
+	case s.State == fleet.Ready:
+		return p.markJoined(ctx, order)
+	}
+	id, err := p.run.StartChild(ctx, workflow.Request{
+		Kind: verb.Install.Kind, Key: order.ID, ServerID: s.ID, ClusterID: order.ClusterID, Actor: order.Actor,
+		Input: operation.HeldInstall{Delivery: fleet.DefaultDelivery(p.URL, s)},
+	})
+	if err != nil {
+		return err
+	}
+	order.InstallID, order.Failures = id, 0
+	return p.saveOrder(ctx, order, order.State, "")
+}
+
+func (p *pass) followInstall(ctx context.Context, order *fleet.Order) error {
+	install, err := p.Store.Operation(ctx, order.InstallID)
+	switch {
+	case err != nil:
+		return err
+	case install.State == fleet.Succeeded:
+		p.run.Log(ctx, "%s has joined", order.Name)
+		return p.markJoined(ctx, order)
+	case install.State.IsFinal():
+		return stopError{error: fleet.Errorf(fleet.Refused, "its install %s", operation.DescribeOutcome(install)).
+			WithHint("see what stopped it: %s", fleet.Command("operation show", install.ID))}
+	}
+	return nil
+}
+
+// retryInstall continues an order's install if that has stopped, unless its server has become a node by other means.
+func (o *Operations) retryInstall(ctx context.Context, run *workflow.Run, order *fleet.Order) error {
+	if order.InstallID == "" {
+		return nil
+	}
+	install, err := o.Store.Operation(ctx, order.InstallID)
+	if fleet.KindOf(err) == fleet.NotFound || o.isReadyNode(ctx, *order) {
+		order.InstallID = ""
+		return nil
+	}
+	if err != nil || install.State != fleet.Failed && install.State != fleet.Cancelled {
+		return err
+	}
+	return o.Retry(ctx, run.Operation().Actor, install.ID)
+}
+
+func (o *Operations) isReadyNode(ctx context.Context, order fleet.Order) bool {
+	s, err := o.Store.Server(ctx, order.ServerID)
+	return err == nil && s.State == fleet.Ready
+}
+
+func (o *Operations) markJoined(ctx context.Context, order *fleet.Order) error {
+	order.Problem, order.StoppedAt, order.RetryAt, order.Failures, order.Cancelled = "", time.Time{}, time.Time{}, 0, false
+	return o.saveOrder(ctx, order, fleet.OrderJoined, order.Name+" has joined its cluster")
+}
