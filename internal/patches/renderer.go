@@ -73,6 +73,10 @@ func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (ServerCon
 	if err != nil {
 		return cfg, err
 	}
+	if cfg.Cluster.Endpoint == fleet.PendingEndpoint {
+		return cfg, fleet.Errorf(fleet.Refused, "cluster %s has no endpoint yet, so server %s has no machine config", cfg.Cluster.Name, s.Name).
+			WithHint("wait until its first control plane is created, or set one: %s", fleet.Command("cluster endpoint", cfg.Cluster.Name, "https://HOST:6443"))
+	}
 	cfg.YAML, err = r.render(ctx, cfg.Input)
 	return cfg, err
 }

@@ -18,7 +18,7 @@ import (
 // Keys of the operation's values.
 const (
 	ordersKey  = "orders"  // the IDs of the orders that it has worked on
-	retriedKey = "retried" // set by a person's retry, which takes up every stopped order
+	retriedKey = "retried" // identifies a person's retry, which takes up every stopped order
 )
 
 const (
@@ -40,15 +40,15 @@ func (o *Operations) orderDefinition() operation.Definition {
 		OnCancel:    o.cancelOrders,
 		CheckRights: func(ctx context.Context, _ fleet.Operation, _ []byte) error { return checkMayOrder(ctx) },
 		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-			return stepResume, map[string]any{retriedKey: true}, nil
+			return stepResume, map[string]any{retriedKey: fleet.NewID()}, nil
 		},
 	}
 }
 
 // resumeOrders takes up the stopped orders whose pause is over, or all of them if a person asks for it.
 func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error {
-	var retried bool
-	if _, err := run.Get(retriedKey, &retried); err != nil {
+	retried, err := run.Get(retriedKey, new(string))
+	if err != nil {
 		return err
 	}
 	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)

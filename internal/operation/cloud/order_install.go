@@ -143,7 +143,20 @@ func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.S
 	return true, p.Audit(ctx, order.Actor, verb.Endpoint.Kind, "cluster", c.ID, c.Name+": endpoint "+updated.Endpoint)
 }
 
-// startInstall starts an ordinary install. That overwrites an image that has never run without asking, and asks about anything else.
+// unusedWindow is how long a new server that is switched off is taken to hold nothing but the image that it came with.
+const unusedWindow = time.Hour
+
+func (o *Operations) isNew(order fleet.Order) bool {
+	return o.Now().Sub(order.SentAt) < o.Paced(unusedWindow)
+}
+
+// installInput has the fields of install.Options that an order sets.
+type installInput struct {
+	Wipe     bool           `json:"wipe,omitempty"`
+	Delivery fleet.Delivery `json:"delivery"`
+}
+
+// startInstall starts an ordinary install. It asks about the disk as usual if somebody may have used the server.
 func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Server) error {
 	switch {
 	case s.Assignment.ClusterID != order.ClusterID:
@@ -151,9 +164,13 @@ func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Ser
 	case s.State == fleet.Ready:
 		return p.markJoined(ctx, order)
 	}
+	var retry string
+	if _, err := p.run.Get(retriedKey, &retry); err != nil {
+		return err
+	}
 	id, err := p.run.StartChild(ctx, workflow.Request{
-		Kind: verb.Install.Kind, Key: order.ID, ServerID: s.ID, ClusterID: order.ClusterID, Actor: order.Actor,
-		Input: operation.HeldInstall{Delivery: fleet.DefaultDelivery(p.URL, s)},
+		Kind: verb.Install.Kind, Key: order.ID + retry, ServerID: s.ID, ClusterID: order.ClusterID, Actor: order.Actor,
+		Input: installInput{Wipe: p.isNew(*order) && s.Power == fleet.PowerOff && !s.WasNode(), Delivery: fleet.DefaultDelivery(p.URL, s)},
 	})
 	if err != nil {
 		return err
@@ -189,6 +206,10 @@ func (o *Operations) retryInstall(ctx context.Context, run *workflow.Run, order 
 	}
 	if err != nil || install.State != fleet.Failed && install.State != fleet.Cancelled {
 		return err
+	}
+	if !o.isNew(*order) && !operation.HasReachedStep(install, "hand over the config") { // a new one asks if the disk has got data since
+		order.InstallID = ""
+		return nil
 	}
 	return o.Retry(ctx, run.Operation().Actor, install.ID)
 }

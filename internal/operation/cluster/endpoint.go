@@ -137,7 +137,7 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if _, err := run.Get(issuerKey, &issuer); err != nil {
 		return err
 	}
-	if issuer == options.Endpoint {
+	if issuer == options.Endpoint || issuer == fleet.PendingEndpoint {
 		issuer = ""
 	}
 	if cluster.Endpoint == options.Endpoint && cluster.Issuer == issuer {
