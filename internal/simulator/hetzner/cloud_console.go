@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
@@ -118,8 +119,59 @@ func (cl *Cloud) AddNetwork(token, name, zone string) (id int64) {
 
 // submitResource creates a resource and returns its ID.
 func (cl *Cloud) submitResource(c *cloudCall, plural string, request any) int64 {
-	kinds := resourceKinds()
+	kinds := cl.resourceKinds()
 	kind := kinds[slices.IndexFunc(kinds, func(k resourceKind) bool { return k.plural == plural })]
 	c.submit(cl.createResourceHandler(kind), request)
 	return c.resources[plural][len(c.resources[plural])-1].meta().ID
+}
+
+// AddVSwitchSubnet couples a vSwitch to a network in eu-central, with a range such as 10.0.2.0/24.
+func (cl *Cloud) AddVSwitchSubnet(token string, networkID, vSwitchID int64, ipRange string) {
+	cl.atConsole(token, func(c *cloudCall) {
+		c.args = []string{fmt.Sprint(networkID)}
+		c.submit(cl.addSubnet, schema.NetworkSubnet{Type: "vswitch", IPRange: ipRange, NetworkZone: europe, VSwitchID: vSwitchID})
+	})
+}
+
+// AttachToNetwork attaches a server to a network at once, and returns its address there.
+func (cl *Cloud) AttachToNetwork(m *world.Machine, networkID int64) (ip netip.Addr) {
+	cl.atConsoleOf(m, func(c *cloudCall, v *cloudServer) {
+		c.submit(func(c *cloudCall) response {
+			resp, _ := cl.tryAttachNetwork(c, v, networkID, nil)
+			return resp
+		}, networkID)
+		ip = netip.MustParseAddr(v.networks[len(v.networks)-1].IP)
+	})
+	return ip
+}
+
+// AddLoadBalancer creates a load balancer in fsn1 without targets, with a TCP service for each port. networkID may be 0.
+func (cl *Cloud) AddLoadBalancer(token, name string, networkID int64, ports ...int) (id int64, ipv4 netip.Addr) {
+	in := balancerRequest{Name: name, Type: schema.IDOrName{Name: lb11.Name}, Location: "fsn1", Network: networkID}
+	for _, port := range ports {
+		in.Services = append(in.Services, schema.LoadBalancerActionAddServiceRequest{Protocol: "tcp", ListenPort: &port, DestinationPort: &port})
+	}
+	cl.atConsole(token, func(c *cloudCall) {
+		id = cl.submitResource(c, "load_balancers", in)
+		ipv4 = c.findResource("load_balancers", id).(*loadBalancer).ipv4
+	})
+	return id, ipv4
+}
+
+// Targets returns the health of a load balancer's targets in its first service, by server name or IP: healthy, unhealthy or unknown.
+func (cl *Cloud) Targets(token string, balancerID int64) map[string]string {
+	all := map[string]string{}
+	cl.atConsole(token, func(c *cloudCall) {
+		b := c.findResource("load_balancers", balancerID).(*loadBalancer)
+		for _, t := range b.expand(b.targets...) {
+			name := t.ip.String()
+			if t.server != nil {
+				name = t.server.name
+			}
+			if all[name] = "unknown"; len(b.services) > 0 {
+				all[name], _ = b.check(t, b.services[0])
+			}
+		}
+	})
+	return all
 }

@@ -190,13 +190,7 @@ func (cl *Cloud) tryAttachNetwork(c *cloudCall, v *cloudServer, networkID int64,
 	if len(v.networks) >= maxNetworksPerServer {
 		return limitExceeded("networks per server"), true
 	}
-	used := map[string]bool{}
-	for _, o := range cl.projectServers(c) {
-		for _, a := range o.networks {
-			used[a.IP] = used[a.IP] || a.Network == networkID
-		}
-	}
-	ip, found := n.findFreeIP(wantIP, used)
+	ip, found := n.findFreeIP(wantIP, c.usedIPs(n))
 	if !found {
 		return cloudError(http.StatusUnprocessableEntity, "no_subnet_available", "no free address in the network"), true
 	}
@@ -204,6 +198,7 @@ func (cl *Cloud) tryAttachNetwork(c *cloudCall, v *cloudServer, networkID int64,
 		Network: networkID, IP: ip, AliasIPs: []string{},
 		MACAddress: fmt.Sprintf("86:00:%02x:%02x:%02x:%02x", byte(networkID), byte(v.Number>>16), byte(v.Number>>8), byte(v.Number)),
 	})
+	c.plugNICs(v)
 	return response{}, false
 }
 
@@ -223,9 +218,8 @@ func (cl *Cloud) detachFromNetwork(c *cloudCall, v *cloudServer) response {
 	if !ok {
 		return errResp
 	}
-	i := slices.IndexFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == in.Network })
-	if i < 0 {
+	if !slices.ContainsFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == in.Network }) {
 		return notFound("network attachment")
 	}
-	return actionCreated(cl.startServerAction(c, v, "detach_from_network", time.Second, func() {}, func() { v.networks = slices.Delete(v.networks, i, i+1) }), nil)
+	return actionCreated(cl.startServerAction(c, v, "detach_from_network", time.Second, func() {}, func() { c.leaveNetwork(v, in.Network) }), nil)
 }

@@ -21,6 +21,9 @@ func (cl *Cloud) deleteServer(c *cloudCall, v *cloudServer) response {
 	})
 	if a.errorCode == "" {
 		v.deleted = true
+		for _, b := range c.balancers() {
+			b.drop(targetKey{server: v})
+		}
 		r := c.record(v)
 		r.Deleted, r.DeletedBy = c.now, c.caller
 		r.LedgerEntry, r.server = r.entry(), nil

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// resource is a project object other than a server: an SSH key, network, firewall or placement group.
+// resource is a project object other than a server: an SSH key, network, firewall, placement group or load balancer.
 type resource interface {
 	meta() *resourceMeta
 	// view returns the object as the API sends it. servers are all servers of the project.
@@ -42,6 +42,8 @@ func (k *sshKey) view([]*cloudServer) any {
 type network struct {
 	resourceMeta
 	request schema.NetworkCreateRequest
+	project *project
+	ipRange netip.Prefix
 	Subnets []subnet
 }
 
@@ -61,7 +63,7 @@ func (n *network) view(servers []*cloudServer) any {
 	}{schema.Network{
 		ID: n.ID, Name: n.Name, Labels: n.Labels, Created: n.Created,
 		IPRange: n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
-		Servers: serverIDs(servers, isAttached), LoadBalancers: []int64{},
+		Servers: serverIDs(servers, isAttached), LoadBalancers: n.project.balancerIDs(func(b *loadBalancer) bool { return b.network == n }),
 	}, n.Subnets}
 }
 
@@ -91,12 +93,13 @@ type resourceKind struct {
 	create           func(c *cloudCall, h resourceMeta) (resource, response) // returns the resource, or nil and an error response
 }
 
-func resourceKinds() []resourceKind {
+func (cl *Cloud) resourceKinds() []resourceKind {
 	return []resourceKind{
 		{"ssh_keys", "ssh_key", newSSHKey},
 		{"networks", "network", newNetwork},
 		{"firewalls", "firewall", newCloudFirewall},
 		{"placement_groups", "placement_group", newPlacementGroup},
+		{"load_balancers", "load_balancer", cl.newLoadBalancer},
 	}
 }
 
@@ -161,10 +164,17 @@ func (cl *Cloud) createResourceHandler(kind resourceKind) func(*cloudCall) respo
 		if res == nil {
 			return errResp
 		}
+		b, isBalancer := res.(*loadBalancer)
 		if c.isNameTaken(kind, in.Name) {
+			if isBalancer {
+				b.close()
+			}
 			return uniquenessError("name")
 		}
 		body := map[string]any{}
+		if isBalancer {
+			body["action"] = b.startAction(c, "create_load_balancer").view()
+		}
 		if f, isFirewall := res.(*cloudFirewall); isFirewall {
 			actions, errResp := cl.applyFirewall(c, f)
 			if actions == nil {
@@ -210,9 +220,16 @@ func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) respo
 			return cloudError(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
 		}
 		for _, v := range cl.projectServers(c) { // deleting a network or a group detaches its servers
-			v.networks = slices.DeleteFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == res.meta().ID })
+			c.leaveNetwork(v, res.meta().ID)
 			if v.placementGroupID == res.meta().ID {
 				v.placementGroupID = 0
+			}
+		}
+		for _, b := range c.balancers() {
+			if res == b {
+				b.close()
+			} else if res == b.network {
+				b.network = nil
 			}
 		}
 		c.resources[kind.plural] = slices.DeleteFunc(c.resources[kind.plural], func(o resource) bool { return o == res })
@@ -246,18 +263,11 @@ func newNetwork(c *cloudCall, meta resourceMeta) (resource, response) {
 	if err != nil {
 		return nil, invalidField("ip_range", "is not a network")
 	}
-	n := &network{resourceMeta: meta, request: in, Subnets: []subnet{}}
+	n := &network{resourceMeta: meta, request: in, project: c.project, ipRange: ipRange.Masked(), Subnets: []subnet{}}
 	for _, s := range in.Subnets {
-		r, err := netip.ParsePrefix(s.IPRange)
-		if err != nil || !ipRange.Contains(r.Addr()) {
-			return nil, invalidField("subnets", "is not inside of the network")
+		if resp, refused := n.tryAddSubnet(s); refused {
+			return nil, resp
 		}
-		s.Gateway = ipRange.Masked().Addr().Next().String() // the whole network's gateway
-		next := subnet{NetworkSubnet: s}
-		if s.VSwitchID != 0 {
-			next.VSwitchID = &s.VSwitchID
-		}
-		n.Subnets = append(n.Subnets, next)
 	}
 	return n, response{}
 }

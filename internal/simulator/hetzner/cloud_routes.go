@@ -10,8 +10,8 @@ type cloudRoute struct {
 
 // allRoutes returns the API's routes. Routes with literal segments precede routes with variables.
 func (cl *Cloud) allRoutes() []cloudRoute {
-	routes := slices.Concat(cl.serverRoutes(), cl.firewallRoutes(), cl.attachmentRoutes())
-	for _, kind := range resourceKinds() {
+	routes := slices.Concat(cl.serverRoutes(), cl.firewallRoutes(), cl.attachmentRoutes(), cl.balancerRoutes())
+	for _, kind := range cl.resourceKinds() {
 		routes = append(routes, []cloudRoute{
 			{"GET", "/" + kind.plural, cl.listResourcesHandler(kind)},
 			{"POST", "/" + kind.plural, cl.createResourceHandler(kind)},
@@ -29,15 +29,10 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 			cloudRoute{"GET", "/" + plural + "/{id}", getHandler(plural[:len(plural)-1], items)})
 	}
 
-	for plural, what := range map[string]string{
-		"load_balancers":      "load balancer",
-		"load_balancer_types": "load balancer type", "certificates": "certificate",
-	} {
-		routes = append(routes,
-			cloudRoute{"GET", "/" + plural, emptyListHandler(plural)},
-			cloudRoute{"GET", "/" + plural + "/{id}", notFoundHandler(what)})
-	}
 	return append(routes,
+		cloudRoute{"GET", "/certificates", emptyListHandler("certificates")},
+		cloudRoute{"GET", "/certificates/{id}", notFoundHandler("certificate")},
+		cloudRoute{"POST", "/networks/{id}/actions/add_subnet", cl.addSubnet},
 		cloudRoute{"GET", "/actions", cl.listActions},
 		cloudRoute{"GET", "/actions/{id}", cl.getAction},
 		cloudRoute{"GET", "/pricing", cl.getPricing},

@@ -138,7 +138,7 @@ func (cl *Cloud) viewServer(c *cloudCall, v *cloudServer) serverView {
 		PrivateNet: append([]schema.ServerPrivateNet{}, v.networks...), Location: v.location, Image: v.image, ISO: v.iso,
 		RescueEnabled: cl.isRescueArmed(v, c.now), Locked: cl.isLocked(v), IncludedTraffic: 20 << 40,
 		Protection: schema.ServerProtection{Delete: v.protected, Rebuild: v.protected}, Labels: v.labels,
-		LoadBalancers: []int64{}, PrimaryDiskSize: v.serverType.Disk,
+		LoadBalancers: c.balancerIDs(func(b *loadBalancer) bool { return b.sendsTo(v) }), PrimaryDiskSize: v.serverType.Disk,
 	}
 	if g, ok := c.findResource("placement_groups", v.placementGroupID).(*placementGroup); ok {
 		s.PlacementGroup = new(g.view(cl.projectServers(c)).(schema.PlacementGroup))

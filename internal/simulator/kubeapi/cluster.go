@@ -14,7 +14,8 @@ import (
 
 // cluster is one Kubernetes cluster: its state, its API servers and its running kubelets.
 type cluster struct {
-	warmingUp atomic.Bool // see SetWarmingUp
+	warmingUp       atomic.Bool  // see SetWarmingUp
+	cloudController *atomic.Bool // see SetCloudController
 
 	*store
 	name           string

@@ -47,6 +47,9 @@ func (c *cluster) reconcileOnce(ticked bool) {
 		c.monitorNodes()
 		c.pruneEvents()
 	}
+	if ticked && c.cloudController.Load() {
+		c.syncCloudNodes()
+	}
 	c.reconcileNodes(ticked)
 	c.evictTainted()
 	c.collectGarbage(ticked)

@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -32,7 +33,8 @@ type Kubernetes struct {
 	mu       sync.Mutex
 	clusters map[string]*cluster
 
-	clockOffsets sync.Map // by node
+	clockOffsets    sync.Map // by node
+	cloudController atomic.Bool
 }
 
 var _ world.Kubernetes = (*Kubernetes)(nil)
@@ -48,6 +50,7 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 	c := k.clusters[name]
 	if c == nil {
 		c = newCluster(k.world, name)
+		c.cloudController = &k.cloudController
 		k.clusters[name] = c
 	}
 	return c

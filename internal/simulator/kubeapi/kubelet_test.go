@@ -213,3 +213,23 @@ func TestDisconnectedKubeletSendsNoHeartbeats(t *testing.T) {
 		l.eventually("w-1 Ready again", func() bool { return readyCondition(l.getNode(c, "w-1")).Status == corev1.ConditionTrue })
 	})
 }
+
+func TestTheCloudControllerDeletesTheNodeOfAMachineThatIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, 100)
+		c := l.adminClient()
+		l.kube.SetCloudController(true)
+		l.world.AddMachine(world.Spec{Kind: world.Cloud, Number: 1, Name: "silent"})
+		m := l.world.AddMachine(world.Spec{Kind: world.Cloud, Number: 2, Name: "gone"})
+		stopSilent, stopGone := l.startKubelet("silent", nil), l.startKubelet("gone", nil)
+		l.eventually("a provider ID", func() bool { return l.getNode(c, "gone").Spec.ProviderID == "hcloud://2" })
+		stopSilent()
+		l.eventually("silent Unknown", func() bool { return readyCondition(l.getNode(c, "silent")).Status == corev1.ConditionUnknown })
+		stopGone()
+		l.world.RemoveMachine(m)
+		l.eventually("the Node deleted", func() bool { return l.getNode(c, "gone").Name == "" })
+		if l.getNode(c, "silent").Name == "" {
+			t.Error("the Node of a machine that exists is deleted")
+		}
+	})
+}

@@ -27,7 +27,7 @@ func (s *netState) flannelAddress(args []string) netip.Addr {
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, "=")
 		host, _ := netip.ParseAddr(value)
-		for _, v := range s.vlans {
+		for _, v := range s.sideLinks {
 			for _, p := range v.addresses {
 				if name == "--iface" && value == v.link.Name || name == "--iface-can-reach" && p.Contains(host) {
 					return p.Addr()

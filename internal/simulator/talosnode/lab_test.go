@@ -51,7 +51,8 @@ type lab struct {
 	t        *testing.T
 	world    *world.World
 	bundle   *secrets.Bundle
-	version  string // of Talos
+	version  string     // of Talos
+	kind     world.Kind // of the machines that it starts
 	server   *configServer
 	clusters *talosnode.Clusters
 }
@@ -125,7 +126,7 @@ func newLabAtSpeed(t *testing.T, version string, speed float64) *lab {
 func (l *lab) startMachine(number int64, meta map[uint8]string, args ...string) *world.Machine {
 	l.t.Helper()
 	m := l.world.AddMachine(world.Spec{
-		Number: number, Name: fmt.Sprintf("m%d", number), UUID: fmt.Sprintf("00000000-0000-4000-8000-%012d", number),
+		Kind: l.kind, Number: number, Name: fmt.Sprintf("m%d", number), UUID: fmt.Sprintf("00000000-0000-4000-8000-%012d", number),
 		IPv4: netip.AddrFrom4([4]byte{10, 5, 0, byte(number)}), BootTime: 2 * time.Second,
 		Disks: []*world.Disk{{Name: "nvme0n1", Serial: fmt.Sprint("S", number), SizeBytes: 20 << 30, Transport: "nvme"}},
 	})

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	networkpb "github.com/siderolabs/talos/pkg/machinery/api/resource/definitions/network"
@@ -20,13 +21,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// A machine has one network card. Its links, addresses and routes come from the platform or META, from both forms of the machine
-// config, and from DHCP, which is IPv4 only. Source: controllers/network/{link,address,route,operator}_config.go.
+// A machine has one public network card. Its links, addresses and routes come from the platform or META, from both forms of the
+// machine config, and from DHCP, which is IPv4 only. Source: controllers/network/{link,address,route,operator}_config.go.
 
-// nicName is the canonical name to which all names of the network card resolve.
+// nicName is the canonical name to which all names of the public card resolve.
 const nicName = "the card"
-
-const nicBusPath = "0000:01:00.0"
 
 // ipv6Gateway is the router of every machine.
 var ipv6Gateway = netip.MustParseAddr("fe80::1")
@@ -53,14 +52,14 @@ type linkRoute struct {
 
 // linkSet collects the links of one config.
 type linkSet struct {
-	machine  *world.Machine
-	nicNames []string
-	links    []*linkSpec
+	machine *world.Machine
+	cards   []*card
+	links   []*linkSpec
 }
 
 // computeNetwork sets the addresses, routes and links that the node has under a config.
 func (n *node) computeNetwork(cfg config.Provider, s *netState) {
-	links := &linkSet{machine: n.machine, nicNames: []string{n.linkName(), "enx" + strings.ReplaceAll(n.machine.MAC, ":", "")}}
+	links := &linkSet{machine: n.machine, cards: n.cards()}
 	if cfg != nil {
 		links.readAliases(cfg)
 		links.readDevices(cfg)
@@ -72,7 +71,8 @@ func (n *node) computeNetwork(cfg config.Provider, s *netState) {
 	} else {
 		links.readMeta(n.metaValue(world.MetaNetworkConfig))
 	}
-	if links.find(nicName) == nil && (cfg == nil || cfg.RunDefaultDHCPOperators()) {
+	defaultDHCP := cfg == nil || cfg.RunDefaultDHCPOperators()
+	if links.find(nicName) == nil && defaultDHCP {
 		links.getOrAdd(nicName).dhcp = true
 	}
 
@@ -80,19 +80,24 @@ func (n *node) computeNetwork(cfg config.Provider, s *netState) {
 		links.addProviderAddresses(up, n.bootInfo.Platform == "hcloud")
 		s.addresses, s.routes, s.nicMTU = up.addresses, append(s.routes, links.kernelRoutes(up, true)...), up.mtu
 	}
+	for _, c := range links.cards[1:] {
+		links.addPrivateCard(c, defaultDHCP, s)
+	}
 	for _, l := range links.links {
 		if l != links.uplink() && l.logical && !l.down && (l.parent == "" || links.exists(l.parent)) {
 			s.addresses, s.routes = append(s.addresses, l.addresses...), append(s.routes, links.kernelRoutes(l, false)...)
 			if l.parent != "" { // a VLAN inherits its parent's MTU
-				s.vlans = append(s.vlans, vlan{resources.Link{Name: l.name, MAC: n.machine.MAC, Kind: "vlan", MTU: cmp.Or(l.mtu, s.nicMTU)}, l.addresses})
+				s.sideLinks = append(s.sideLinks, sideLink{resources.Link{Name: l.name, MAC: n.machine.MAC, Kind: "vlan", MTU: cmp.Or(l.mtu, s.nicMTU)}, l.addresses})
 			}
 		}
 	}
 }
 
 func (ls *linkSet) canonicalName(name string) string {
-	if slices.Contains(ls.nicNames, name) {
-		return nicName
+	for _, c := range ls.cards {
+		if slices.Contains(c.names, name) {
+			return c.link
+		}
 	}
 	return name
 }
@@ -194,12 +199,19 @@ func blackholeRoutes(cfg config.Provider) (all []route) {
 	return all
 }
 
+// readAliases gives a fixed name only to the single card that its selector matches, and a name with %d to each.
 func (ls *linkSet) readAliases(cfg config.Provider) {
-	mac, _ := net.ParseMAC(ls.machine.MAC)
-	status := &networkpb.LinkStatusSpec{Type: 1, HardwareAddr: mac, PermanentAddr: mac, BusPath: nicBusPath, Mtu: 1500, LinkState: true}
 	for _, a := range cfg.NetworkLinkAliasConfigs() {
-		if ok, err := a.LinkSelector().EvalBool(celenv.LinkLocator(), map[string]any{"link": status}); err == nil && ok {
-			ls.nicNames = append(ls.nicNames, strings.Replace(a.Name(), "%d", "0", 1))
+		matched := slices.DeleteFunc(slices.Clone(ls.cards), func(c *card) bool {
+			mac, _ := net.ParseMAC(c.mac)
+			status := &networkpb.LinkStatusSpec{Type: 1, HardwareAddr: mac, PermanentAddr: mac, BusPath: c.busPath, Mtu: 1500, LinkState: true}
+			ok, err := a.LinkSelector().EvalBool(celenv.LinkLocator(), map[string]any{"link": status})
+			return err != nil || !ok
+		})
+		for i, c := range matched {
+			if len(matched) == 1 || strings.Contains(a.Name(), "%d") {
+				c.names = append(c.names, strings.Replace(a.Name(), "%d", strconv.Itoa(i), 1))
+			}
 		}
 	}
 }
@@ -239,31 +251,38 @@ func (ls *linkSet) readDevices(cfg config.Provider) {
 		return
 	}
 	for _, d := range cfg.Machine().Network().Devices() {
-		name := d.Interface()
-		if ls.matchesNIC(d.Selector()) {
-			name = nicName
+		if d.Selector() == nil {
+			ls.readDevice(d.Interface(), d)
 		}
-		l := ls.getOrAdd(name)
-		if d.Ignore() {
-			continue
-		}
-		l.logical = d.Bond() != nil || d.Bridge() != nil || d.WireguardConfig() != nil || d.Dummy()
-		l.mtu = uint32(d.MTU())
-		l.dhcp = l.dhcp || d.DHCP() && d.DHCPOptions().IPv4()
-		l.addLegacyAddressesAndRoutes(d.Addresses(), d.Routes())
-		if d.Bridge() != nil {
-			l.ports = d.Bridge().Interfaces()
-		}
-		if d.Bond() != nil {
-			if l.ports = d.Bond().Interfaces(); slices.ContainsFunc(d.Bond().Selectors(), ls.matchesNIC) {
-				l.ports = []string{nicName}
+		for _, c := range ls.cards {
+			if c.matches(d.Selector()) {
+				ls.readDevice(c.link, d)
 			}
 		}
-		for _, v := range d.Vlans() {
-			vlan := ls.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
-			vlan.logical, vlan.parent, vlan.mtu = true, name, v.MTU()
-			vlan.addLegacyAddressesAndRoutes(v.Addresses(), v.Routes())
+	}
+}
+
+func (ls *linkSet) readDevice(name string, d configs.Device) {
+	l := ls.getOrAdd(name)
+	if d.Ignore() {
+		return
+	}
+	l.logical = d.Bond() != nil || d.Bridge() != nil || d.WireguardConfig() != nil || d.Dummy()
+	l.mtu = uint32(d.MTU())
+	l.dhcp = l.dhcp || d.DHCP() && d.DHCPOptions().IPv4()
+	l.addLegacyAddressesAndRoutes(d.Addresses(), d.Routes())
+	if d.Bridge() != nil {
+		l.ports = d.Bridge().Interfaces()
+	}
+	if d.Bond() != nil {
+		if l.ports = d.Bond().Interfaces(); slices.ContainsFunc(d.Bond().Selectors(), ls.cards[0].matches) {
+			l.ports = []string{nicName}
 		}
+	}
+	for _, v := range d.Vlans() {
+		vlan := ls.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
+		vlan.logical, vlan.parent, vlan.mtu = true, name, v.MTU()
+		vlan.addLegacyAddressesAndRoutes(v.Addresses(), v.Routes())
 	}
 }
 
@@ -277,8 +296,8 @@ func (l *linkSpec) addLegacyAddressesAndRoutes(addresses []string, routes []conf
 	}
 }
 
-// matchesNIC reports whether a selector matches the NIC, which has no driver and no PCI ID. Source: device_config.go.
-func (ls *linkSet) matchesNIC(s configs.NetworkDeviceSelector) bool {
+// matches reports whether a selector matches the card. Source: device_config.go.
+func (c *card) matches(s configs.NetworkDeviceSelector) bool {
 	if s == nil || s.KernelDriver() != "" || s.PCIID() != "" || s.Physical() != nil && !*s.Physical() {
 		return false
 	}
@@ -286,7 +305,7 @@ func (ls *linkSet) matchesNIC(s configs.NetworkDeviceSelector) bool {
 		ok, _ := path.Match(pattern, value)
 		return ok || pattern == ""
 	}
-	return matches(s.HardwareAddress(), ls.machine.MAC) && matches(s.PermanentAddress(), ls.machine.MAC) && matches(s.Bus(), nicBusPath)
+	return matches(s.HardwareAddress(), c.mac) && matches(s.PermanentAddress(), c.mac) && matches(s.Bus(), c.busPath)
 }
 
 // readMeta reads the metal platform's static network config. Talos ignores it if it cannot be parsed.

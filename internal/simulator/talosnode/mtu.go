@@ -37,7 +37,7 @@ func (n *node) loses(other *node, target netip.Addr, size int) bool {
 
 // linkMTU returns the MTU of the link that has an address.
 func (s *netState) linkMTU(a netip.Addr) int {
-	for _, v := range s.vlans {
+	for _, v := range s.sideLinks {
 		if slices.ContainsFunc(v.addresses, func(p netip.Prefix) bool { return p.Addr() == a }) {
 			return int(cmp.Or(v.link.MTU, world.PublicMTU))
 		}

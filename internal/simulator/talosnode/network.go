@@ -18,12 +18,13 @@ const networkApplyDelay = time.Second
 
 // netState is a node's network under one config. It is immutable.
 type netState struct {
+	config    config.Provider // nil if the node has none
 	addresses []netip.Prefix
 	routes    []route
 	firewall  firewall
 	kubeSpan  kubeSpan
 	nicMTU    uint32 // 0: the default
-	vlans     []vlan
+	sideLinks []sideLink
 	complete  bool // the config is enough to boot
 	bootHangs bool // the first rules did not load, so the services that wait for them never start
 
@@ -35,8 +36,8 @@ type netState struct {
 	effectiveAt time.Time
 }
 
-// vlan is a VLAN on the network card.
-type vlan struct {
+// sideLink is a link beside the uplink: a VLAN, or a card in a Cloud network.
+type sideLink struct {
 	link      resources.Link
 	addresses []netip.Prefix
 }
@@ -50,7 +51,13 @@ type route struct {
 
 // reconfigureNetwork applies a config's network settings; nil means no config.
 func (n *node) reconfigureNetwork(cfg config.Provider) {
-	prev, next := n.net.Load(), &netState{}
+	n.netMu.Lock()
+	defer n.netMu.Unlock()
+	n.reconfigureNetworkLocked(cfg)
+}
+
+func (n *node) reconfigureNetworkLocked(cfg config.Provider) {
+	prev, next := n.net.Load(), &netState{config: cfg}
 	n.computeNetwork(cfg, next)
 	if cfg != nil {
 		next.firewall, next.kubeSpan, next.complete = newFirewall(cfg), newKubeSpan(cfg), cfg.CompleteForBoot()

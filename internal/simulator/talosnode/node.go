@@ -55,6 +55,7 @@ type node struct {
 	volumes   volumeManager
 
 	net             atomic.Pointer[netState]
+	netMu           sync.Mutex  // serializes changes of net
 	discovered      atomic.Bool // its cluster knows it
 	publishMu       sync.Mutex
 	publishRequests chan struct{} // requests a refresh of the resources
@@ -117,6 +118,8 @@ func (n *node) run(ctx context.Context) haltKind {
 			return kind
 		case <-n.machine.PowerButton():
 			n.spawn(func() { n.sequencer.shutdown(n.ctx, true) })
+		case <-n.machine.NICsChanged():
+			n.spawn(n.hotplug)
 		case <-n.ctrlAltDel:
 			n.spawn(func() { n.sequencer.reboot(n.ctx, machine.RebootRequest_FORCE, true) })
 		}

@@ -139,3 +139,27 @@ func TestTooManyRulesHangTheBootOfAnOldTalos(t *testing.T) {
 		})
 	}
 }
+
+func TestACardInACloudNetworkGetsItsAddressByDHCP(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "v1.14.1")
+		l.kind = world.Cloud
+		plug := func(m *world.Machine) {
+			ip := netip.AddrFrom4([4]byte{10, 0, 1, byte(m.Number)})
+			m.SetPrivateNICs([]world.PrivateNIC{{MAC: fmt.Sprint("86:00:00:00:00:0", m.Number), Address: ip, Network: netip.MustParsePrefix("10.0.0.0/16")}})
+		}
+		first, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		second, _ := l.startConfiguredMachine(3, l.controlPlaneConfig)
+		plug(first)
+		plug(second)
+		l.eventually("the second node's card, through the first", func(ctx context.Context) bool {
+			link, err := safe.StateGetByID[*network.LinkStatus](client.WithNode(ctx, "10.0.1.3"), c.COSI, "enp7s0")
+			return err == nil && link.TypedSpec().MTU == 1450 && link.TypedSpec().HardwareAddr.String() == "86:00:00:00:00:03"
+		})
+		balancer := netip.MustParseAddr("10.0.1.9")
+		if !second.AcceptsPrivate(balancer, netip.MustParseAddrPort("10.0.1.3:50000")) || first.AcceptsPrivate(balancer, netip.MustParseAddrPort("10.0.1.3:50000")) {
+			t.Error("the private address does not lead to its node alone")
+		}
+	})
+}

@@ -163,12 +163,12 @@ func (n *node) networkView(online bool) resources.Network {
 	}
 	for _, p := range s.addresses {
 		a := resources.Address{Link: link, Prefix: p}
-		if i := slices.IndexFunc(s.vlans, func(v vlan) bool { return slices.Contains(v.addresses, p) }); i >= 0 {
-			a.Link = s.vlans[i].link.Name
+		if i := slices.IndexFunc(s.sideLinks, func(v sideLink) bool { return slices.Contains(v.addresses, p) }); i >= 0 {
+			a.Link = s.sideLinks[i].link.Name
 		}
 		net.Addresses = append(net.Addresses, a)
 	}
-	for _, v := range s.vlans {
+	for _, v := range s.sideLinks {
 		net.Links = append(net.Links, v.link)
 	}
 	if s.kubeSpan.enabled {

@@ -130,7 +130,9 @@ type Machine struct {
 	bootedAt     time.Time
 	boots        int
 	faults       Faults
+	privateNICs  []PrivateNIC
 	powerButton  chan struct{}
+	nicsChanged  chan struct{}
 	instantBoot  chan struct{} // if not nil, the next boot takes no time and closes it
 	defaultEntry string        // firmware variable LoaderEntryDefault: the system to boot from a disk
 
@@ -173,7 +175,7 @@ type CtrlAltDelHandler interface{ CtrlAltDel() }
 // AddMachine adds a powered-off machine. Dials to its addresses time out until its system is up.
 func (w *World) AddMachine(s Spec) *Machine {
 	m := &Machine{Spec: w.withDefaults(s), World: w, powerButton: make(chan struct{}, 1), connections: map[*connection]bool{}}
-	m.faults = s.Faults
+	m.faults, m.nicsChanged = s.Faults, make(chan struct{}, 1)
 	for _, d := range m.Disks {
 		d.attach(m)
 	}
