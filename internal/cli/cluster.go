@@ -27,6 +27,7 @@ To take over a cluster that runs already, give the machine config of one of its 
 and settings are taken over, too. Then find its nodes with cluster adopt.`,
 		Example: `  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
   talos-manager cluster create prod --endpoint https://api.example.com:6443 --firewall
+  talos-manager cluster create prod --load-balancer prod-api --cloud-network prod
   talos-manager cluster create test --endpoint https://203.0.113.10:6443 --talos-version v1.14.1 --secrets @secrets.yaml
   talos-manager cluster create home --secrets @controlplane.yaml`,
 		Args: expectArgs("NAME"),
@@ -137,6 +138,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("schematic", cmp.Or(refName(v.Schematic), "plain"))
 				t.field("vSwitch", refName(v.VSwitch))
 				t.structFields(v)
+				t.field("balancer targets", v.BalancerState)
 				t.field("firewall", firewall.Summary)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("bootstrapped", cmp.Or(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))

@@ -46,6 +46,9 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
 			p.notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
+		if change.LoadBalancer != nil && v.BalancerEndpoint != "" && v.BalancerEndpoint != v.Endpoint {
+			p.notef("its endpoint stays; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
+		}
 		if v.SchematicNote != "" {
 			p.notef("note: %s", v.SchematicNote)
 		}

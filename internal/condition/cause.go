@@ -53,6 +53,7 @@ const (
 	KindUnreachable  Kind = "unreachable" // nothing in the cluster answers
 	KindDatabase     Kind = "database"
 	KindEndpoint     Kind = "endpoint"
+	KindBalancer     Kind = "load-balancer"
 	KindFirewall     Kind = "firewall"
 	KindDisk         Kind = "disk"
 	KindCordoned     Kind = "cordoned"

@@ -161,6 +161,8 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 		return groups.asking.condition(Attention, Asks, "")
 	case groups.stopped.count > 0:
 		return groups.stopped.condition(Attention, Stopped, "")
+	case c.BalancerStatus().Gone:
+		return Condition{Attention, Degraded, "Degraded", fleet.Capitalize(c.Balancer.Health.Reason), c.Balancer.Health.Since}
 	case h.Endpoint.Failing():
 		return Condition{Attention, Degraded, "Degraded", fleet.Capitalize(h.Endpoint.Reason), h.Endpoint.Since}
 	case h.Talos.Failing():

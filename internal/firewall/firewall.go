@@ -15,14 +15,15 @@ import (
 
 // Facts holds everything besides the settings that determines a plan.
 type Facts struct {
-	Cluster string // its name, for messages
-	Members []Member
-	Private netip.Prefix // the cluster's private network; invalid if it has none
-	Network fleet.ClusterNetwork
-	Manager Manager
-	Pods    []netip.Prefix
-	APIPort uint16 // of Kubernetes
-	Flannel uint16 // the VXLAN port, if Talos installs Flannel
+	Cluster  string // its name, for messages
+	Members  []Member
+	Private  netip.Prefix // the cluster's private network; invalid if it has none
+	Network  fleet.ClusterNetwork
+	Balancer string // the name of the cluster's load balancer, or ""
+	Manager  Manager
+	Pods     []netip.Prefix
+	APIPort  uint16 // of Kubernetes
+	Flannel  uint16 // the VXLAN port, if Talos installs Flannel
 	// KubeSpan is set if any node has it or is about to. Tunneled is set if all traffic between nodes takes it, and will go on to.
 	KubeSpan, Tunneled   bool
 	ControlPlanesRunPods bool // so they serve the own ports of workers too

@@ -169,9 +169,13 @@ func (p *planner) addOwnPort(port ownPort) {
 
 // CheckBalancer refuses to limit the Kubernetes API behind a load balancer, which hides the address of every client.
 func CheckBalancer(s fleet.FirewallSettings, f Facts) error {
-	if len(s.Kubernetes) == 0 || !f.Network.Balancer {
+	if len(s.Kubernetes) == 0 || !f.Network.Balancer && f.Balancer == "" {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "the Kubernetes API of %s cannot be limited to some networks: its endpoint is not the address of a node, and a load balancer hides who connects", f.Cluster).
+	reason := "its endpoint is not the address of a node, and a load balancer"
+	if f.Balancer != "" {
+		reason = "load balancer " + f.Balancer
+	}
+	return fleet.Errorf(fleet.Refused, "the Kubernetes API of %s cannot be limited to some networks: %s hides who connects", f.Cluster, reason).
 		WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", f.Cluster, "on", "--kubernetes", WordEverywhere))
 }

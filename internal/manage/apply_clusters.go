@@ -71,10 +71,10 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		}
 	}
 	c.PrivateNetwork, c.PrivateMTU = doc.PrivateNetwork, doc.PrivateMTU
-	if err := a.m.linkCloud(ctx, &c, &doc.LoadBalancer, nil); err != nil {
+	if err := a.m.LinkCloud(ctx, &c, &doc.LoadBalancer, nil); err != nil {
 		return "", atField("loadBalancer", err)
 	}
-	if err := a.m.linkCloud(ctx, &c, nil, &doc.CloudNetwork); err != nil {
+	if err := a.m.LinkCloud(ctx, &c, nil, &doc.CloudNetwork); err != nil {
 		return "", atField("cloudNetwork", err)
 	}
 	if policy := fleet.DiskPolicy(doc.DiskPolicy); cmp.Or(policy, fleet.CleanOnly) != cmp.Or(c.DiskPolicy, fleet.CleanOnly) {

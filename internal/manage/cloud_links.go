@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -13,9 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
-// linkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
+// LinkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
 // only about a reference that is new, because forms and files repeat the old ones.
-func (m *Manager) linkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
+func (m *Manager) LinkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
 	if balancer != nil && (!isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) || c.BalancerStatus().Gone) {
 		name, link, err := m.findBalancer(ctx, c, strings.TrimSpace(*balancer))
 		if err == nil {
@@ -46,7 +47,7 @@ func (m *Manager) lookUpLinks(ctx context.Context, ref string, change client.Clu
 	if err != nil {
 		return nil, err
 	}
-	err = m.linkCloud(ctx, &found, change.LoadBalancer, change.CloudNetwork)
+	err = m.LinkCloud(ctx, &found, change.LoadBalancer, change.CloudNetwork)
 	return func(c *fleet.Cluster) {
 		if change.LoadBalancer != nil {
 			c.LoadBalancer, c.Cloud.Balancer = found.LoadBalancer, found.Cloud.Balancer
@@ -117,6 +118,23 @@ func checkCloudLinks(c fleet.Cluster) error {
 			WithHint("set the private network to %s, or leave it empty", cloud)
 	}
 	return nil
+}
+
+// checkGroupFitsNetwork refuses a group whose new servers could not join the cluster's Cloud network.
+func checkGroupFitsNetwork(ctx context.Context, driver provider.Driver, c fleet.Cluster, g fleet.WorkerGroup) error {
+	cloud, ok := driver.(provider.CloudDriver)
+	if !ok || c.CloudNetwork == "" {
+		return nil
+	}
+	catalog, err := cloud.Catalog(ctx)
+	for _, t := range catalog.Types {
+		for _, offer := range t.Offers {
+			if t.Name == g.Type && slices.Contains(g.Locations, offer.Location) {
+				err = cmp.Or(err, c.CheckNewServer(fleet.Worker, g.AccountID, offer.Location, offer.Zone))
+			}
+		}
+	}
+	return err
 }
 
 // cloudObject is a load balancer or a network with its account.

@@ -71,7 +71,7 @@ func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change c
 	if change, err = m.resolveVersions(ctx, c.ID, change); err != nil {
 		return nil, err
 	}
-	if err := m.linkCloud(ctx, &c, change.LoadBalancer, change.CloudNetwork); err != nil {
+	if err := m.LinkCloud(ctx, &c, change.LoadBalancer, change.CloudNetwork); err != nil {
 		return nil, err
 	}
 	c, err = applyClusterChange(records, c, change)
@@ -117,7 +117,7 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 
 	plain := change
 	plain.TalosVersion, plain.KubernetesVersion = nil, nil // a running cluster gets them as wanted versions, below
-	plain.LoadBalancer, plain.CloudNetwork = nil, nil      // see linkCloud
+	plain.LoadBalancer, plain.CloudNetwork = nil, nil      // see LinkCloud
 	field.Copy(&c, plain)
 	c.PrivateNetwork = strings.TrimSpace(c.PrivateNetwork)
 

@@ -54,7 +54,7 @@ func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.
 // bootstrappedAt is zero unless the cluster is already running.
 func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
 	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
-	if err := m.linkCloud(ctx, &c, &n.LoadBalancer, &n.CloudNetwork); err != nil {
+	if err := m.LinkCloud(ctx, &c, &n.LoadBalancer, &n.CloudNetwork); err != nil {
 		return c, err
 	}
 	n.LoadBalancer, n.CloudNetwork, n.Endpoint = c.LoadBalancer, c.CloudNetwork, cmp.Or(n.Endpoint, c.Cloud.Balancer.Endpoint)

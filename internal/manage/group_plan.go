@@ -236,6 +236,9 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 	if err != nil {
 		return err
 	}
+	if err := checkGroupFitsNetwork(ctx, driver, p.cluster, *g); err != nil {
+		return err
+	}
 	if g.Count > 0 && (isOtherOffer || grows || each.Exceeds(g.Agreed)) {
 		g.Agreed, p.monthly = each, each.Times(g.Count)
 	}

@@ -39,6 +39,9 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 		n.Secrets = string(bundle)
 	}
 	if !takeover.IsCompleteConfig(running) {
+		if n.LoadBalancer != "" && n.Endpoint == suggestedEndpoint {
+			n.Endpoint = ""
+		}
 		c, err := m.CreateCluster(ctx, actor, n)
 		return c, TakeoverReport{}, err
 	}

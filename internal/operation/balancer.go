@@ -83,7 +83,7 @@ func (r *Runner) keepBalancer(ctx context.Context, clusterID string, hold map[st
 	}
 	b.probe(ctx)
 
-	if len(hold) > 0 && len(b.surplus()) > 0 || b.isDue() {
+	if len(hold) > 0 || b.isDue() {
 		b.status.CheckedAt = r.Now()
 		if err := b.save(ctx); err != nil { // only one replica gets past this
 			return err
@@ -174,9 +174,7 @@ func (b *balancerRound) missing() []fleet.Server {
 
 // surplus returns the targets to remove: none unless one stays that works for both the manager and the balancer.
 func (b *balancerRound) surplus() []fleet.BalancerTarget {
-	if !slices.ContainsFunc(b.status.Targets, func(t fleet.BalancerTarget) bool {
-		return b.isFit(t.ServerID) && t.Health != "" && t.Health != fleet.TargetUnhealthy
-	}) {
+	if !slices.ContainsFunc(b.status.Targets, func(t fleet.BalancerTarget) bool { return b.isFit(t.ServerID) && t.Health == fleet.TargetHealthy }) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(b.status.Targets), func(t fleet.BalancerTarget) bool { return b.reasonToRemove(t) == "" })

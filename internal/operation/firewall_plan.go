@@ -151,7 +151,7 @@ func routableAddresses(addresses []netip.Addr) (all []netip.Prefix) {
 }
 
 func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
-	f := firewall.Facts{Cluster: p.Cluster.Name, Network: p.Record.Network}
+	f := firewall.Facts{Cluster: p.Cluster.Name, Network: p.Record.Network, Balancer: p.Cluster.LoadBalancer}
 	if private, err := netip.ParsePrefix(p.Cluster.PrivateNetwork); err == nil {
 		f.Private = private.Masked()
 	}

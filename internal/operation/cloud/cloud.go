@@ -68,14 +68,3 @@ func (o *Operations) CloudDriver(ctx context.Context, accountID string) (provide
 	}
 	return driver, nil
 }
-
-// networkFor returns the provider's ID of the private network that the server of an order joins, or "".
-func (o *Operations) networkFor(ctx context.Context, order fleet.Order) (string, error) {
-	c, err := o.Store.Cluster(ctx, order.ClusterID)
-	return c.Cloud.Network.ID, err
-}
-
-// balancerEndpoint returns the endpoint that a cluster's load balancer serves, or "" if it has none.
-func (o *Operations) balancerEndpoint(_ context.Context, c fleet.Cluster) (string, error) {
-	return c.Cloud.Balancer.Endpoint, nil
-}

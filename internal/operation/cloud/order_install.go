@@ -41,6 +41,7 @@ func (p *pass) installAll(ctx context.Context, orders []fleet.Order) error {
 	// All are assigned before any install starts, so that the cluster's firewall is updated once for them.
 	for _, do := range []func(*fleet.Order, *fleet.Server) error{
 		func(order *fleet.Order, s *fleet.Server) error { return p.assign(ctx, order, s, orders) },
+		func(order *fleet.Order, s *fleet.Server) error { return p.useNetwork(ctx, *order, *s) },
 		func(order *fleet.Order, s *fleet.Server) error { return p.startInstall(ctx, order, *s) },
 	} {
 		for i := range orders {
@@ -105,13 +106,17 @@ func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, 
 		return err
 	}
 
-	m := p.Manager // without its probe for a running node, which a server that is switched off never answers
-	assigner := &manage.Manager{Layers: m.Layers, Drivers: m.Drivers, Factory: m.Factory, Images: m.Images, Log: m.Log, Now: m.Now}
-	assigned, err := assigner.Assign(ctx, order.Actor, s.ID, client.AssignmentChange{Cluster: &order.ClusterID, Role: new(string(order.Role))})
+	assigned, err := p.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{Cluster: &order.ClusterID, Role: new(string(order.Role))})
 	if err == nil {
 		*s = assigned
 	}
 	return err
+}
+
+// assigner returns the manager without its probe for a running node, which a server that is switched off never answers.
+func (o *Operations) assigner() *manage.Manager {
+	m := o.Manager
+	return &manage.Manager{Layers: m.Layers, Drivers: m.Drivers, Factory: m.Factory, Images: m.Images, Log: m.Log, Now: m.Now}
 }
 
 // ensureEndpoint replaces a pending endpoint with the balancer's, or else with the address of s if that is a control plane. It
@@ -122,10 +127,7 @@ func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.S
 		return err == nil, err
 	}
 	updated := c
-	if updated.Endpoint, err = p.balancerEndpoint(ctx, c); err != nil {
-		return false, err
-	}
-
+	updated.Endpoint = c.Cloud.Balancer.Endpoint
 	if order.Role == fleet.ControlPlane {
 		updated.Endpoint = cmp.Or(updated.Endpoint, "https://"+net.JoinHostPort(s.Address(), operation.APIPort))
 	}

@@ -187,8 +187,10 @@ func (p *pass) describeServer(ctx context.Context, order fleet.Order, location s
 		return s, err
 	}
 	order.Location = location
-	s.NetworkID, err = p.networkFor(ctx, order)
-	return s, err
+	if c.Cloud.Network.AccountID == order.AccountID { // the cluster may have got its network after the order
+		s.NetworkID = c.Cloud.Network.ID
+	}
+	return s, nil
 }
 
 // resolveTakenName records the server that has the order's name if it has its label too. Otherwise the order gets the next number.

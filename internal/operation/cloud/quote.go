@@ -55,7 +55,7 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 		if b.Locations = n.Locations; b.Count == 0 {
 			continue
 		}
-		if err := o.addToQuote(ctx, &q, catalog, b); err != nil {
+		if err := o.addToQuote(ctx, &q, c, catalog, b); err != nil {
 			return quote{}, err
 		}
 	}
@@ -84,7 +84,7 @@ func checkCounts(n client.NewServers) error {
 	return nil
 }
 
-// clusterFor returns the cluster that the servers join. A new one has only its name.
+// clusterFor returns the cluster that the servers join. A new one has only its name, its load balancer and its network.
 func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet.Cluster, error) {
 	if n.Cluster != "" {
 		return o.Store.Cluster(ctx, n.Cluster)
@@ -96,7 +96,12 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	case n.NewCluster != nil && slices.ContainsFunc(all, func(c fleet.Cluster) bool { return c.Name == n.NewCluster.Name }):
 		return fleet.Cluster{}, fleet.Errorf(fleet.Conflict, "there is a cluster %q already", n.NewCluster.Name).WithHint("choose another name")
 	case n.NewCluster != nil:
-		return fleet.Cluster{Name: n.NewCluster.Name}, fleet.CheckName("cluster", n.NewCluster.Name)
+		c := fleet.Cluster{Name: n.NewCluster.Name}
+		if err := fleet.CheckName("cluster", c.Name); err != nil {
+			return c, err
+		}
+		err = o.Manager.LinkCloud(ctx, &c, &n.NewCluster.LoadBalancer, &n.NewCluster.CloudNetwork)
+		return c, err
 	case len(all) == 1:
 		return all[0], nil
 	case len(all) == 0:
@@ -105,10 +110,15 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("name one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
 }
 
-func (o *Operations) addToQuote(ctx context.Context, q *quote, catalog provider.Catalog, b Batch) error {
+func (o *Operations) addToQuote(ctx context.Context, q *quote, c fleet.Cluster, catalog provider.Catalog, b Batch) error {
 	offers, err := FindOffers(catalog, b.Type, b.Locations)
 	if err != nil {
 		return err
+	}
+	for _, offer := range offers {
+		if err := c.CheckNewServer(b.Role, q.accountID, offer.Location, offer.Zone); err != nil {
+			return err
+		}
 	}
 	highest, err := o.Store.HighestNumber(ctx, b.Prefix)
 	if err != nil {

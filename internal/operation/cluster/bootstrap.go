@@ -375,6 +375,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
+	o.UpdateBalancer(ctx, run, cluster.ID)
 	if why := o.EndpointProblem(ctx, cluster); why != "" {
 		lost, err := o.isEndpointLost(ctx, run, cluster)
 		if err != nil {

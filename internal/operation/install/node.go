@@ -227,6 +227,9 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 		return err
 	}
+	if s.Assignment.Role == fleet.ControlPlane {
+		o.UpdateBalancer(ctx, run, s.Assignment.ClusterID)
+	}
 	state := finalState(run)
 	err = o.applyNodeRules(ctx, run, s)
 	switch kind := fleet.KindOf(err); {

@@ -99,16 +99,22 @@ func (o *Operations) needsDrain(req operation.Request) bool {
 }
 
 // acquireLocks waits until the nodes that could take this node's pods are back. A control plane also waits until no other one is
-// down and etcd is healthy without it.
+// down and etcd is healthy without it, and then leaves the load balancer.
 func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil || !o.needsDrain(req) {
+	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil {
 		return err
 	}
-	return o.LockPodMoves(ctx, run, req)
+	if o.needsDrain(req) {
+		if err := o.LockPodMoves(ctx, run, req); err != nil {
+			return err
+		}
+	}
+	o.LeaveBalancer(ctx, run, req.Server)
+	return nil
 }
 
 func (o *Operations) waitUntilMayGoDown(ctx context.Context, run *workflow.Run, req operation.Request) error {

@@ -35,6 +35,7 @@ func (o *Operations) verifyLost(ctx context.Context, run *workflow.Run) error {
 	if err := o.saveOldEndpoint(ctx, run); err != nil {
 		return err
 	}
+	o.LeaveBalancer(ctx, run, req.Server)
 	return o.waitUntilKnownDead(ctx, req)
 }
 

@@ -1,0 +1,60 @@
+package machineconfig
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func TestCloudNetworkPatchesAddOnlyWhatIsMissing(t *testing.T) {
+	const (
+		ownCards = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: enp1s0\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: enp7s0\n"
+		card     = "86:00:00:00:00:07 with DHCP true and MTU 1450"
+	)
+	cache := NewCache(1 << 20)
+	for _, c := range []struct {
+		talos             string
+		role              fleet.Role
+		own, subnet, want string
+	}{
+		{"v1.11.5", fleet.ControlPlane, "", "10.1.0.0/16", "default DHCP true, [" + card + "], kubelet [10.1.0.0/16], etcd [10.1.0.0/16]"},
+		{olderTalos, fleet.Worker, "", "10.1.0.0/16", "default DHCP true, [" + card + "], kubelet [10.1.0.0/16], etcd []"},
+		{newerTalos, fleet.ControlPlane, "", "${public_ip}/32", "default DHCP true, [" + card + "], kubelet [203.0.113.11/32], etcd [203.0.113.11/32]"},
+		{newerTalos, fleet.ControlPlane, ownCards + "---\n" + validSubnets + "---\n" + etcdSubnets, "10.1.0.0/16", "default DHCP false, [], kubelet [10.0.0.0/16], etcd [10.0.0.0/16]"},
+	} {
+		in := newInput(t, c.talos, DefaultKubernetesFor(c.talos), c.role, Patch{"own", c.own})
+		in.Variables["private_mtu"] = "1450"
+		before, err := cache.Render(in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		added, err := CloudNetworkPatches(in, before, "86:00:00:00:00:07", c.subnet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range added {
+			in.Patches = append(in.Patches, Patch{p.Name, p.Text})
+		}
+		after, err := cache.Render(in)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		config, err := loadConfig(after)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var cards, etcd []string
+		for _, d := range config.Machine().Network().Devices() {
+			cards = append(cards, fmt.Sprintf("%s with DHCP %v and MTU %d", d.Selector().HardwareAddress(), d.DHCP(), d.MTU()))
+		}
+		if c.role == fleet.ControlPlane {
+			etcd = config.Cluster().Etcd().AdvertisedSubnets()
+		}
+		got := fmt.Sprintf("default DHCP %v, %v, kubelet %v, etcd %v", config.RunDefaultDHCPOperators(), cards, config.K8sNodeConfig().NodeIP().ValidSubnets(), etcd)
+		if got != c.want {
+			t.Errorf("Talos %s:\n got %s\nwant %s", c.talos, got, c.want)
+		}
+	}
+}
