@@ -85,7 +85,14 @@ func (p *Project) Reconcile(ctx context.Context, now time.Time) error {
 
 // closeVanished closes the order of a server that somebody else has deleted. A node keeps its record, until it is destroyed.
 func (p *Project) closeVanished(ctx context.Context, o fleet.Order, now time.Time) error {
-	return CloseOrder(ctx, p.store, "talos-manager", o.ID, now, o.Name+" no longer exists at Hetzner: its order is closed")
+	err := CloseOrder(ctx, p.store, "talos-manager", o.ID, now, o.Name+" no longer exists at Hetzner: its order is closed")
+	if err != nil || o.State != fleet.OrderJoined { // in other states an operation may need the record
+		return err
+	}
+	return p.store.Edit(ctx, "forget server "+o.Name, nil, func(e *store.Edit) error {
+		_, err := e.ForgetDeletedServer(ctx, o.ServerID)
+		return err
+	})
 }
 
 // DeleteEmptySpreadGroups deletes the manager's empty placement groups, unless a server is being created that may need one.
