@@ -26,6 +26,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "let-in", "POST /servers/{ref}/ssh", "Let an SSH key log in to the rescue system of a server", a.authorizeSSHKey)
 	addRoute(a, h, "rescue-server", "POST /servers/{ref}/rescue", "Boot a server into the rescue system and read its facts", a.rescueServer, statusAccepted)
 	a.installRoutes(h)
+	a.orderRoutes(h)
 	addRoute(a, h, "recover-uuid", "POST /servers/{ref}/recover-uuid", "Restore the UUID of a node after a new mainboard", a.recoverUUID, statusAccepted)
 	addRoute(a, h, "show-machine-config", "GET /servers/{ref}/machine-config", "Show the machine config of a server", a.showMachineConfig, jsonOrYAMLResponse(h))
 	addRoute(a, h, "edit-machine-config", "POST /servers/{ref}/machine-config", "Save edits of a server's machine config as a patch", a.editMachineConfig)

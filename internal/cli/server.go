@@ -18,7 +18,7 @@ import (
 func (p *program) serverCommand() *cobra.Command {
 	return p.newGroupCommand("server", "Servers: list, assign, install, upgrade, reboot", "", append(p.verbCommands("server"),
 		p.serverList(), p.serverShow(), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(), p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(), p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), p.serverRemove(),
-		p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
+		p.serverCreate(), p.serverTypes(), p.serverOrders(), p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
 }
 
 func (p *program) serverList() *cobra.Command {

@@ -108,6 +108,13 @@ var rules = map[string]Rule{
 	"remove-server":               administerAll,
 	"let-in":                      secrets,
 
+	// Orders of Cloud servers. They spend the money of an account, which belongs to no cluster.
+	"list-orders":       read,
+	"list-server-types": readAll,
+	"quote-servers":     readAll,
+	"create-servers":    administerAll,
+	"drop-order":        administerAll,
+
 	// Clusters.
 	"list-clusters":            read,
 	"show-cluster":             read,

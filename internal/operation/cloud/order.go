@@ -51,6 +51,9 @@ func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
+	if err := run.Set(ctx, ordersKey, nil); err != nil { // a retry reports only on what is still to do
+		return err
+	}
 	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
@@ -80,7 +83,7 @@ func (o *Operations) createServers(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
-	return o.waitForOrders(slices.DeleteFunc(orders, func(order fleet.Order) bool { return order.InstallID != "" }))
+	return o.waitForOrders(ctx, run, slices.DeleteFunc(orders, func(order fleet.Order) bool { return order.InstallID != "" }))
 }
 
 func (o *Operations) installServers(ctx context.Context, run *workflow.Run) error {
@@ -88,7 +91,7 @@ func (o *Operations) installServers(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	if err := o.waitForOrders(orders); err != nil {
+	if err := o.waitForOrders(ctx, run, orders); err != nil {
 		return err
 	}
 	return o.reportOrders(ctx, run, orders)
@@ -138,7 +141,7 @@ func (o *Operations) claimOrders(ctx context.Context, run *workflow.Run) ([]flee
 }
 
 // waitForOrders returns a pause unless all orders have finished or stopped. It has no timeout: slow is not failed.
-func (o *Operations) waitForOrders(orders []fleet.Order) error {
+func (o *Operations) waitForOrders(ctx context.Context, run *workflow.Run, orders []fleet.Order) error {
 	var creating, installing []string
 	for _, order := range orders {
 		switch {
@@ -152,10 +155,19 @@ func (o *Operations) waitForOrders(orders []fleet.Order) error {
 	switch {
 	case len(creating) > 0:
 		return workflow.Wait("Hetzner to create "+fleet.JoinTruncated(creating, 2), o.Paced(orderPollInterval))
-	case len(installing) > 0:
-		return workflow.Wait(fleet.JoinTruncated(installing, 2)+" to be installed", o.Paced(operation.ChildPollInterval))
+	case len(installing) == 0:
+		return nil
 	}
-	return nil
+
+	pause := workflow.Wait(fleet.JoinTruncated(installing, 2)+" to be installed", o.Paced(operation.ChildPollInterval))
+	asking, err := o.Store.Operations(ctx, store.OperationFilter{ParentID: run.ID(), States: []fleet.OperationState{fleet.Asking}, Limit: 1})
+	if err != nil {
+		return err
+	}
+	if len(asking) > 0 {
+		return pause.WithNote("An install asks a question: " + fleet.Command("operation show", asking[0].ID).Command)
+	}
+	return pause
 }
 
 // reportOrders fails the operation if one of its orders has stopped.
@@ -164,7 +176,7 @@ func (o *Operations) reportOrders(ctx context.Context, run *workflow.Run, orders
 	names := map[string][]string{}
 	retriesItself := false
 	for _, order := range orders {
-		if order.Problem == "" || !order.State.IsUnfinished() && order.State != fleet.OrderGone {
+		if order.Problem == "" || !order.State.IsUnfinished() && order.Problem != problemVanished {
 			continue
 		}
 		if names[order.Problem] == nil {

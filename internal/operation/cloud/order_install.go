@@ -17,6 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+const problemVanished = "its server has vanished at Hetzner before it was installed"
+
 // installAll starts the install of each server that Hetzner has finished, and follows the installs that run.
 func (p *pass) installAll(ctx context.Context, orders []fleet.Order) error {
 	servers, errs := make([]fleet.Server, len(orders)), make([]error, len(orders))
@@ -72,7 +74,7 @@ func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record f
 	case fleet.KindOf(err) == fleet.NotFound && p.Now().Sub(order.SentAt) < p.Paced(time.Minute): // too new to be sure
 		return record, nil
 	case fleet.KindOf(err) == fleet.NotFound:
-		order.Problem, order.ClosedAt, order.RetryAt = "its server has vanished at Hetzner before it was installed", p.Now(), time.Time{}
+		order.Problem, order.ClosedAt, order.RetryAt = problemVanished, p.Now(), time.Time{}
 		return record, p.saveOrder(ctx, order, fleet.OrderGone, "the order of "+order.Name+" has ended: "+order.Problem)
 	default:
 		return record, err
@@ -93,17 +95,17 @@ func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record f
 	return record, nil
 }
 
-// assign puts a server into its cluster, unless it has to wait for the cluster's endpoint.
+// assign puts a server into its cluster, or clears s if it has to wait for the cluster's endpoint.
 func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, all []fleet.Order) (err error) {
-	switch s.Assignment.ClusterID {
-	case order.ClusterID:
-		return nil
-	case "":
-	default:
+	if s.Assignment.Assigned() && s.Assignment.ClusterID != order.ClusterID {
 		return stopError{error: errors.New("somebody has assigned its server to another cluster")}
 	}
 	if known, err := p.ensureEndpoint(ctx, order, *s, all); err != nil || !known {
+		*s = fleet.Server{}
 		return err
+	}
+	if s.Assignment.Assigned() {
+		return nil
 	}
 
 	assigned, err := p.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{Cluster: &order.ClusterID, Role: new(string(order.Role))})
@@ -160,10 +162,7 @@ type installInput struct {
 
 // startInstall starts an ordinary install. It asks about the disk as usual if somebody may have used the server.
 func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Server) error {
-	switch {
-	case s.Assignment.ClusterID != order.ClusterID:
-		return nil
-	case s.State == fleet.Ready:
+	if s.State == fleet.Ready {
 		return p.markJoined(ctx, order)
 	}
 	var retry string

@@ -75,7 +75,9 @@ func TestNoFaultAndNoCrashLosesOrDoublesAServer(t *testing.T) {
 			}
 			return server, err
 		})
-		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) { f.Flaky, f.Seed, f.ListLag = 0.4, seed, time.Duration(seed%3)*20*time.Second })
+		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) {
+			f.Flaky, f.Seed, f.ListLag = 0.4, seed, time.Duration(seed%3)*20*time.Second
+		})
 		s.Sim.Cloud.SetStock("cpx32", []hetzner.Stock{hetzner.InStock, hetzner.SecretlySoldOut}[seed%2], "fsn1")
 		s.Sim.Cloud.SetLimits(operationtest.CloudToken, hetzner.Limits{Servers: 3 + int(seed%4)})
 		s.Sim.Cloud.OrderServer(operationtest.CloudToken, "prod-worker-2", map[string]string{provider.OrderLabel: "other"})

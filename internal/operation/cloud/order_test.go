@@ -102,7 +102,7 @@ func TestABadRequestOrdersNothing(t *testing.T) {
 			{func(n *client.NewServers) { n.Agreed = client.Price{} }, "107.97 EUR net (128.48 gross) a month", "quote"},
 			{func(n *client.NewServers) { n.Agreed.Net = "107.96" }, "agrees to 107.96 EUR", "nothing was ordered"},
 			{func(n *client.NewServers) { n.Agreed.Currency = "USD" }, "agrees to 107.97 USD", ""},
-			{func(n *client.NewServers) { n.Type = "cpx23" }, `no server type "cpx23"`, "cpx32"},
+			{func(n *client.NewServers) { n.Type = "cpx33" }, `no server type "cpx33"`, "cpx32"},
 			{func(n *client.NewServers) { n.Locations = []string{"fsn"} }, `not sold in "fsn"`, "did you mean fsn1?"},
 			{func(n *client.NewServers) { n.Locations = nil }, "no location", "sold in fsn1"},
 			{func(n *client.NewServers) { n.Workers = 101 }, "1 to 100 servers", ""},

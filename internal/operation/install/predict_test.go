@@ -22,6 +22,7 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 		asks   string // "" if there is no question
 	}{
 		{"as it was delivered", world.StockSystem{}, ""},
+		{"it was never booted", world.StockSystem{NeverBooted: true}, ""},
 		{"somebody logged in", world.StockSystem{Journal: world.LoginJournal()}, "somebody has logged in to it"},
 		{"it was ordered with work to do", world.StockSystem{UserData: "#cloud-config\npackages: [postgresql]\n"}, "gave it work for its first boot"},
 		{"another server's disk", world.StockSystem{ServerID: 7}, "it was not set up for this server alone"},

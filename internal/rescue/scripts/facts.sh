@@ -171,15 +171,17 @@ loaders() {
 # If use cannot be ruled out, that counts as a sign. The last 30 s before the restart may be missing, because they were
 # only in memory.
 image() {
-	local id dir set=var/lib/cloud/instances
+	local id dir booted=yes set=var/lib/cloud/instances
 	[ -f etc/os-release ] || return 0
 	sed -n 's/^PRETTY_NAME=/system=/p' etc/os-release | head -n 1 | head -c 200
 	id=$(head -c 100 var/lib/cloud/data/instance-id 2>/dev/null)
-	if [ -z "$id" ] || [ "$id" != "$(cat /sys/class/dmi/id/product_serial 2>/dev/null)" ] || [ "$(ls "$set" 2>/dev/null)" != "$id" ]; then
+	# An image that was never booted has no instance, and systemd has not filled its machine-id.
+	if [ -z "$id" ] && [ -z "$(ls "$set" 2>/dev/null)" ] && [ -f etc/machine-id ] && [ ! -s etc/machine-id ]; then
+		booted=no
+	elif [ -z "$id" ] || [ "$id" != "$(cat /sys/class/dmi/id/product_serial 2>/dev/null)" ] || [ "$(ls "$set" 2>/dev/null)" != "$id" ]; then
 		echo "used=it was not set up for this server alone"
 		return 0
-	fi
-	if [ ! -f "$set/$id/user-data.txt" ] || [ -s "$set/$id/user-data.txt" ]; then
+	elif [ ! -f "$set/$id/user-data.txt" ] || [ -s "$set/$id/user-data.txt" ]; then
 		echo "used=somebody gave it work for its first boot"
 		return 0
 	fi
@@ -189,6 +191,10 @@ image() {
 			return 0
 		fi
 	done
+	if [ "$booted" = no ]; then
+		echo "untouched=yes"
+		return 0
+	fi
 	# The journal stores short messages uncompressed. After rotation, its first file has sequence number 1 in its name.
 	if ! cd var/log/journal 2>/dev/null || ! ls ./*/system.journal >/dev/null 2>&1; then
 		echo "used=it has no journal that would tell whether anybody logged in"

@@ -2,6 +2,7 @@ package world
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -13,6 +14,8 @@ type StockSystem struct {
 	UserData string // user data from the order
 	// Journal holds the messages logged since the first boot, in addition to the boot messages.
 	Journal []string
+	// NeverBooted leaves the image as it is written to a server that is created switched off.
+	NeverBooted bool
 }
 
 // LoginJournal returns the journal messages of an SSH login, which show that a server has been used.
@@ -42,6 +45,10 @@ func (s StockSystem) Install(d *Disk) error {
 		"var/log/journal/" + strings.Repeat("0d", 16) + "/system.journal": []byte("LPKSHHRH\x00kernel: Linux version 6.1\x00sshd[700]: Failed password for root from 203.0.113.250 port 1 ssh2\x00" +
 			strings.Join(s.Journal, "\x00")),
 	}}
+	if s.NeverBooted {
+		maps.DeleteFunc(root.Files, func(path string, _ []byte) bool { return strings.HasPrefix(path, "var/") })
+		root.Files["etc/machine-id"] = nil
+	}
 	boot := Volume{Kind: "vfat", UUID: "DE11-0001", Files: map[string][]byte{"EFI/BOOT/BOOTX64.EFI": []byte("MZ")}}
 	d.Discard(0, d.SizeBytes)
 

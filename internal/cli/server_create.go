@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// createCommand is one run of server create.
+type createCommand struct {
+	*program
+	request           client.NewServers
+	role, maxMonthly  string
+	count             int
+	dryRun, confirmed bool
+	wait              waitFlags
+}
+
+func (p *program) serverCreate() *cobra.Command {
+	f := &createCommand{program: p, wait: waitFlags{single: true}}
+	cmd := &cobra.Command{
+		Use: "create", Short: "Create Cloud servers, and make them nodes of a cluster",
+		Long: `Order Hetzner Cloud servers, install Talos on them, and join them to a cluster. They cost money until you destroy them.
+The command names the sum a month at today's prices, and asks before it orders anything. Without a terminal, it needs --yes.
+The servers are spread over the locations. If one is sold out, the others are tried, unless they cost more.`,
+		Example: `  talos-manager server create --type cpx32 --location fsn1 --count 3 --wait
+  talos-manager server create --cluster prod --role controlplane --type cpx22 --location fsn1,nbg1 --count 2 --dry-run
+  talos-manager server create --type cax21 --location hel1 --name ci --yes --max-monthly 20`,
+		Args: expectArgs(), ValidArgsFunction: cobra.NoFileCompletions, RunE: p.withClient(f.run),
+	}
+
+	fs := cmd.Flags()
+	fs.StringVar(&f.request.Type, "type", "", "server type, like cpx32; server types lists them")
+	fs.StringSliceVar(&f.request.Locations, "location", nil, "one or more locations, like fsn1,nbg1")
+	fs.IntVar(&f.count, "count", 1, "how many servers, at most 100")
+	fs.StringVar(&f.request.Cluster, "cluster", "", "the cluster that they join; default: the only one")
+	fs.StringVar(&f.role, "role", client.Worker, "role of their nodes: controlplane or worker")
+	fs.StringVar(&f.request.Account, "account", "", "the Cloud project that pays; default: the only one")
+	fs.StringVar(&f.request.Name, "name", "", "name them NAME-1, NAME-2 and so on; default: CLUSTER-worker or CLUSTER-control-plane")
+	fs.StringVar(&f.maxMonthly, "max-monthly", "", "order nothing if the net sum a month is higher than this, in the account's currency")
+	fs.BoolVarP(&f.confirmed, "yes", "y", false, "agree to today's sum without being asked")
+	addDryRunFlag(cmd, &f.dryRun, "only show the servers and their sum (or --plan)")
+	f.wait.addFlags(cmd)
+
+	p.completeFlag(cmd, "type", serverTypeNames(&f.request.Account))
+	p.completeFlag(cmd, "location", offeredLocations(&f.request.Account, &f.request.Type))
+	p.completeFlag(cmd, "cluster", clusterNames)
+	p.completeFlag(cmd, "account", accountNames)
+	completeFlagValues(cmd, "role", client.ControlPlane, client.Worker)
+	return cmd
+}
+
+func (f *createCommand) run(ctx context.Context, c *client.Client, _ []string) error {
+	if err := f.completeRequest(); err != nil {
+		return err
+	}
+	q, err := c.QuoteServers(ctx, f.request)
+	if err != nil {
+		return err
+	}
+	if f.dryRun {
+		if err := f.show(q, func(t *table) { writeServersQuote(t, q) }); err != nil {
+			return err
+		}
+		return f.checkMaxMonthly(q)
+	}
+
+	if err := f.confirm(ctx, q); err != nil {
+		return err
+	}
+	f.request.Cluster, f.request.Account, f.request.Agreed = q.Cluster, q.Account, q.Monthly
+	return f.startOperations(ctx, c, []string{q.Cluster}, f.wait, func(ctx context.Context, _ string) (client.Operation, error) {
+		placed, err := c.CreateServers(ctx, f.request)
+		return placed.Operation, err
+	})
+}
+
+// completeRequest checks the flags, and puts the count under its role.
+func (f *createCommand) completeRequest() error {
+	if f.request.Type == "" {
+		return &usageError{text: "server create: --type is missing", hint: "to list the types: talos-manager server types"}
+	}
+	if limit, err := strconv.ParseFloat(f.maxMonthly, 64); f.maxMonthly != "" && (err != nil || !(limit > 0)) {
+		return &usageError{text: fmt.Sprintf("server create: --max-monthly %q is no amount", f.maxMonthly), hint: "write a number, like 120 or 107.97"}
+	}
+	switch f.role {
+	case client.ControlPlane:
+		f.request.ControlPlanes = f.count
+	case client.Worker:
+		f.request.Workers = f.count
+	default:
+		return &usageError{text: fmt.Sprintf("server create: unknown role %q", f.role), hint: "use controlplane or worker"}
+	}
+	return nil
+}
+
+func (f *createCommand) checkMaxMonthly(q client.Quote) error {
+	if f.maxMonthly == "" || !fleet.Price(q.Monthly).Exceeds(fleet.Price{Net: f.maxMonthly, Currency: q.Monthly.Currency}) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "%s %s net a month is more than --max-monthly %s: nothing was ordered", q.Monthly.Net, q.Monthly.Currency, f.maxMonthly)
+}
+
+// confirm names the sum, also with --yes, and asks.
+func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
+	t := &table{w: newTableWriter(f.err)}
+	writeServersQuote(t, q)
+	if err := t.w.Flush(); err != nil {
+		return err
+	}
+	if err := f.checkMaxMonthly(q); err != nil || f.confirmed {
+		return err
+	}
+	if !f.isInteractive() {
+		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to agree to this sum: nothing was ordered").WithHint("add --yes if you want that")
+	}
+	return f.confirmYes(ctx, "Order "+formatCount(len(q.Servers), "server")+"?")
+}
+
+func writeServersQuote(t *table, q client.Quote) {
+	t.row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
+	for _, s := range q.Servers {
+		t.row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
+	}
+	fmt.Fprintln(t.w)
+	for _, note := range q.Notes {
+		fmt.Fprintln(t.w, stripControlChars(note))
+	}
+	fmt.Fprintf(t.w, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
+	fmt.Fprintf(t.w, "Together %s a month, at today's prices.\n", stripControlChars(fleet.Price(q.Monthly).String()))
+}

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+)
+
+func (p *program) serverOrders() *cobra.Command {
+	var cluster, drop string
+	cmd := &cobra.Command{
+		Use: "orders", Short: "List the Cloud servers that the manager has created or will create",
+		Long: `List the open orders of Cloud servers, and why one has stopped. An order is wanted while it has no server, sent while one may exist,
+created once it has one, and joined when that is a node.
+--drop gives an order up. It deletes nothing: a server that exists stays at Hetzner, and goes on costing money.`,
+		Example: "  talos-manager server orders --cluster prod\n  talos-manager server orders --drop prod-worker-4",
+		Args:    expectArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			if drop != "" {
+				return p.dropOrder(ctx, c, drop)
+			}
+			l, err := c.Orders(ctx, cluster)
+			if err != nil {
+				return err
+			}
+			p.noteIfNoMatch(len(l.Items), "orders", "")
+			return p.show(l, func(t *table) { writeOrders(t, l.Items) })
+		}),
+	}
+	cmd.Flags().StringVar(&cluster, "cluster", "", "only the orders of this cluster")
+	cmd.Flags().StringVar(&drop, "drop", "", "give up the order with this name")
+	cmd.MarkFlagsMutuallyExclusive("cluster", "drop")
+	p.completeFlag(cmd, "cluster", clusterNames)
+	p.completeFlag(cmd, "drop", func(ctx context.Context, c *client.Client) ([]string, error) {
+		l, err := c.Orders(ctx, "")
+		return mapSlice(l.Items, func(o client.Order) string { return o.Name }), err
+	})
+	return cmd
+}
+
+func (p *program) dropOrder(ctx context.Context, c *client.Client, ref string) error {
+	order, err := c.DropOrder(ctx, ref)
+	if err != nil {
+		return err
+	}
+	if order.ProviderID != "" {
+		p.notef("note: server %s stays at Hetzner, and costs money until somebody deletes it", order.Name)
+	}
+	return p.show(order, func(t *table) { writeOrders(t, []client.Order{order}) })
+}
+
+func writeOrders(t *table, all []client.Order) {
+	for i, o := range all {
+		if i == 0 {
+			t.row("NAME", "STATE", "CLUSTER", "TYPE", "LOCATION", "AGE", "PROBLEM")
+		}
+		if !o.RetryAt.IsZero() && o.State != "dropped" {
+			o.Problem += "; next try in " + formatDuration(max(o.RetryAt.Sub(t.now), time.Second))
+		}
+		t.row(o.Name, o.State, o.Cluster, o.Type, o.Location, t.age(o.CreatedAt), o.Problem)
+		t.name(o.Name)
+	}
+}
