@@ -22,6 +22,7 @@ type WorkerGroup struct {
 	NextTry     time.Time     `json:"nextTry,omitzero" doc:"when it tries again to order what is missing"`
 	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it does not go on by itself"`
 	Hint        string        `json:"hint,omitempty"`
+	Busy        bool          `json:"busy,omitempty" doc:"members are joining or leaving, and nothing holds that up"`
 	Operation   string        `json:"operation,omitempty" doc:"id of an operation that now orders, replaces or removes a member"`
 	Members     []GroupMember `json:"members" nullable:"false"`
 }

@@ -15,7 +15,7 @@ import (
 
 func (p *program) clusterCommand() *cobra.Command {
 	return p.newGroupCommand("cluster", "Talos and Kubernetes clusters", "", append(p.verbCommands("cluster"),
-		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterFirewall(), p.clusterApproval(), p.clusterDelete())...)
+		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterFirewall(), p.clusterWorkers(), p.clusterApproval(), p.clusterDelete())...)
 }
 
 func (p *program) clusterCreate() *cobra.Command {

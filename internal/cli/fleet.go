@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,7 @@ func (p *program) exportCommand() *cobra.Command {
 	var schema bool
 	cmd := &cobra.Command{
 		Use: "export", Short: "Write the fleet as YAML files",
-		Long: `Write accounts, schematics, configs, clusters, rules, assignments and alert channels as YAML, for Git and for apply -f.
+		Long: `Write accounts, schematics, configs, clusters, rules, assignments, groups of workers and alert channels as YAML, for Git and for apply -f.
 
 The documents refer to secrets by name. --seal adds the secrets as a SOPS file; a new manager needs them. If your key opens the
 folder's sealed file, and its values and recipients are the same, that file stays as it is.`,
@@ -62,6 +63,7 @@ func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f.StringArrayVarP(&in.paths, "file", "f", nil, "file or folder with the fleet's documents; - is stdin (repeatable)")
 	f.BoolVar(&in.request.Prune, "prune", false, "remove the records that earlier files had and these lack")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
+	f.StringSliceVar(&in.request.Remove, "agree-remove", nil, "these members may be destroyed, and go first, if the files make their group smaller")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 }
 
@@ -84,7 +86,9 @@ A folder means its *.yaml, *.yml and *.json at any depth, without names that beg
 computer, with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would use.
 
 If the fleet changes between the plan and your answer, you get the new plan and the question again. With --yes, it makes up to
-three plans, and stops if a new plan removes something that the first did not.`,
+three plans, and stops if a new plan removes something that the first did not.
+
+Groups of workers order and destroy servers. --yes does not agree to that: add --agree-monthly and --agree-remove, as the plan says.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -105,6 +109,7 @@ three plans, and stops if a new plan removes something that the first did not.`,
 	}
 	in.addFlags(cmd)
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&in.request.Monthly, "agree-monthly", "", "with --yes: the most that the changed groups of workers may cost a month, net")
 	return cmd
 }
 
@@ -159,6 +164,11 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 		}
 		approved := in.request
 		approved.Fingerprint = plan.Fingerprint
+		if !confirmed { // the question has named it
+			approved.GroupConsent = plan.Consent
+		} else if err := checkConsentFlags(plan.Consent, in.request.GroupConsent); err != nil {
+			return plan, err
+		}
 		saved, applyErr := c.ApplyFiles(ctx, approved)
 		if e, ok := errors.AsType[*client.Error](applyErr); !ok || e.Kind != client.Conflict {
 			return saved, applyErr
@@ -213,7 +223,23 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	if removed := removals(plan); len(removed) > 0 {
 		question += ", and remove " + fleet.JoinTruncated(removed, 10)
 	}
+	question += describeConsent(plan.Consent)
 	return dialog.confirmYes(ctx, wrapText(stripControlChars(question)+"?", maxTextWidth-len(" [y/N] y")))
+}
+
+// checkConsentFlags names the flags that an unattended apply lacks. The manager compares the sums.
+func checkConsentFlags(needed, given client.GroupConsent) error {
+	var flags []string
+	if needed.Monthly != "" && given.Monthly == "" {
+		flags = append(flags, "--agree-monthly "+needed.Monthly)
+	}
+	if slices.ContainsFunc(needed.Remove, func(name string) bool { return !slices.Contains(given.Remove, name) }) {
+		flags = append(flags, "--agree-remove "+strings.Join(needed.Remove, ","))
+	}
+	if len(flags) == 0 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "nothing was saved: --yes does not agree to ordering or destroying servers").WithHint("if you want that, add %s", strings.Join(flags, " "))
 }
 
 // removals names the records that a plan removes, and then the fields, such as patches.

@@ -37,6 +37,7 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 	}
 	writeRuleMatches(p.out, plan.Rules)
 	writeKeptRecords(p.out, plan.NotInFiles)
+	writeGroupPlans(p.out, plan.Groups...)
 	p.printFileWarnings(plan.Warnings)
 	p.noteWrapped(formatFleetPlanSummary(plan))
 }

@@ -34,6 +34,7 @@ type GroupProgress struct {
 	Added    []string       `json:"added,omitempty"`    // IDs of the servers that have no order. They are never deleted
 	Removals []GroupRemoval `json:"removals,omitempty"` // in the order in which they go
 	SetAt    time.Time      `json:"setAt,omitzero"`     // when a person last saved it; earlier failures no longer count
+	FailedAt time.Time      `json:"failedAt,omitzero"`  // when it last gave up a new server that had not joined
 	Silence  GroupSilence   `json:"silence,omitzero"`
 	Hold     GroupHold      `json:"hold,omitzero"`
 }

@@ -1,5 +1,5 @@
-// Package fleetfile reads and writes the fleet as YAML: one document for each account, schematic, config, cluster, rule, server
-// and alert channel.
+// Package fleetfile reads and writes the fleet as YAML: one document for each account, schematic, config, cluster, rule, server,
+// group of workers and alert channel.
 //
 // It knows the format and nothing else: package manage looks up names and validates values. It does no I/O, and its errors never
 // quote a value that may be secret.
@@ -14,14 +14,15 @@ import (
 
 // Fleet holds the documents of any number of files. Schema reads the tags of these types, and takes missing ones from package client.
 type Fleet struct {
-	Accounts   []Account   `doc:"A login at a provider, or a group of servers that are added by address."`
-	Schematics []Schematic `doc:"The extensions and kernel arguments of an image, in the format of the image factory."`
-	Configs    []Config    `doc:"Named patches and variables that several clusters and servers can use."`
-	Clusters   []Cluster   `doc:"A cluster with its versions, patches, policy, gates, backups and firewall."`
-	Rules      []Rule      `doc:"Labels and taints for the nodes that match."`
-	Servers    []Server    `doc:"A server's cluster, role, disk and own patches."`
-	Notifiers  []Notifier  `doc:"A channel for alerts."`
-	Secrets    []Secrets   `doc:"The values that other documents refer to with {secret: NAME}; encrypt this document with SOPS."`
+	Accounts     []Account     `doc:"A login at a provider, or a group of servers that are added by address."`
+	Schematics   []Schematic   `doc:"The extensions and kernel arguments of an image, in the format of the image factory."`
+	Configs      []Config      `doc:"Named patches and variables that several clusters and servers can use."`
+	Clusters     []Cluster     `doc:"A cluster with its versions, patches, policy, gates, backups and firewall."`
+	Rules        []Rule        `doc:"Labels and taints for the nodes that match."`
+	Servers      []Server      `doc:"A server's cluster, role, disk and own patches."`
+	WorkerGroups []WorkerGroup `doc:"A number of like Cloud workers that the manager keeps. Ordering and deleting servers needs a yes of its own."`
+	Notifiers    []Notifier    `doc:"A channel for alerts."`
+	Secrets      []Secrets     `doc:"The values that other documents refer to with {secret: NAME}; encrypt this document with SOPS."`
 }
 
 // Header is what every document has, beside its kind.
@@ -183,6 +184,16 @@ type Server struct {
 	DiskPolicy    string `json:"diskPolicy,omitempty"`
 	Draft         bool   `json:"draft,omitempty" doc:"the assignment is a draft: it is saved even if its machine config is invalid, and has no effect yet"`
 	Layer
+}
+
+// WorkerGroup is a group of Cloud workers. The servers that it orders need no documents.
+type WorkerGroup struct {
+	Header       `doc:"CLUSTER/GROUP, like prod/worker"`
+	Account      string   `json:"account" doc:"the Cloud project that pays for it"`
+	Type         string   `json:"type" doc:"type of new servers, like cpx32"`
+	Locations    []string `json:"locations" doc:"locations of new servers, which are spread over them"`
+	Count        int      `json:"count" doc:"the number of workers to keep"`
+	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be dead before it is replaced, or never; absent: 30m"`
 }
 
 // Notifier is an alert channel.

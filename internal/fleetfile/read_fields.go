@@ -179,8 +179,8 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 		if !f.required || slices.Contains(suggested, f.name) {
 			continue
 		}
-		value, isText := lookup(n, f.name), v.FieldByIndex(f.index).Kind() == reflect.String
-		if value == nil || isText && isNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
+		value, kind := lookup(n, f.name), v.FieldByIndex(f.index).Kind()
+		if value == nil || (kind == reflect.String || kind == reflect.Int) && isNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
 			r.report(line, invalid("%s is missing in %s", joinPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
 		}
 	}

@@ -62,6 +62,9 @@ func saveStaged(ctx context.Context, stage func() (*applier, error)) (FilesPlan,
 		if err := rights.Check(ctx, rights.Level{Role: rights.Administrator, Secrets: a.needsSecrets}); err != nil {
 			return FilesPlan{}, err
 		}
+		if err := a.checkConsent(); err != nil {
+			return FilesPlan{}, err
+		}
 		if len(a.tests) > 0 && !tested {
 			if err = a.tryWrites(ctx); err == nil && len(a.refusals) == 0 {
 				a.runTests(ctx)
@@ -97,6 +100,9 @@ type applier struct {
 
 	needsSecrets bool // it sets the secrets of a cluster, or the key with which its backups can be read
 
+	groupPlans []*groupPlan
+	monthly    fleet.Price // of the groups whose price needs a yes
+
 	writes []fileWrite
 	tests  []fileTest
 	trial  *patches.Trial
@@ -129,7 +135,7 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 	if err != nil {
 		return a, a.refuseIfProblem(err)
 	}
-	if len(docs.Accounts)+len(docs.Schematics)+len(docs.Configs)+len(docs.Clusters)+len(docs.Rules)+len(docs.Servers)+len(docs.Notifiers) == 0 {
+	if len(docs.Accounts)+len(docs.Schematics)+len(docs.Configs)+len(docs.Clusters)+len(docs.Rules)+len(docs.Servers)+len(docs.WorkerGroups)+len(docs.Notifiers) == 0 {
 		a.refuse(fleetfile.Position{}, fleet.Errorf(fleet.Invalid, "the files have only secrets").WithHint("add the files that refer to them"))
 		return a, nil
 	}
@@ -156,6 +162,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 		return ctx.Err()
 	}
 	a.stageServers(ctx, docs.Servers)
+	stageEach(ctx, a, docs.WorkerGroups, a.stageGroup)
 	a.stageRules(ctx, docs.Rules)
 	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)
 	if a.imported == nil {
@@ -295,6 +302,9 @@ func (a *applier) save(ctx context.Context) error {
 	})
 	if err == nil {
 		a.m.recordImageDrift(ctx, store.ServerFilter{})
+		for _, p := range a.groupPlans {
+			a.m.keepGroup(ctx, p)
+		}
 	}
 	if now, e := a.m.Store.Version(ctx); e == nil && now != a.before.Version && fleet.KindOf(err) == fleet.Conflict {
 		return store.ErrStale // a concurrent apply was faster with the same record

@@ -135,6 +135,8 @@ func (a *applier) prune(ctx context.Context, doc documentID, id string) error {
 	case kindNotifier:
 		delete(a.after.notifiers, id)
 		remove("notifier.remove", "notifier", (*store.Edit).RemoveNotifier)
+	case kindWorkerGroup:
+		return a.pruneGroup(ctx, id)
 	case kindRule:
 		a.after.rules = slices.DeleteFunc(a.after.rules, func(r fleet.Rule) bool { return r.ID == id })
 		remove("rule.delete", "rule", (*store.Edit).RemoveRule)
@@ -198,6 +200,11 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 	for _, r := range a.after.rules {
 		if r.ClusterID == id {
 			users = append(users, "rule "+r.Name)
+		}
+	}
+	for _, g := range a.after.groups {
+		if g.ClusterID == id || g.AccountID == id {
+			users = append(users, "group "+a.after.groupName(g))
 		}
 	}
 	if len(users) == 0 {

@@ -68,6 +68,11 @@ func (m *Manager) exportNotes(ctx context.Context, st *fleetState) (notes []stri
 			notes = append(notes, "the CAs of cluster "+c.Name+" are being rotated: export again when that is done")
 		}
 	}
+	for _, g := range st.groups {
+		if len(g.Added) > 0 {
+			notes = append(notes, "files do not say which servers were put into group "+st.groupName(g)+": on another manager, it orders all its workers")
+		}
+	}
 	slices.Sort(notes)
 	return notes, nil
 }

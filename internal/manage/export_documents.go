@@ -18,13 +18,14 @@ import (
 
 // The kinds of documents.
 const (
-	kindAccount   = "Account"
-	kindSchematic = "Schematic"
-	kindConfig    = "Config"
-	kindCluster   = "Cluster"
-	kindRule      = "Rule"
-	kindServer    = "Server"
-	kindNotifier  = "Notifier"
+	kindAccount     = "Account"
+	kindSchematic   = "Schematic"
+	kindConfig      = "Config"
+	kindCluster     = "Cluster"
+	kindRule        = "Rule"
+	kindServer      = "Server"
+	kindWorkerGroup = "WorkerGroup"
+	kindNotifier    = "Notifier"
 )
 
 // documentID identifies a document.
@@ -32,7 +33,7 @@ type documentID struct{ kind, name string }
 
 // compare orders documents as an export does: each comes after the kinds that it may refer to.
 func (d documentID) compare(other documentID) int {
-	kinds := []string{kindAccount, kindSchematic, kindConfig, kindCluster, kindRule, kindServer, kindNotifier}
+	kinds := []string{kindAccount, kindSchematic, kindConfig, kindCluster, kindRule, kindServer, kindWorkerGroup, kindNotifier}
 	return cmp.Or(cmp.Compare(slices.Index(kinds, d.kind), slices.Index(kinds, other.kind)), fleet.CompareNames(d.name, other.name))
 }
 
@@ -83,8 +84,11 @@ func (m *Manager) newExporter(st, latest *fleetState) *exporter {
 }
 
 // isExported reports whether a record needs a document. A listed server without settings comes from its account, and a manual
-// account from its servers.
+// account from its servers. A server that a group has ordered comes and goes with that.
 func (x *exporter) isExported(id string) bool {
+	if x.orderedByGroup[id] && x.Layer(fleet.ScopeServer, id).Empty() {
+		return false
+	}
 	if s, ok := x.servers[id]; ok {
 		return s.Provider == fleet.Manual || s.Assignment.Assigned() || s.MissingAt.IsZero() && !x.Layer(fleet.ScopeServer, id).Empty()
 	}
@@ -94,13 +98,14 @@ func (x *exporter) isExported(id string) bool {
 // documents returns the documents of the included records.
 func (x *exporter) documents(include func(id string) bool) fleetfile.Fleet {
 	return fleetfile.Fleet{
-		Accounts:   convertIncluded(x.accounts, include, x.account),
-		Schematics: convertIncluded(x.Schematics, include, x.schematic),
-		Configs:    convertIncluded(x.Configs, include, x.config),
-		Clusters:   convertIncluded(x.Clusters, include, x.cluster),
-		Rules:      convertIncluded(keyBy(x.rules, func(r fleet.Rule) string { return r.ID }), include, x.rule),
-		Servers:    convertIncluded(x.servers, include, x.server),
-		Notifiers:  convertIncluded(x.notifiers, include, x.notifier),
+		Accounts:     convertIncluded(x.accounts, include, x.account),
+		Schematics:   convertIncluded(x.Schematics, include, x.schematic),
+		Configs:      convertIncluded(x.Configs, include, x.config),
+		Clusters:     convertIncluded(x.Clusters, include, x.cluster),
+		Rules:        convertIncluded(keyBy(x.rules, func(r fleet.Rule) string { return r.ID }), include, x.rule),
+		Servers:      convertIncluded(x.servers, include, x.server),
+		WorkerGroups: convertIncluded(x.groups, include, x.group),
+		Notifiers:    convertIncluded(x.notifiers, include, x.notifier),
 	}
 }
 

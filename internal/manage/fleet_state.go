@@ -16,12 +16,15 @@ type fleetState struct {
 	accounts  map[string]fleet.Account
 	servers   map[string]fleet.Server
 	notifiers map[string]fleet.Notifier
+	groups    map[string]fleet.WorkerGroup
 	rules     []fleet.Rule // in their order
 
 	policies  map[string]fleet.Policy // this and the next three are by the cluster's ID
 	gates     map[string][]fleet.Gate
 	backups   map[string]fleet.BackupPlan
 	firewalls map[string]fleet.FirewallSettings
+
+	orderedByGroup map[string]bool // by the server's ID
 
 	parts map[string]map[string]fleet.FilePart // by the record's ID, then by path
 }
@@ -61,6 +64,9 @@ func (m *Manager) loadState(ctx context.Context) (st *fleetState, err error) {
 			st.parts[p.OwnerID] = map[string]fleet.FilePart{}
 		}
 		st.parts[p.OwnerID][p.Part] = p
+	}
+	if err := m.loadGroups(ctx, st); err != nil {
+		return nil, err
 	}
 	return st, m.loadClusterSettings(ctx, st)
 }
@@ -110,7 +116,7 @@ func (st *fleetState) clone() *fleetState {
 	return &fleetState{
 		Records: st.Clone(), accounts: maps.Clone(st.accounts), servers: maps.Clone(st.servers), notifiers: maps.Clone(st.notifiers),
 		rules: slices.Clone(st.rules), policies: maps.Clone(st.policies), gates: maps.Clone(st.gates), backups: maps.Clone(st.backups),
-		firewalls: maps.Clone(st.firewalls), parts: maps.Clone(st.parts),
+		firewalls: maps.Clone(st.firewalls), groups: maps.Clone(st.groups), orderedByGroup: st.orderedByGroup, parts: maps.Clone(st.parts),
 	}
 }
 

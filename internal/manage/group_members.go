@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -22,9 +23,9 @@ type GroupMember struct {
 	HasLeft bool
 }
 
-// LoadGroupMembers returns the members of a group, by name.
+// LoadGroupMembers returns the members of a group, by name. A server that is deleted stays one while it is in the cluster.
 func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) (all []GroupMember, err error) {
-	orders, err := s.Orders(ctx, store.OrderFilter{GroupID: g.ID, Open: true})
+	orders, err := s.Orders(ctx, store.OrderFilter{GroupID: g.ID})
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +36,9 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 
 	byID := keyBy(servers, func(s fleet.Server) string { return s.ID })
 	for _, o := range orders {
-		all = append(all, newGroupMember(g, o, byID[o.ServerID]))
+		if s, isInCluster := byID[o.ServerID]; o.State.IsOpen() || isInCluster {
+			all = append(all, newGroupMember(g, o, s))
+		}
 	}
 	for _, id := range g.Added {
 		m := newGroupMember(g, fleet.Order{}, byID[id])
@@ -55,9 +58,9 @@ func newGroupMember(g fleet.WorkerGroup, o fleet.Order, s fleet.Server) GroupMem
 		m.State = client.MemberLeaving
 	case s.State == fleet.Ready && s.MissingAt.IsZero():
 		m.State = client.MemberReady
-	case hasJoined:
+	case hasJoined || s.State == fleet.Unhealthy:
 		m.State = client.MemberNotReady
-	case o.Problem != "":
+	case o.Problem != "" && o.RetryAt.IsZero() && o.State != fleet.OrderWanted:
 		m.State = client.MemberFailed
 	case o.State == fleet.OrderCreated:
 		m.State = client.MemberJoining
@@ -89,7 +92,7 @@ func (m *Manager) WorkerGroups(ctx context.Context, clusterRef string) ([]client
 func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.WorkerGroup) (out client.WorkerGroup, err error) {
 	out = client.WorkerGroup{
 		Cluster: c.Name, Name: g.Name, Type: g.Type, Locations: g.Locations, Count: g.Count, ReplaceAfter: replaceAfterText(g.ReplaceAfter),
-		NextTry: g.Hold.RetryAt, NeedsPerson: g.Hold.NeedsPerson, Hint: g.Hold.Hint.Text, Members: []client.GroupMember{},
+		Members: []client.GroupMember{},
 	}
 	if g.Agreed != (fleet.Price{}) {
 		out.Agreed = g.Agreed.String()
@@ -102,12 +105,16 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 		return out, err
 	}
 
-	count := map[string]int{}
+	count, hold := map[string]int{}, g.Hold
 	for _, member := range members {
 		if member.HasLeft {
 			continue
 		}
-		count[member.State]++
+		if member.isRefused() && hold.Reason == "" {
+			hold = refusalHold(c, g, member.Order)
+		} else if !member.isRefused() {
+			count[member.State]++
+		}
 		out.Members = append(out.Members, client.GroupMember{
 			Name: member.Name, ServerID: member.Server.ID, State: member.State, Foreign: member.Order.ID == "",
 			Type: cmp.Or(member.Server.Product, member.Order.Type), Location: cmp.Or(member.Server.Location, member.Order.Location),
@@ -120,11 +127,42 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 			out.Summary += fmt.Sprintf(", %d %s", count[state], state)
 		}
 	}
-	if g.Hold.Reason != "" {
-		out.Summary += ", " + g.Hold.Reason
+	if hold.Reason != "" {
+		out.Summary += ", " + hold.Reason
 	}
+	if out.NeedsPerson, out.Hint = hold.NeedsPerson, hold.Hint.Text; !hold.NeedsPerson {
+		out.NextTry = hold.RetryAt
+	}
+	out.Busy = hold.Reason == "" && (count[client.MemberOrdered]+count[client.MemberJoining]+count[client.MemberLeaving] > 0 || len(out.Members) < g.Count)
 	out.Operation, err = m.groupOperation(ctx, c, members)
 	return out, err
+}
+
+// isRefused reports whether the member is an order for which the provider has made no server.
+func (m GroupMember) isRefused() bool {
+	return m.Order.State == fleet.OrderWanted && m.Order.Problem != ""
+}
+
+func refusalHold(c fleet.Cluster, g fleet.WorkerGroup, o fleet.Order) fleet.GroupHold {
+	hold := fleet.GroupHold{Reason: o.Problem, RetryAt: o.RetryAt, NeedsPerson: o.RetryAt.IsZero()}
+	for _, short := range []provider.NotCreatedReason{provider.LimitReached, provider.SoldOut} {
+		if n := len(o.Refusals); n > 0 && o.Refusals[n-1].Reason == string(short) {
+			hold.Reason = string(short)
+		}
+	}
+	hold.Hint = fleet.Advicef("to try again now: %s", GroupCommand(c, g, "--count", fmt.Sprint(g.Count)))
+	return hold
+}
+
+// DescribeLeavingGroup returns a sentence on what a server's group does when a person takes the server away, or "".
+func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) (string, error) {
+	g, o, err := GroupOf(ctx, st, s)
+	if err != nil || g.ID == "" || g.IsRemoving(cmp.Or(o.ID, s.ID)) {
+		return "", err
+	}
+	c, err := st.Cluster(ctx, g.ClusterID)
+	return fmt.Sprintf("Its group %s is kept at %d, and orders another server in its place. For one worker less: `%s`.",
+		g.Name, g.Count, GroupCommand(c, g, "--remove", s.Ref())), err
 }
 
 // groupOperation returns the ID of an active operation that orders, replaces or removes a member, or "".

@@ -29,6 +29,7 @@ type groupPlan struct {
 	request        client.WorkerGroupChange
 	staying        []GroupMember // the members that count afterwards
 	added, removed []GroupMember
+	refused        []GroupMember       // orders without a server, which new ones with the new settings replace
 	monthly        fleet.Price         // of the whole group; zero if no price needs a yes
 	volumes        map[string][]string // by node
 	volumesErr     error
@@ -46,7 +47,13 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 		if err != nil {
 			return nil, err
 		}
-		p.staying = slices.DeleteFunc(members, func(m GroupMember) bool { return m.State == client.MemberLeaving })
+		for _, member := range members {
+			if member.isRefused() {
+				p.refused = append(p.refused, member)
+			} else if member.State != client.MemberLeaving {
+				p.staying = append(p.staying, member)
+			}
+		}
 	}
 	if r.End {
 		return p, p.checkEnd()
@@ -84,8 +91,6 @@ func (p *groupPlan) checkEnd() error {
 		return fleet.Errorf(fleet.NotFound, "cluster %s has no group %q", p.cluster.Name, p.group.Name)
 	case r.Count != nil || len(r.Add)+len(r.Remove)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "":
 		return fleet.Errorf(fleet.Invalid, "a group that ends takes no other change, and its servers stay").WithHint("to delete them, first set its count to 0")
-	case len(p.old.Removals) > 0:
-		return fleet.Errorf(fleet.Conflict, "%s is still removing members", p.title()).WithHint("end it when they are gone")
 	}
 	return nil
 }
@@ -283,6 +288,9 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request}
 	if p.request.End {
 		out.Does = []string{fmt.Sprintf("The %s ends. Its servers stay, as ordinary workers, and go on costing money.", p.title())}
+		if len(p.old.Removals) > 0 {
+			out.Does = append(out.Does, "So do those that were to go, unless their removal has begun.")
+		}
 		return out
 	}
 

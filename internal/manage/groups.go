@@ -176,9 +176,9 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 	for _, m := range p.removed {
 		text += "; removes " + m.Name
 		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now})
-		if err := WithdrawOrder(ctx, e, m.Order, now); err != nil {
-			return err
-		}
+	}
+	if err := withdrawOrders(ctx, e, slices.Concat(p.removed, p.refused), now); err != nil {
+		return err
 	}
 	if p.monthly != (fleet.Price{}) {
 		text += fmt.Sprintf("; agreed to %s a month", p.monthly)
@@ -190,15 +190,22 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 }
 
 func (p *groupPlan) writeEnd(ctx context.Context, e *store.Edit, actor string, now time.Time) error {
-	for _, m := range p.staying {
-		if err := WithdrawOrder(ctx, e, m.Order, now); err != nil {
-			return err
-		}
+	if err := withdrawOrders(ctx, e, slices.Concat(p.staying, p.refused), now); err != nil {
+		return err
 	}
 	if err := e.RemoveWorkerGroup(ctx, p.group.ID); err != nil {
 		return err
 	}
 	return e.Audit(ctx, actor, "group.end", "cluster", p.cluster.ID, "ended the "+p.title()+"; its servers stay")
+}
+
+func withdrawOrders(ctx context.Context, e *store.Edit, members []GroupMember, now time.Time) error {
+	for _, m := range members {
+		if err := WithdrawOrder(ctx, e, m.Order, now); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // WithdrawOrder drops an order if the provider has not been asked for its server. The error is store.ErrStale if it just has.

@@ -154,6 +154,7 @@ func (b *fleetBuilder) build() {
 		b.setGates(name)
 		b.setBackups(name)
 		b.setFirewall(name)
+		b.setGroups(name)
 		b.run(name)
 	}
 	b.addRules()
@@ -321,6 +322,18 @@ func (b *fleetBuilder) setFirewall(cluster string) {
 	c, err := b.Store.Cluster(b.Context(), cluster)
 	b.must(nil, err)
 	b.must(nil, b.Store.Edit(b.Context(), "set a firewall", nil, func(e *store.Edit) error { return e.SetFirewallSettings(b.Context(), c.ID, s) }))
+}
+
+var anySum = client.GroupConsent{Monthly: "100000"}
+
+// setGroups makes groups if the fleet has a Cloud project. Nothing orders their servers.
+func (b *fleetBuilder) setGroups(cluster string) {
+	for _, name := range pickSome(b, "groups", 2, fleet.DefaultGroup, "db") {
+		b.try(b.SetWorkerGroup(b.Context(), "ada", cluster, name, client.WorkerGroupChange{
+			Type: pick(b, "type", "cpx32", "ccx13"), Locations: pickSome(b, "locations", 2, "fsn1", "nbg1"), Count: new(pick(b, "count", 0, 1, 5)),
+			ReplaceAfter: pick(b, "replace after", "", "90m", "never"), GroupConsent: anySum,
+		}))
+	}
 }
 
 func (b *fleetBuilder) setGates(cluster string) {

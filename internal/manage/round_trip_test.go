@@ -44,6 +44,8 @@ var recordFields = map[reflect.Type]struct{ settings, state string }{
 	reflect.TypeFor[fleet.Gate]():             {"Name Check Kind Namespace Object Selector Expression URL Status StableFor Timeout", "ClusterID CreatedAt"},
 	reflect.TypeFor[fleet.BackupPlan]():       {"Destination Region KeyID Secret Recipient Interval Keep KeepFor", "ClusterID KeyMadeAt KeySavedAt"},
 	reflect.TypeFor[fleet.Notifier]():         {"Name Kind Address QuietHours TimeZone UrgentOnly", "ID CreatedAt Problem ProblemAt"},
+	reflect.TypeFor[fleet.WorkerGroup]():      {"Name ClusterID AccountID GroupSpec", "ID CreatedAt Revision GroupProgress"},
+	reflect.TypeFor[fleet.GroupSpec]():        {"Type Locations Count ReplaceAfter", "Agreed"},
 	reflect.TypeFor[fleet.Rule]():             {"Name ClusterID Match Labels Taints Off", "ID CreatedAt"},
 }
 
@@ -85,7 +87,7 @@ func TestAnyFleetSurvivesExportAndApply(t *testing.T) {
 		first.assertEmptyPlan("the export", files[:1])
 		first.assertEmptyPlan("the export with its secrets", files)
 
-		restored.must(restored.ApplyFiles(rt.Context(), "ada", client.FleetFiles{Files: files}))
+		restored.must(restored.ApplyFiles(rt.Context(), "ada", client.FleetFiles{Files: files, GroupConsent: anySum}))
 		restored.assertEmptyPlan("the applied files", files)
 		restored.assertEqual("the export", files, restored.exportSealed(key))
 		first.dropClusterState()
@@ -94,7 +96,7 @@ func TestAnyFleetSurvivesExportAndApply(t *testing.T) {
 		second.build()
 		files = second.exportSealed(key)
 		restored.dropKeptFields(strings.Contains(files[0].Text, "channel:"))
-		_, err := restored.ApplyFiles(rt.Context(), "ada", client.FleetFiles{Files: files, Prune: true})
+		_, err := restored.ApplyFiles(rt.Context(), "ada", client.FleetFiles{Files: files, Prune: true, GroupConsent: anySum})
 		if err != nil && rightRefusal.MatchString(err.Error()) {
 			return
 		}
@@ -291,6 +293,11 @@ func (b *fleetBuilder) addClusterRecords(set recordSet, all *store.Records, c fl
 	set.add(key+" firewall", firewall.Settings)
 	for _, g := range gates {
 		set.add(key+" gate "+g.Name, g)
+	}
+	groups, err := b.WorkerGroups(b.Context(), c.ID)
+	b.must(nil, err)
+	for _, g := range groups {
+		set.add(key+" group "+g.Name, g)
 	}
 	set.add(key+" layer", all.Layer(fleet.ScopeCluster, c.ID).Contents)
 	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {

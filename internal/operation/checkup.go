@@ -39,18 +39,33 @@ func (r *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all [
 	if err != nil {
 		return nil, report, err
 	}
+	groups, err := r.groupFaults(ctx, cluster)
+	if err != nil {
+		return nil, report, err
+	}
 	unapproved, checked, err := r.unapprovedCSRFaults(ctx, cluster)
 	if err != nil {
 		return nil, report, err
 	}
 	report.Kubernetes.csrsUnchecked = !checked
-	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, unapproved)
+	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, groups, unapproved)
 	all = append(all, r.clockFaults(ctx, cluster, report)...)
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}
 	report.poweredOff, err = r.downgradeShutdownFaults(ctx, report, all)
 	return all, report, err
+}
+
+// groupFaults reports the groups of workers that do not go on without a person.
+func (r *Runner) groupFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
+	groups, err := r.Store.WorkerGroups(ctx, cluster.ID)
+	for _, g := range groups {
+		if g.Hold.NeedsPerson {
+			all = append(all, fleet.Fault{Check: fleet.FaultGroup + " " + g.Name, Reason: "the group " + g.Name + " waits for a person: " + g.Hold.Reason, Hint: g.Hold.Hint})
+		}
+	}
+	return all, err
 }
 
 // Warnings returns the faults that do not break anything yet.

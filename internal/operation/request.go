@@ -102,6 +102,15 @@ type TextChange struct {
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
 func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, r.Enqueue)
+}
+
+// StartApproved is like Start for the manager's own work, which either has a second person's yes or needs none.
+func (r *Runner) StartApproved(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, r.Engine.Enqueue)
+}
+
+func (r *Runner) start(ctx context.Context, actor, kind, ref string, options []byte, enqueue func(context.Context, workflow.Request) (fleet.Operation, error)) (fleet.Operation, error) {
 	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -120,7 +129,7 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := r.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: input})
+	op, err := enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: input})
 	if err != nil {
 		return op, err
 	}

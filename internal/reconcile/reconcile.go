@@ -67,6 +67,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep firewalls", r.KeepFirewalls) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "take up orders", r.Cloud.KeepOrders) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep groups of workers", r.KeepGroups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
@@ -74,6 +75,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
 	wg.Wait()
+}
+
+// KeepGroups brings each group of workers towards its number.
+func (r *Reconciler) KeepGroups(ctx context.Context) error {
+	return r.Cloud.KeepGroups(ctx, r.CheckInterval)
 }
 
 // runLoop calls f once per interval, or earlier when woken. It logs failures and continues.

@@ -7,6 +7,7 @@ package cloud
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -18,12 +19,16 @@ import (
 type Operations struct {
 	*operation.Runner
 	Manager *manage.Manager
+
+	startedAt time.Time
 }
 
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner, m *manage.Manager) *Operations {
-	o := &Operations{Runner: runner, Manager: m}
+	o := &Operations{Runner: runner, Manager: m, startedAt: runner.Now()}
 	runner.Register(o.orderDefinition())
+	runner.Register(o.replaceWorkerDefinition())
+	m.LocalVolumes, m.KeepGroup = o.localVolumes, o.keepGroupNow
 	return o
 }
 

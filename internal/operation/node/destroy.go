@@ -146,7 +146,7 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 	if !own.ours {
 		q, err := o.describeLeave(ctx, req)
 		q.Text += req.Warn(fmt.Sprintf("The server is NOT deleted: %s. %s", own.whyNot, o.describePayer(ctx, s)))
-		return q, err
+		return o.withGroupWarning(ctx, req, q, err)
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Delete server %s at Hetzner?", s.Name), Answers: []string{s.Name}}
@@ -163,10 +163,7 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 	}
 	stays, err := own.resources(ctx)
 	q.Text = q.Title + loss + etcdText + endpointMoveText(req) + req.Warn(describeStaying(stays))
-	if own.order.GroupID != "" && (own.order.State == fleet.OrderJoined || own.order.State == fleet.OrderCreated) {
-		q.Text += " It belongs to a group of workers, which orders another server if it is then short of one."
-	}
-	return q, err
+	return o.withGroupWarning(ctx, req, q, err)
 }
 
 // describeDeletion describes, with a leading space, what happens to the server's data and pods.

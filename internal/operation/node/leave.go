@@ -130,6 +130,16 @@ func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (
 	if order.ID != "" && order.State.IsOpen() {
 		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and goes on costing about %s a month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
 	}
+	return o.withGroupWarning(ctx, req, q, err)
+}
+
+// withGroupWarning adds to a question that the server's group orders another. It passes on the error of making the question.
+func (o *Operations) withGroupWarning(ctx context.Context, req operation.Request, q fleet.Question, err error) (fleet.Question, error) {
+	if err != nil {
+		return q, err
+	}
+	warning, err := manage.DescribeLeavingGroup(ctx, o.Store, req.Server)
+	q.Text += req.Warn(warning)
 	return q, err
 }
 

@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// workersCommand is one run of cluster workers.
+type workersCommand struct {
+	*program
+	group             string
+	change            client.WorkerGroupChange
+	count             int
+	dryRun, confirmed bool
+	wait              waitFlags
+}
+
+// changeFlags are the flags of cluster workers that change a group.
+var changeFlags = []string{"type", "location", "count", "replace-after", "add", "remove", "end", "account"}
+
+func (p *program) clusterWorkers() *cobra.Command {
+	w := &workersCommand{program: p, wait: waitFlags{single: true}}
+	cmd := &cobra.Command{
+		Use: "workers CLUSTER", Short: "Show or change the groups of Cloud workers that are kept at a number",
+		Long: `Keep a number of like Cloud workers in a cluster. Without flags, show its groups.
+
+The command names the sum a month and the nodes that go, and asks. Nodes go one at a time, as with "server destroy". A new type
+or location applies to new servers only. A node that stays dead is reset once, and then replaced; if a second one is down, none is.`,
+		Example: `  talos-manager cluster workers prod --type cpx32 --location fsn1,nbg1 --count 5 --wait
+  talos-manager cluster workers prod --count 3 --dry-run
+  talos-manager cluster workers prod --remove prod-worker-2
+  talos-manager cluster workers prod --group db --replace-after never`,
+		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false), RunE: p.withClient(w.run),
+	}
+	f := cmd.Flags()
+	f.StringVar(&w.group, "group", fleet.DefaultGroup, "name of the group; its servers are named CLUSTER-GROUP-N")
+	f.StringVar(&w.change.Type, "type", "", "type of new servers, like cpx32")
+	f.StringSliceVar(&w.change.Locations, "location", nil, "locations that new servers are spread over, like fsn1,nbg1")
+	f.IntVar(&w.count, "count", 0, "the number of workers to keep")
+	f.StringVar(&w.change.ReplaceAfter, "replace-after", "", "how long a node may be dead before it is replaced, or never; a new group has 30m")
+	f.StringSliceVar(&w.change.Add, "add", nil, "make this Cloud worker of the cluster a member; without --count, the number grows by it")
+	f.StringSliceVar(&w.change.Remove, "remove", nil, "destroy this member; without --count, the number shrinks by it")
+	f.BoolVar(&w.change.End, "end", false, "end the group; its servers stay, as ordinary workers")
+	f.StringVar(&w.change.Account, "account", "", "the Cloud project of a new group; the default is that of the cluster's servers")
+	f.BoolVarP(&w.confirmed, "yes", "y", false, "do not ask")
+	addDryRunFlag(cmd, &w.dryRun, "only show what would be ordered and deleted, and what it costs (or --plan)")
+	w.wait.addFlags(cmd)
+	completeFlagValues(cmd, "replace-after", "30m", "2h", "never")
+	p.markServerFlag(cmd, "add", clusterServer)
+	p.markServerFlag(cmd, "remove", clusterServer)
+	return cmd
+}
+
+func (w *workersCommand) run(ctx context.Context, c *client.Client, args []string) error {
+	cluster, flags := args[0], w.cmd.Flags()
+	if !slices.ContainsFunc(changeFlags, flags.Changed) {
+		return w.showGroups(ctx, c, cluster, flags.Changed("group") || w.wait.wait)
+	}
+	if flags.Changed("count") {
+		w.change.Count = &w.count
+	}
+	plan, err := c.PreviewWorkerGroup(ctx, cluster, w.group, w.change)
+	if err != nil {
+		return err
+	}
+	if w.dryRun {
+		return w.show(plan, func(t *table) { writeGroupPlans(t.w, plan) })
+	}
+
+	if err := w.confirm(ctx, plan); err != nil {
+		return err
+	}
+	if plan, err = c.SetWorkerGroup(ctx, cluster, w.group, plan.Change); err != nil {
+		return err
+	}
+	if w.change.End {
+		w.notef("group %s has ended", plan.Name)
+		return w.show(plan, func(*table) {})
+	}
+	return w.showGroups(ctx, c, cluster, true)
+}
+
+// confirm shows the plan. It asks if that costs money, deletes a server, or lets the manager delete one later.
+func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPlan) error {
+	writeGroupPlans(w.err, plan)
+	question := describeConsent(plan.Change.GroupConsent)
+	switch {
+	case w.confirmed || question == "" && !w.change.End && (w.change.ReplaceAfter == "" || w.change.ReplaceAfter == "never"):
+		return nil
+	case !w.isInteractive():
+		return fleet.Errorf(fleet.Refused, "nothing was changed: nobody is at a terminal to confirm it").WithHint("add --yes if you want that")
+	}
+	return w.confirmYes(ctx, wrapText(stripControlChars("Change group "+plan.Name+question)+"?", maxTextWidth-len(" [y/N] y")))
+}
+
+// describeConsent returns the part of a question that asks for a sum and for removals, with a leading comma.
+func describeConsent(c client.GroupConsent) (text string) {
+	if c.Monthly != "" {
+		text += ", pay up to " + c.Monthly + " net a month"
+	}
+	if len(c.Remove) > 0 {
+		text += ", and destroy " + strings.Join(c.Remove, ", ")
+	}
+	return text
+}
+
+func writeGroupPlans(w io.Writer, plans ...client.WorkerGroupPlan) {
+	for _, plan := range plans {
+		for _, sentence := range plan.Does {
+			writeIndented(w, "", sentence)
+		}
+		fmt.Fprintln(w)
+	}
+}
+
+// showGroups prints all groups of a cluster, or only the one that the command names.
+func (w *workersCommand) showGroups(ctx context.Context, c *client.Client, cluster string, onlyOne bool) error {
+	if !onlyOne {
+		groups, err := c.WorkerGroups(ctx, cluster)
+		if err != nil {
+			return err
+		}
+		if len(groups.Items) == 0 && w.output == "table" {
+			w.noteWrapped(fmt.Sprintf("%s has no group of workers. To make one, add --type, --location and --count", cluster))
+			return nil
+		}
+		return w.show(groups, func(t *table) { t.writeGroups(groups.Items...) })
+	}
+
+	g, err := w.findGroup(ctx, c, cluster)
+	if err != nil {
+		return err
+	}
+	if w.wait.wait {
+		g, err = w.awaitGroup(ctx, c, g)
+	}
+	return errors.Join(err, w.show(g, func(t *table) { t.writeGroups(g) }))
+}
+
+func (w *workersCommand) findGroup(ctx context.Context, c *client.Client, cluster string) (client.WorkerGroup, error) {
+	groups, err := c.WorkerGroups(ctx, cluster)
+	if err != nil {
+		return client.WorkerGroup{}, err
+	}
+	i := slices.IndexFunc(groups.Items, func(g client.WorkerGroup) bool { return g.Name == w.group })
+	if i < 0 {
+		return client.WorkerGroup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no group %q", cluster, w.group)
+	}
+	return groups.Items[i], nil
+}
+
+// groupPollInterval is how often --wait looks for a group's next operation.
+const groupPollInterval = 500 * time.Millisecond
+
+// awaitGroup follows the operations of a group until it has its number, or does not go on.
+func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g client.WorkerGroup) (client.WorkerGroup, error) {
+	if w.wait.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, w.wait.timeout, fleet.Errorf(fleet.Unavailable, "group %s is not at its number after %s. It goes on", g.Name, w.wait.timeout))
+		defer cancel()
+	}
+	for {
+		var stopped error
+		switch {
+		case g.Operation != "":
+			op, err := c.Operation(ctx, g.Operation)
+			if err != nil {
+				return g, err
+			}
+			ops := []watchedOperation{{Operation: op}}
+			if err := w.watchOperations(ctx, c, ops); err != nil {
+				return g, err
+			}
+			stopped = ops[0].Err()
+		case !g.Busy && g.Ready < g.Count, !g.Busy && len(g.Members) > g.Ready:
+			return g, fleet.Errorf(fleet.Refused, "group %s has %s", g.Name, g.Summary)
+		case !g.Busy:
+			return g, nil
+		default:
+			select {
+			case <-ctx.Done():
+				return g, context.Cause(ctx)
+			case <-time.After(groupPollInterval):
+			}
+		}
+
+		next, err := w.findGroup(ctx, c, g.Cluster)
+		if err != nil {
+			return g, errors.Join(stopped, err)
+		}
+		if g = next; stopped != nil {
+			return g, stopped
+		}
+	}
+}
+
+func (t *table) writeGroups(groups ...client.WorkerGroup) {
+	for i, g := range groups {
+		if i > 0 {
+			fmt.Fprintln(t.w)
+		}
+		status := g.Summary
+		if !g.NextTry.IsZero() {
+			status += ", next try at " + formatLocalTime(g.NextTry, t.now, "15:04")
+		}
+		writeIndented(t.w, "", "Group "+g.Name+": "+status)
+		if g.Hint != "" {
+			writeIndented(t.w, "  ", "hint: "+g.Hint)
+		}
+		replaced := "a dead node is replaced after " + g.ReplaceAfter
+		if g.ReplaceAfter == "never" {
+			replaced = "a dead node is never replaced"
+		}
+		writeIndented(t.w, "", fmt.Sprintf("New servers are %s in %s; %s.", g.Type, strings.Join(g.Locations, ", "), replaced))
+		if len(g.Members) == 0 {
+			continue
+		}
+
+		fmt.Fprintln(t.w)
+		t.row("NAME", "STATE", "TYPE", "LOCATION", "CREATED BY")
+		for _, m := range g.Members {
+			t.row(m.Name, m.State, m.Type, m.Location, map[bool]string{false: "the manager", true: "somebody else"}[m.Foreign])
+		}
+	}
+}

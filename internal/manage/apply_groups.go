@@ -1,0 +1,137 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+func (x *exporter) group(g fleet.WorkerGroup) fleetfile.WorkerGroup {
+	_, header := x.register(kindWorkerGroup, x.groupName(g), g.ID)
+	doc := fleetfile.WorkerGroup{Header: header, Account: x.accounts[g.AccountID].Name, Type: g.Type, Locations: g.Locations, Count: g.Count}
+	if g.ReplaceAfter != defaultReplaceAfter {
+		doc.ReplaceAfter = replaceAfterText(g.ReplaceAfter)
+	}
+	return doc
+}
+
+func (st *fleetState) groupName(g fleet.WorkerGroup) string {
+	return st.Clusters[g.ClusterID].Name + "/" + g.Name
+}
+
+func (m *Manager) loadGroups(ctx context.Context, st *fleetState) error {
+	groups, err := m.Store.WorkerGroups(ctx, "")
+	if err != nil {
+		return err
+	}
+	orders, err := m.Store.Orders(ctx, store.OrderFilter{Open: true})
+	st.groups, st.orderedByGroup = keyBy(groups, func(g fleet.WorkerGroup) string { return g.ID }), map[string]bool{}
+	for _, o := range orders {
+		st.orderedByGroup[o.ServerID] = o.GroupID != ""
+	}
+	return err
+}
+
+// stageGroup leaves a group alone that equals its document, so that such a plan asks no provider and needs no yes.
+func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id string, err error) {
+	clusterName, name, ok := strings.Cut(doc.Name, "/")
+	if !ok {
+		return "", atField("name", fleet.Errorf(fleet.Invalid, "the name of a group has its cluster").WithHint("write CLUSTER/%s", doc.Name))
+	}
+	clusterID, err := a.clusterID("name", cmp.Or(clusterName, "/"))
+	if err != nil {
+		return "", err
+	}
+	accountID, err := findID("account", doc.Account, a.after.accounts, func(a fleet.Account) string { return a.Name })
+	if err != nil {
+		return "", atField("account", err)
+	}
+	old, exists := findIn(a.before.groups, func(g fleet.WorkerGroup) bool { return g.ClusterID == clusterID && g.Name == name })
+	if err := checkSameAccount(old, a.after.accounts[accountID]); err != nil {
+		return "", atField("account", err)
+	}
+
+	old.Name = name
+	r, err := a.groupChange(ctx, old, doc)
+	if err != nil {
+		return "", err
+	}
+	if exists && r.Count == nil && r.Type == old.Type && slices.Equal(r.Locations, old.Locations) && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) {
+		return old.ID, a.claim(kindWorkerGroup, doc.Name, old.ID)
+	}
+	p, err := a.m.planGroup(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r)
+	if err != nil {
+		return "", err
+	}
+	if p.removesServers() {
+		if err := a.m.checkNoApprovalRequired(ctx, clusterID, p.describeRemovals()); err != nil {
+			return "", atField("count", err)
+		}
+	}
+	a.after.groups[p.group.ID] = p.group
+	a.addGroupPlan(p)
+	return p.group.ID, a.claim(kindWorkerGroup, doc.Name, p.group.ID)
+}
+
+// groupChange returns the change from a group to its document. If members must go, those that the request names go first.
+func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fleetfile.WorkerGroup) (client.WorkerGroupChange, error) {
+	r := client.WorkerGroupChange{Type: doc.Type, Locations: doc.Locations}
+	if doc.Type == "" || doc.Account == "" || len(doc.Locations) == 0 {
+		return r, fleet.Errorf(fleet.Invalid, "a group needs an account, a type and locations")
+	}
+	after, err := parseReplaceAfter(cmp.Or(doc.ReplaceAfter, durationText(defaultReplaceAfter)))
+	if r.ReplaceAfter = replaceAfterText(after); err != nil || old.ID != "" && doc.Count == old.Count {
+		return r, atField("replaceAfter", err)
+	}
+	if r.Count = &doc.Count; old.ID == "" {
+		return r, nil
+	}
+
+	members, err := LoadGroupMembers(ctx, a.m.Store, old)
+	members = slices.DeleteFunc(members, func(m GroupMember) bool { return m.State == client.MemberLeaving || m.isRefused() })
+	for _, m := range members {
+		if slices.Contains(a.request.Remove, m.ref()) && len(members)-len(r.Remove) > doc.Count {
+			r.Remove = append(r.Remove, m.ref())
+		}
+	}
+	return r, err
+}
+
+// pruneGroup ends a group. It deletes no server: a file that was left out by mistake must not take workers away.
+func (a *applier) pruneGroup(ctx context.Context, id string) error {
+	g := a.before.groups[id]
+	p, err := a.m.planGroup(ctx, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true})
+	if err == nil {
+		delete(a.after.groups, id)
+		a.addGroupPlan(p)
+	}
+	return err
+}
+
+func (a *applier) addGroupPlan(p *groupPlan) {
+	a.groupPlans = append(a.groupPlans, p)
+	a.plan.Groups = append(a.plan.Groups, p.describe())
+	a.plan.Consent.Remove = append(a.plan.Consent.Remove, p.consent().Remove...)
+	if p.monthly != (fleet.Price{}) {
+		a.monthly = a.monthly.Add(p.monthly.Rounded()) // the sum of the sums that people see
+		a.plan.Consent.Monthly = a.monthly.Net
+	}
+	a.addWrite(func(ctx context.Context, e *store.Edit) error { return p.write(ctx, e, a.actor, a.m.Now()) })
+}
+
+// checkConsent refuses files that order or delete servers, unless the request says yes to that sum and to those servers.
+func (a *applier) checkConsent() error {
+	for _, name := range a.plan.Consent.Remove {
+		if !slices.Contains(a.request.Remove, name) {
+			return fleet.Errorf(fleet.Refused, "the files would take %s out of its group and its cluster, and the request has no yes to that", name).
+				WithHint("send the consent of the plan with the files")
+		}
+	}
+	return checkAgreedSum("the changed groups of workers", a.monthly, a.request.Monthly)
+}

@@ -1,0 +1,64 @@
+package manage_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+func TestFilesOrderAndDeleteOnlyWithAYesToThat(t *testing.T) {
+	t.Parallel()
+	ctx, l := t.Context(), managetest.New(t)
+	ok(l.AddAccount(ctx, "ada", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: managetest.Token}))(t)
+	c := l.AddCluster(t, "prod")
+	files := func(count int, monthly string, remove ...string) client.FleetFiles {
+		text := fmt.Sprintf("{kind: WorkerGroup, name: prod/web, account: cloud, type: cpx32, locations: [fsn1], count: %d}", count)
+		return client.FleetFiles{Files: []client.File{{Name: "web.yaml", Text: text}}, GroupConsent: client.GroupConsent{Monthly: monthly, Remove: remove}}
+	}
+	refused := func(r client.FleetFiles, want string) {
+		t.Helper()
+		if _, err := l.ApplyFiles(ctx, "ada", r); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+	}
+	groups := func() []fleet.WorkerGroup { return ok(l.Store.WorkerGroups(ctx, ""))(t) }
+
+	plan := ok(l.PlanFiles(ctx, files(3, "")))(t)
+	if plan.Consent.Monthly != "107.97" || len(groups()) > 0 {
+		t.Fatalf("plan: %+v", plan.FleetPlan)
+	}
+	withFingerprint := files(3, "")
+	withFingerprint.Fingerprint = plan.Fingerprint
+	refused(withFingerprint, "no yes to that sum")
+	refused(files(4, "107.97"), "the yes is to 107.97")
+	ok(l.ApplyFiles(ctx, "ada", files(3, "107.97")))(t)
+	ok(l.ApplyFiles(ctx, "ada", files(3, "")))(t)
+
+	g := groups()[0]
+	must(t, l.Store.Edit(ctx, "order", nil, func(e *store.Edit) error {
+		for i := range 3 {
+			ok(e.CreateOrder(ctx, fleet.Order{ID: fmt.Sprint(i + 1), Name: fmt.Sprint("web-", i+1), ClusterID: c.ID, GroupID: g.ID, State: fleet.OrderSent}))(t)
+		}
+		return nil
+	}))
+	if plan := ok(l.PlanFiles(ctx, files(2, "")))(t); !slices.Equal(plan.Consent.Remove, []string{"web-3"}) || plan.Consent.Monthly != "" {
+		t.Fatalf("plan: %+v", plan.FleetPlan)
+	}
+	refused(files(2, ""), "web-3")
+	refused(files(1, "", "web-1"), "web-3")
+	ok(l.ApplyFiles(ctx, "ada", files(2, "", "web-1", "web-2")))(t)
+	if g := groups()[0]; len(g.Removals) != 1 || !g.IsRemoving("1") {
+		t.Errorf("it removes %+v", g.Removals)
+	}
+
+	ok(l.ApplyFiles(ctx, "ada", client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: "{kind: Config, name: base}"}}, Prune: true}))(t)
+	if open := ok(l.Store.Orders(ctx, store.OrderFilter{Open: true}))(t); len(groups()) > 0 || len(open) != 3 || open[0].GroupID != "" {
+		t.Errorf("after a prune: %+v and %+v", groups(), open)
+	}
+}

@@ -1,0 +1,183 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	// groupActor is the actor of what a group does by itself.
+	groupActor = "talos-manager"
+	// recheckPause is the time until a group asks the provider again whether it may order.
+	recheckPause = 5 * time.Minute
+)
+
+// KeepGroups checks each group of workers once. interval is the time between two calls.
+func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) error {
+	groups, err := o.Store.WorkerGroups(ctx, "")
+	errs := []error{err}
+	for _, g := range groups {
+		if err := o.keepGroup(ctx, g.ID, 3*interval+o.Paced(time.Minute)); err != nil {
+			errs = append(errs, fmt.Errorf("group %s: %w", g.Name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// keepGroupNow implements manage.Manager.KeepGroup. The change has had its rights checked, so this is the manager's own work.
+func (o *Operations) keepGroupNow(ctx context.Context, id string) error {
+	return o.keepGroup(rights.Unscoped(rights.WithCaller(context.WithoutCancel(ctx), nil)), id, 0)
+}
+
+// keepGroup checks a group, and starts what it needs. Any number of replicas may do that at once: a decision is only carried out
+// if the group's members and settings are still those that it was made on.
+func (o *Operations) keepGroup(ctx context.Context, id string, maxGap time.Duration) error {
+	err := o.checkGroup(ctx, id, maxGap)
+	if errors.Is(err, store.ErrStale) {
+		return nil
+	}
+	if _, lookupErr := o.Store.WorkerGroup(ctx, id); err != nil && fleet.KindOf(lookupErr) == fleet.NotFound { // it has just ended
+		return nil
+	}
+	return err
+}
+
+func (o *Operations) checkGroup(ctx context.Context, id string, maxGap time.Duration) error {
+	f, err := o.loadTidyGroup(ctx, id)
+	if err != nil {
+		return err
+	}
+	f.maxGap = maxGap
+	removalHold, err := o.continueRemovals(ctx, f)
+	if err != nil {
+		return err
+	}
+	if err := o.lookAtGroup(ctx, &f); err != nil {
+		return err
+	}
+
+	d := decide(f)
+	if d.order > 0 || d.replace != "" {
+		if hold := o.providerHold(ctx, f); hold.Reason != "" {
+			d = groupDecision{silence: d.silence, hold: hold}
+		}
+	}
+	if d.hold.Reason == "" {
+		d.hold = removalHold
+	}
+	if err := o.saveDecision(ctx, f, d); err != nil {
+		return err
+	}
+
+	switch {
+	case d.discard != "":
+		return o.checkGroup(ctx, id, maxGap) // to start its removal, and order its successor
+	case d.order > 0:
+		_, err = o.StartOrders(ctx, groupActor, f.cluster.ID)
+	case d.replace != "":
+		_, err = o.Enqueue(ctx, workflow.Request{
+			Kind: verb.ReplaceWorker.Kind, ClusterID: f.cluster.ID, Actor: groupActor, Input: replacement{GroupID: id, ServerID: d.replace},
+		})
+	}
+	if fleet.KindOf(err) == fleet.Conflict { // another replica was faster
+		return nil
+	}
+	return err
+}
+
+// providerHold asks the provider whether the group may order a server, and returns why not.
+func (o *Operations) providerHold(ctx context.Context, f groupFacts) fleet.GroupHold {
+	hold := fleet.GroupHold{RetryAt: f.now.Add(o.Paced(recheckPause))}
+	today, err := o.checkProject(ctx, f.group)
+	switch kind := fleet.KindOf(err); {
+	case err == nil && !today.Exceeds(f.group.Agreed):
+		return fleet.GroupHold{}
+	case err == nil:
+		hold.Reason = fmt.Sprintf("a new server costs %s a month at today's prices, which is more than was agreed", today)
+		hold.NeedsPerson, hold.Hint = true, f.confirmHint("to see the new sum, and agree to it")
+	case kind == fleet.Refused || kind == fleet.Invalid || kind == fleet.Unauthorized || kind == fleet.NotFound:
+		hold.Reason, hold.NeedsPerson, hold.Hint = "it orders nothing: "+err.Error(), true, fleet.AdviceOf(err)
+	default:
+		hold.Reason = "Hetzner does not answer"
+	}
+	return hold
+}
+
+// checkProject refuses a project with unknown servers of ours, and returns today's price of a new member.
+func (o *Operations) checkProject(ctx context.Context, g fleet.WorkerGroup) (fleet.Price, error) {
+	project, err := manage.OpenProject(ctx, o.Store, o.Drivers, g.AccountID)
+	if err != nil {
+		return fleet.Price{}, err
+	}
+	if err := project.CheckAllKnown(ctx, o.Now()); err != nil {
+		return fleet.Price{}, err
+	}
+	return manage.GroupPrice(ctx, project.Driver, g.GroupSpec)
+}
+
+// editGroup calls change with the group's row locked, and writes it. The error is store.ErrStale if the group is no longer seen.
+func (o *Operations) editGroup(ctx context.Context, seen fleet.WorkerGroup, change func(*store.Edit, *fleet.WorkerGroup) error) error {
+	return o.Store.Edit(ctx, "keep group "+seen.Name, nil, func(e *store.Edit) error {
+		g, err := e.LockWorkerGroup(ctx, seen.ID)
+		if err != nil || g.Revision != seen.Revision {
+			return cmp.Or[error](err, store.ErrStale)
+		}
+		if err := change(e, &g); err != nil {
+			return err
+		}
+		return e.UpdateWorkerGroup(ctx, g)
+	})
+}
+
+func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDecision) error {
+	if d.order == 0 && d.discard == "" && d.replace == "" && d.silence == f.group.Silence && reflect.DeepEqual(d.hold, f.group.Hold) {
+		return nil
+	}
+	return o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
+		g.Silence, g.Hold = d.silence, d.hold
+		switch {
+		case d.order > 0:
+			g.Revision++
+			return orderMissing(ctx, e, f.cluster, *g, d.order)
+		case d.replace != "":
+			g.Revision++
+			g.Silence = fleet.GroupSilence{}
+		case d.discard != "":
+			g.Revision++
+			g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: d.discard, Actor: groupActor, At: f.now})
+			m := f.members[slices.IndexFunc(f.members, func(m memberFacts) bool { return m.ID == d.discard })]
+			why := "Hetzner no longer has it"
+			if m.State == client.MemberFailed {
+				g.FailedAt, why = f.now, "it has never joined"
+			}
+			return e.Audit(ctx, groupActor, "group.discard", "cluster", g.ClusterID, fmt.Sprintf("group %s gives up %s: %s", g.Name, m.Name, why))
+		}
+		return nil
+	})
+}
+
+// orderMissing counts the rows of a locked group, and orders what it lacks, up to limit.
+func orderMissing(ctx context.Context, e *store.Edit, c fleet.Cluster, g fleet.WorkerGroup, limit int) error {
+	orders, err := e.Orders(ctx, store.OrderFilter{GroupID: g.ID, Open: true})
+	if err != nil {
+		return err
+	}
+	_, err = AddOrders(ctx, e, Batch{
+		ClusterID: c.ID, AccountID: g.AccountID, GroupID: g.ID, Actor: groupActor, Prefix: c.Name + "-" + g.Name, Count: min(limit, g.Missing(orders)),
+		OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: g.Type, Locations: g.Locations, Agreed: g.Agreed},
+	})
+	return err
+}

@@ -1,0 +1,202 @@
+package cloud
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+)
+
+// The pauses of a group. Hetzner has closed an account whose failed runs were repeated without one.
+const (
+	// warmUp is how long after its start a manager replaces nothing.
+	warmUp = 5 * time.Minute
+	// failurePause is how long a new server that has failed stays before another takes its place.
+	failurePause = 15 * time.Minute
+	// maxShortLived limits the servers that a group orders and loses within an hour.
+	maxShortLived = 3
+)
+
+// groupFacts is all that a group decides on.
+type groupFacts struct {
+	cluster fleet.Cluster
+	group   fleet.WorkerGroup
+	orders  []fleet.Order // the closed ones, too
+	members []memberFacts
+
+	now, startedAt time.Time
+	maxGap         time.Duration // between two checks that count as one watch
+	pace           float64
+
+	// The rest is known only if a member is not ready.
+	seesCluster bool     // Kubernetes answers, and all control planes are Ready and answer
+	isBusy      bool     // an operation works on the cluster as a whole
+	othersDown  []string // nodes outside the group that are not Ready, and not switched off
+	replacement fleet.Operation
+}
+
+// memberFacts is a member with what was just observed of it.
+type memberFacts struct {
+	manage.GroupMember
+	isSilent  bool   // Kubernetes does not list it as Ready, and its Talos does not answer us
+	isDeleted bool   // the provider has no server with its ID
+	isOn      bool   // the provider says so
+	heldBy    string // what a person has done to it, or is doing: "is cordoned"
+}
+
+// groupDecision is what a group does next.
+type groupDecision struct {
+	order   int    // the number of servers to order
+	discard string // ID of a member that is lost already, or has never held data
+	replace string // ID of a dead member's server
+	silence fleet.GroupSilence
+	hold    fleet.GroupHold
+}
+
+func (f groupFacts) paced(d time.Duration) time.Duration { return time.Duration(float64(d) / f.pace) }
+
+func (f groupFacts) inState(state string) []memberFacts {
+	return slices.DeleteFunc(slices.Clone(f.members), func(m memberFacts) bool { return m.State != state })
+}
+
+// decide returns what a group does next. Servers that a person has agreed to remove are not its business.
+func decide(f groupFacts) groupDecision {
+	for _, m := range f.members {
+		switch {
+		case !m.isDeleted || f.group.IsRemoving(m.ID) || m.heldBy != "":
+		case m.isSilent && f.seesCluster:
+			return groupDecision{discard: m.ID}
+		default: // the token of another project makes all servers look deleted
+			return groupDecision{hold: fleet.GroupHold{Reason: "Hetzner no longer has " + m.Name + ", but its node may run"}}
+		}
+	}
+	if failed := f.inState(client.MemberFailed); len(failed) > 0 {
+		return decideOnFailures(f, failed)
+	}
+
+	d := decideOnSilence(f)
+	missing := f.group.Missing(f.orders)
+	if missing <= 0 && d.replace == "" {
+		return d
+	}
+	if hold := orderHold(f); hold.Reason != "" {
+		return groupDecision{silence: d.silence, hold: hold}
+	}
+	if missing > 0 {
+		d.order, d.replace = missing, ""
+	}
+	return d
+}
+
+// decideOnFailures gives a new server that has not joined one successor.
+func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
+	m, g := failed[0], f.group
+	followsFailure := !g.FailedAt.IsZero() && !slices.ContainsFunc(f.orders, func(o fleet.Order) bool {
+		return o.State == fleet.OrderJoined && o.CreatedAt.After(g.FailedAt)
+	})
+	hold := fleet.GroupHold{
+		Reason: m.Name + " has not joined", NeedsPerson: true,
+		Hint: fleet.Advicef("see why: %s", fleet.Command("server orders", "")),
+	}
+	switch due := m.Order.StoppedAt.Add(f.paced(failurePause)); {
+	case len(failed) > 1 || followsFailure:
+		hold.Reason = "two new servers in a row have failed"
+	case g.ReplaceAfter == 0 || m.Order.Cancelled || m.Order.ServerID == "" || m.heldBy != "":
+	case f.now.Before(due):
+		hold.RetryAt, hold.NeedsPerson = due, false
+	default:
+		return groupDecision{discard: m.ID}
+	}
+	return groupDecision{hold: hold}
+}
+
+// orderHold returns why the group orders nothing now, as far as its records tell.
+func orderHold(f groupFacts) fleet.GroupHold {
+	g := f.group
+	var shortLived []fleet.Order
+	for _, o := range f.orders {
+		switch {
+		case (o.State == fleet.OrderLeaving || o.State == fleet.OrderDeleting) && !g.IsRemoving(o.ID): // that may yet be cancelled
+			return fleet.GroupHold{Reason: "it orders a server once " + o.Name + " is deleted"}
+		case !o.ClosedAt.After(g.SetAt) || g.IsRemoving(o.ID):
+		case o.State == fleet.OrderDropped:
+			return fleet.GroupHold{Reason: "the order of " + o.Name + " was given up", NeedsPerson: true, Hint: f.confirmHint("to order again")}
+		case o.CreatedAt.After(g.SetAt) && f.now.Sub(o.CreatedAt) < f.paced(time.Hour):
+			shortLived = append(shortLived, o)
+		}
+	}
+	if len(shortLived) >= maxShortLived {
+		return fleet.GroupHold{Reason: "its new servers do not last", RetryAt: shortLived[0].CreatedAt.Add(f.paced(time.Hour))}
+	}
+	if f.now.Before(g.Hold.RetryAt) {
+		return g.Hold
+	}
+	return fleet.GroupHold{}
+}
+
+func (f groupFacts) confirmHint(purpose string) fleet.Advice {
+	return fleet.Advicef("%s: %s", purpose, manage.GroupCommand(f.cluster, f.group, "--count", fmt.Sprint(f.group.Count)))
+}
+
+// decideOnSilence watches a silent member, and replaces it once it has been watched for long enough.
+func decideOnSilence(f groupFacts) (d groupDecision) {
+	i := slices.IndexFunc(f.members, func(m memberFacts) bool { return m.isSilent && m.State == client.MemberNotReady })
+	if i < 0 || f.group.ReplaceAfter == 0 || f.replacement.ID != "" && !f.replacement.State.IsFinal() {
+		return d
+	}
+	m := f.members[i]
+	if d.hold = replaceHold(f, m); d.hold.Reason != "" {
+		return d
+	}
+	if op := f.replacement; op.ID != "" && op.State != fleet.Succeeded && op.CreatedAt.After(m.Server.StateSince) {
+		d.hold = fleet.GroupHold{Reason: "the replacement of a dead worker has stopped", NeedsPerson: true, Hint: fleet.Advicef("to go on: %s", fleet.Command("operation retry", op.ID))}
+		return d
+	}
+
+	d.silence = f.group.Silence
+	if d.silence.ServerID != m.Server.ID || fleet.Elapsed(f.now, d.silence.CheckedAt) > f.maxGap {
+		d.silence = fleet.GroupSilence{ServerID: m.Server.ID, Since: f.now}
+	}
+	d.silence.CheckedAt = f.now
+	if f.now.Sub(d.silence.Since) >= f.paced(f.group.ReplaceAfter) && f.now.Sub(f.startedAt) >= f.paced(warmUp) {
+		d.replace = m.Server.ID
+	}
+	return d
+}
+
+// replaceHold returns why a silent member must not be replaced, however long it stays silent.
+func replaceHold(f groupFacts, m memberFacts) fleet.GroupHold {
+	down := slices.Clone(f.othersDown)
+	isGrowing := false
+	for _, other := range f.members {
+		if other.ID != m.ID && other.State == client.MemberNotReady {
+			down = append(down, other.Name)
+		}
+		isGrowing = isGrowing || other.State != client.MemberReady && other.State != client.MemberNotReady
+	}
+
+	var why string
+	switch {
+	case !f.seesCluster:
+		why = "the control planes are not all well, or out of reach"
+	case f.isBusy:
+		why = "an operation works on the cluster"
+	case m.heldBy != "":
+		why = "it " + m.heldBy
+	case len(down) > 0:
+		return fleet.GroupHold{
+			Reason:      fmt.Sprintf("%s are down, so none is replaced: the fault may be elsewhere", fleet.JoinTruncated(append([]string{m.Name}, down...), 3)),
+			NeedsPerson: true, Hint: fleet.Advicef("look at the cluster: %s", fleet.Command("cluster health", f.cluster.Name)),
+		}
+	case isGrowing:
+		why = "other members are joining or leaving"
+	case !m.isOn:
+		why = "Hetzner does not say that it runs"
+	default:
+		return fleet.GroupHold{}
+	}
+	return fleet.GroupHold{Reason: m.Name + " is not replaced: " + why}
+}

@@ -1,0 +1,158 @@
+package cloud
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
+)
+
+var noon = time.Date(2026, 11, 7, 12, 0, 0, 0, time.UTC)
+
+func ago(minutes int) time.Time { return noon.Add(-time.Duration(minutes) * time.Minute) }
+
+// wellGroup returns a group whose members a, b and c are Ready.
+func wellGroup() groupFacts {
+	f := groupFacts{cluster: fleet.Cluster{Name: "prod"}, now: noon, startedAt: ago(600), maxGap: 2 * time.Minute, pace: 1, seesCluster: true}
+	f.group.Count, f.group.ReplaceAfter, f.group.SetAt = 3, 30*time.Minute, ago(600)
+	for _, name := range []string{"a", "b", "c"} {
+		order := fleet.Order{ID: name, Name: name, ServerID: name, State: fleet.OrderJoined, CreatedAt: ago(500)}
+		f.orders = append(f.orders, order)
+		f.members = append(f.members, memberFacts{GroupMember: manage.GroupMember{ID: name, Name: name, State: client.MemberReady, Order: order, Server: fleet.Server{ID: name}}})
+	}
+	return f
+}
+
+func TestDecide(t *testing.T) {
+	type change = func(*groupFacts)
+	dead := func(f *groupFacts) {
+		f.members[0].State, f.members[0].isSilent, f.members[0].isOn = client.MemberNotReady, true, true
+		f.group.Silence = fleet.GroupSilence{ServerID: "a", Since: ago(31), CheckedAt: ago(1)}
+	}
+	failed := func(f *groupFacts) { f.members[0].State, f.members[0].Order.StoppedAt = client.MemberFailed, ago(20) }
+	grown := func(f *groupFacts) { f.group.Count = 5 }
+	closed := func(state fleet.OrderState, at time.Time) fleet.Order {
+		return fleet.Order{Name: "x", State: state, CreatedAt: at, OrderProgress: fleet.OrderProgress{ClosedAt: at}}
+	}
+	well := func(*groupFacts) {}
+
+	for _, c := range []struct {
+		name        string
+		base, also  change
+		want, holds string
+	}{
+		{"all well", well, well, "", ""},
+		{"one too many", well, func(f *groupFacts) { f.group.Count = 2 }, "", ""},
+		{"two short", grown, well, "order 2", ""},
+		{"rows count", grown, func(f *groupFacts) { f.orders = append(f.orders, fleet.Order{State: fleet.OrderSent}) }, "order 1", ""},
+		{"added servers count", grown, func(f *groupFacts) { f.group.Added = []string{"d"} }, "order 1", ""},
+		{"removals do not count", well, func(f *groupFacts) { f.group.Removals = []fleet.GroupRemoval{{MemberID: "a"}} }, "order 1", ""},
+		{"destroyed by hand", well, func(f *groupFacts) { f.orders[0].State = fleet.OrderLeaving }, "", "once a is deleted"},
+		{"cancelled order", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(1))) }, "person", "given up"},
+		{"cancelled before the last yes", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(601))) }, "order 2", ""},
+		{"servers vanish", grown, func(f *groupFacts) {
+			f.orders = append(f.orders, closed(fleet.OrderGone, ago(30)), closed(fleet.OrderGone, ago(20)), closed(fleet.OrderGone, ago(10)))
+		}, "", "do not last"},
+		{"pause", grown, func(f *groupFacts) { f.group.Hold = fleet.GroupHold{Reason: "no answer", RetryAt: ago(-1)} }, "", "no answer"},
+
+		{"dead", dead, well, "watch replace a", ""},
+		{"not for long", dead, func(f *groupFacts) { f.group.Silence.Since = ago(29) }, "watch", ""},
+		{"not watched", dead, func(f *groupFacts) { f.group.Silence.CheckedAt = ago(3) }, "watch", ""},
+		{"another was watched", dead, func(f *groupFacts) { f.group.Silence.ServerID = "b" }, "watch", ""},
+		{"just restarted", dead, func(f *groupFacts) { f.startedAt = ago(2) }, "watch", ""},
+		{"never", dead, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "", ""},
+		{"Talos answers", dead, func(f *groupFacts) { f.members[0].isSilent = false }, "", ""},
+		{"cut off", dead, func(f *groupFacts) { f.seesCluster = false }, "", "control planes"},
+		{"no Cloud API", dead, func(f *groupFacts) { f.members[0].isOn = false }, "", "Hetzner"},
+		{"drained", dead, func(f *groupFacts) { f.members[0].heldBy = "is cordoned" }, "", "cordoned"},
+		{"roll-out", dead, func(f *groupFacts) { f.isBusy = true }, "", "operation"},
+		{"second member", dead, func(f *groupFacts) { f.members[1].State = client.MemberNotReady }, "person", "a, b are down"},
+		{"second node", dead, func(f *groupFacts) { f.othersDown = []string{"db"} }, "person", "a, db are down"},
+		{"another joins", dead, func(f *groupFacts) { f.members[1].State = client.MemberJoining }, "", "joining"},
+		{"being replaced", dead, func(f *groupFacts) { f.replacement = fleet.Operation{ID: "op", State: fleet.Asking} }, "", ""},
+		{"replacement cancelled", dead, func(f *groupFacts) {
+			f.replacement = fleet.Operation{ID: "op", State: fleet.Cancelled, CreatedAt: ago(5)}
+		}, "person", "has stopped"},
+
+		{"deleted in the console", dead, func(f *groupFacts) { f.members[0].isDeleted = true }, "discard a", ""},
+		{"deleted, but it runs", grown, func(f *groupFacts) { f.members[0].isDeleted = true }, "", "may run"},
+
+		{"failed", failed, well, "discard a", ""},
+		{"just failed", failed, func(f *groupFacts) { f.members[0].Order.StoppedAt = ago(1) }, "", "has not joined"},
+		{"failed, never", failed, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "person", "has not joined"},
+		{"failed again", failed, func(f *groupFacts) { f.group.FailedAt, f.group.Count = ago(60), 5 }, "person", "two new servers"},
+		{"failed after a success", failed, func(f *groupFacts) { f.group.FailedAt = ago(550) }, "discard a", ""},
+		{"two failed", failed, func(f *groupFacts) { f.members[1].State = client.MemberFailed }, "person", "two new servers"},
+	} {
+		f := wellGroup()
+		c.base(&f)
+		c.also(&f)
+		d := decide(f)
+		if got := describeDecision(d); got != c.want || !strings.Contains(d.hold.Reason, c.holds) || (c.holds == "") != (d.hold.Reason == "") {
+			t.Errorf("%s: %q, holding for %q; want %q, holding for %q", c.name, got, d.hold.Reason, c.want, c.holds)
+		}
+	}
+}
+
+func describeDecision(d groupDecision) string {
+	var words []string
+	for _, part := range []struct {
+		applies bool
+		text    string
+	}{
+		{d.silence.ServerID != "", "watch"},
+		{d.order > 0, fmt.Sprint("order ", d.order)},
+		{d.discard != "", "discard " + d.discard},
+		{d.replace != "", "replace " + d.replace},
+		{d.hold.NeedsPerson, "person"},
+	} {
+		if part.applies {
+			words = append(words, part.text)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func TestReplicasThatCountAtOnceOrderOnce(t *testing.T) {
+	storetest.EachDatabase(t, func(t *testing.T, db storetest.Database) {
+		ctx, l := t.Context(), managetest.New(t).Another(t, db)
+		check := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		check(l.AddAccount(ctx, "ada", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: managetest.Token}))
+		l.AddCluster(t, "prod")
+		check(l.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{
+			Type: "cpx32", Locations: []string{"fsn1"}, Count: new(2), GroupConsent: client.GroupConsent{Monthly: "100"},
+		}))
+		groups, err := l.Store.WorkerGroups(ctx, "")
+		check(nil, err)
+
+		o := &Operations{Runner: operation.New(operation.Env{Store: l.Store})}
+		f, err := o.loadGroup(ctx, groups[0].ID)
+		check(nil, err)
+		var wg sync.WaitGroup
+		for range 6 {
+			wg.Go(func() {
+				if err := o.saveDecision(ctx, f, decide(f)); err != nil && fleet.KindOf(err) != fleet.Conflict {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		if orders, err := l.Store.Orders(ctx, store.OrderFilter{}); len(orders) != 2 {
+			t.Errorf("%d orders, want 2: %v", len(orders), err)
+		}
+	})
+}

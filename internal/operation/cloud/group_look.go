@@ -1,0 +1,175 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+const (
+	// maxProviderLooks limits the silent members that one check looks up at the provider, so that an outage does not use up the budget.
+	maxProviderLooks = 3
+	// aftermath is how long after an operation has stopped the silence of its node is taken for its doing.
+	aftermath       = 15 * time.Minute
+	sshProbeTimeout = 3 * time.Second
+)
+
+// loadGroup returns the facts that the records have.
+func (o *Operations) loadGroup(ctx context.Context, id string) (f groupFacts, err error) {
+	f = groupFacts{now: o.Now(), startedAt: o.startedAt, pace: o.Pace}
+	if f.group, err = o.Store.WorkerGroup(ctx, id); err != nil {
+		return f, err
+	}
+	if f.cluster, err = o.Store.Cluster(ctx, f.group.ClusterID); err != nil {
+		return f, err
+	}
+	if f.orders, err = o.Store.Orders(ctx, store.OrderFilter{GroupID: id}); err != nil {
+		return f, err
+	}
+	members, err := manage.LoadGroupMembers(ctx, o.Store, f.group)
+	for _, m := range members {
+		f.members = append(f.members, memberFacts{GroupMember: m, isDeleted: m.Order.State == fleet.OrderGone})
+	}
+	return f, err
+}
+
+// lookAtGroup adds what the cluster and the provider say. A group whose members are well costs no call.
+func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
+	isSuspect := func(m memberFacts) bool {
+		return m.State == client.MemberNotReady || m.State == client.MemberFailed || m.isDeleted && !f.group.IsRemoving(m.ID)
+	}
+	if !slices.ContainsFunc(f.members, isSuspect) {
+		return nil
+	}
+	report, err := o.InspectCluster(ctx, f.cluster.ID)
+	if err != nil {
+		return err
+	}
+	f.addReport(report)
+
+	looks := 0
+	for i := range f.members {
+		m := &f.members[i]
+		if !isSuspect(*m) || m.Server.ID == "" {
+			continue
+		}
+		if m.isSilent && f.seesCluster && !m.isDeleted && looks < maxProviderLooks {
+			looks++
+			o.lookAtProvider(ctx, m)
+		}
+		if err := o.lookForPeople(ctx, m); err != nil {
+			return err
+		}
+	}
+	return o.lookAtOperations(ctx, f)
+}
+
+// addReport sets what follows from a report. A node that was not queried counts as neither well nor silent.
+func (f *groupFacts) addReport(report operation.ClusterReport) {
+	nodes := map[string]operation.KubeNode{}
+	for _, n := range report.Kubernetes.Nodes {
+		nodes[n.Name] = n
+	}
+
+	f.seesCluster = report.Kubernetes.Problem == ""
+	for _, n := range report.Nodes {
+		node := nodes[n.Server.Hostname()]
+		i := slices.IndexFunc(f.members, func(m memberFacts) bool { return m.Server.ID == n.Server.ID })
+		switch {
+		case n.Server.Assignment.Role == fleet.ControlPlane:
+			f.seesCluster = f.seesCluster && node.Ready && n.Problem == ""
+		case i < 0 && !node.Ready && n.Server.Power != fleet.PowerOff && n.Server.MissingAt.IsZero():
+			f.othersDown = append(f.othersDown, n.Server.Name)
+		case i >= 0:
+			m := &f.members[i]
+			m.isSilent = report.Kubernetes.Problem == "" && !node.Ready && n.Problem != "" && !n.Skipped
+			if m.State == client.MemberReady && !node.Ready && report.Kubernetes.Problem == "" { // the record lags
+				m.State = client.MemberNotReady
+			}
+			if node.Cordoned {
+				m.heldBy = "is cordoned"
+			}
+		}
+	}
+	for i := range f.members {
+		if m := &f.members[i]; m.isDeleted && !m.Server.IsNode() { // it has no node that could answer
+			m.isSilent = true
+		}
+	}
+}
+
+// lookAtProvider takes only a 404 for the server's ID as its deletion. After any other error, nothing is known.
+func (o *Operations) lookAtProvider(ctx context.Context, m *memberFacts) {
+	driver, err := o.Drivers.Driver(ctx, m.Server.AccountID)
+	if err != nil {
+		return
+	}
+	s, err := driver.Server(ctx, m.Server.ProviderID)
+	m.isDeleted, m.isOn = fleet.KindOf(err) == fleet.NotFound, err == nil && s.Power == fleet.PowerOn && !s.Locked
+	if err == nil && s.Power == fleet.PowerOff {
+		m.heldBy = "is switched off"
+	}
+}
+
+// lookForPeople finds out whether somebody works on a member, or has left it as it is.
+func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
+	latest, err := o.Store.LatestOperations(ctx, m.Server.ID)
+	if m.isDeleted {
+		m.heldBy = ""
+	}
+	switch op := latest[m.Server.ID]; {
+	case op != nil && (!op.State.IsFinal() || op.State == fleet.Cancelled && op.Kind == verb.Destroy.Kind && m.State != client.MemberNotReady):
+		m.heldBy = "has an operation"
+	case m.isDeleted || m.State == client.MemberFailed:
+	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
+		m.heldBy = "has an operation that has stopped"
+	case m.isOn && o.answersSSH(ctx, m.Server):
+		m.heldBy = "runs a rescue system, or another system with SSH"
+	}
+	return err
+}
+
+func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
+	ctx, cancel := context.WithTimeout(ctx, sshProbeTimeout)
+	defer cancel()
+	conn, err := o.Dial(ctx, "tcp", net.JoinHostPort(s.RescueAddress(), strconv.Itoa(cmp.Or(o.SSHPort, 22))))
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return err == nil
+}
+
+func (o *Operations) lookAtOperations(ctx context.Context, f *groupFacts) error {
+	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Active: true, WholeCluster: true})
+	if err != nil {
+		return err
+	}
+	harmless := []string{verb.ReplaceWorker.Kind, verb.Order.Kind, verb.Backup.Kind, verb.Request.Kind}
+	f.isBusy = slices.ContainsFunc(active, func(op fleet.Operation) bool { return !slices.Contains(harmless, op.Kind) })
+
+	last, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.ReplaceWorker.Kind, Limit: 1})
+	if len(last) > 0 {
+		f.replacement = last[0]
+	}
+	return err
+}
+
+// localVolumes implements manage.Manager.LocalVolumes.
+func (o *Operations) localVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
+	k, err := o.Kubernetes(ctx, clusterID)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	return k.LocalVolumes(ctx)
+}

@@ -1,0 +1,122 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// loadTidyGroup is loadGroup, after the group has forgotten the members that have left and the removals that are done.
+func (o *Operations) loadTidyGroup(ctx context.Context, id string) (groupFacts, error) {
+	f, err := o.loadGroup(ctx, id)
+	isDone := func(r fleet.GroupRemoval) bool { _, isMember := f.member(r.MemberID); return !isMember }
+	left := slices.DeleteFunc(slices.Clone(f.members), func(m memberFacts) bool { return !m.HasLeft })
+	if err != nil || len(left) == 0 && !slices.ContainsFunc(f.group.Removals, isDone) {
+		return f, err
+	}
+
+	err = o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
+		g.Revision++
+		g.Removals = slices.DeleteFunc(g.Removals, isDone)
+		for _, m := range left {
+			if err := releaseMember(ctx, e, g, m.GroupMember); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return f, err
+	}
+	return o.loadGroup(ctx, id)
+}
+
+func (f groupFacts) member(id string) (memberFacts, bool) {
+	if i := slices.IndexFunc(f.members, func(m memberFacts) bool { return m.ID == id || m.Server.ID == id }); i >= 0 {
+		return f.members[i], true
+	}
+	return memberFacts{}, false
+}
+
+// releaseMember takes a member out of a locked group, and leaves its server as it is.
+func releaseMember(ctx context.Context, e *store.Edit, g *fleet.WorkerGroup, m manage.GroupMember) error {
+	g.Added = slices.DeleteFunc(g.Added, func(id string) bool { return id == m.ID })
+	g.Removals = slices.DeleteFunc(g.Removals, func(r fleet.GroupRemoval) bool { return r.MemberID == m.ID })
+	if m.Order.ID == "" {
+		return nil
+	}
+	return e.SetOrderGroup(ctx, m.ID, g.ID, "")
+}
+
+// continueRemovals starts the first of a group's removals, unless it runs. It returns why they do not go on.
+func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold fleet.GroupHold, err error) {
+	if len(f.group.Removals) == 0 {
+		return hold, nil
+	}
+	removal := f.group.Removals[0]
+	m, _ := f.member(removal.MemberID)
+	if m.Order.State == fleet.OrderWanted { // the provider has refused it since
+		return hold, o.Store.Edit(ctx, "withdraw the order of "+m.Name, nil, func(e *store.Edit) error { return manage.WithdrawOrder(ctx, e, m.Order, removal.At) })
+	}
+	serverID := cmp.Or(m.Server.ID, m.Order.ServerID)
+	if serverID == "" || m.Order.State.IsUnfinished() && m.Order.Problem == "" {
+		return hold, nil
+	}
+
+	latest, err := o.Store.LatestOperations(ctx, serverID)
+	if err != nil {
+		return hold, err
+	}
+	op := latest[serverID]
+	switch isOurs := op != nil && op.Kind == verb.Destroy.Kind && op.FinishedAt.After(removal.At); {
+	case op != nil && !op.State.IsFinal():
+		return hold, nil
+	case isOurs && op.State == fleet.Cancelled:
+		return hold, o.stopRemovals(ctx, f.group, m.Name)
+	case isOurs && op.State == fleet.Failed:
+		return fleet.GroupHold{Reason: "the removal of " + m.Name + " has stopped", Hint: fleet.Advicef("to go on: %s", fleet.Command("operation retry", op.ID))}, nil
+	case isOurs:
+		return hold, nil
+	}
+
+	err = o.startRemoval(ctx, removal.Actor, serverID, m.Server)
+	if err != nil && fleet.KindOf(err) != fleet.Conflict {
+		hold = fleet.GroupHold{Reason: fmt.Sprintf("%s cannot be removed: %s", m.Name, err), NeedsPerson: true, Hint: fleet.AdviceOf(err)}
+	}
+	return hold, nil
+}
+
+// startRemoval destroys a server. The yes of a second person, where one is needed, was given when the removal was saved.
+func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s fleet.Server) error {
+	options := verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}}
+	if s.IsNode() && s.State != fleet.Ready {
+		c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+		if err != nil {
+			return err
+		}
+		options.Lost = o.InspectNode(ctx, &c, s).Problem != ""
+	}
+	input, err := json.Marshal(options)
+	if err != nil {
+		return err
+	}
+	_, err = o.StartApproved(ctx, actor, verb.Destroy.Kind, serverID, input)
+	return err
+}
+
+// stopRemovals forgets all removals, because a person has cancelled one. Their servers count as members again.
+func (o *Operations) stopRemovals(ctx context.Context, seen fleet.WorkerGroup, cancelled string) error {
+	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
+		g.Revision++
+		g.Removals = nil
+		text := fmt.Sprintf("group %s removes no more members: the removal of %s was cancelled", g.Name, cancelled)
+		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, text)
+	})
+}

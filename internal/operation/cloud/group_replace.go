@@ -1,0 +1,280 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// replacement is the input of a verb.ReplaceWorker.
+type replacement struct {
+	GroupID  string `json:"group"`
+	ServerID string `json:"server"`
+}
+
+const (
+	// resetGrace is how long a node has to come back after its reset.
+	resetGrace  = 5 * time.Minute
+	replacePoll = 15 * time.Second
+
+	leftAloneKey   = "left alone"
+	switchedOffKey = "switched off"
+	keepAnswer     = "keep"
+)
+
+// replaceWorkerDefinition lists the steps that replace a dead member. Nothing is lost before the last one.
+func (o *Operations) replaceWorkerDefinition() operation.Definition {
+	return operation.Definition{
+		Verb:     verb.ReplaceWorker,
+		OnCancel: func(ctx context.Context, run *workflow.Run) error { return run.CancelChildren(ctx) },
+		Steps: operation.FixedSteps(
+			o.replaceStep("reset the dead server", o.resetDeadServer),
+			o.replaceStep("wait for its node", o.waitAfterReset),
+			o.replaceStep("switch it off", o.switchDeadServerOff),
+			o.replaceStep("take it out of its group", o.releaseDeadServer),
+			o.replaceStep("wait for the new worker", o.waitForSuccessor),
+			o.replaceStep("ask before data is lost", o.askAboutDeadServer),
+			o.replaceStep("destroy the dead server", o.destroyDeadServer),
+		),
+	}
+}
+
+// deadServer is the subject of a replacement.
+type deadServer struct {
+	fleet.Server
+	groupID string
+}
+
+// replaceStep returns a step that does nothing once an earlier one has left the server alone.
+func (o *Operations) replaceStep(name string, do func(context.Context, *workflow.Run, deadServer) error) workflow.Step {
+	return workflow.Step{Name: name, Do: func(ctx context.Context, run *workflow.Run) error {
+		if ended, err := run.Get(leftAloneKey, new(bool)); ended || err != nil {
+			return err
+		}
+		var in replacement
+		if err := run.Input(&in); err != nil {
+			return err
+		}
+		if children, err := run.Children(ctx); err != nil {
+			return err
+		} else if len(children) > 0 { // it deletes the server's record
+			return o.waitForDestroy(ctx, run, children[0])
+		}
+
+		s, err := o.Store.Server(ctx, in.ServerID)
+		if fleet.KindOf(err) == fleet.NotFound || err == nil && s.Assignment.ClusterID != run.Operation().ClusterID {
+			return leaveAlone(ctx, run, "the dead server has left the cluster meanwhile")
+		}
+		if err != nil {
+			return err
+		}
+		return do(ctx, run, deadServer{s, in.GroupID})
+	}}
+}
+
+// leaveAlone ends a replacement early, without an error.
+func leaveAlone(ctx context.Context, run *workflow.Run, why string) error {
+	run.Log(ctx, "%s", why)
+	run.SetOutcome(fleet.Capitalize(why))
+	return run.Set(ctx, leftAloneKey, true)
+}
+
+// reasonToSpare looks again, and returns why the server must not be replaced after all, or "".
+func (o *Operations) reasonToSpare(ctx context.Context, s deadServer) (string, error) {
+	f, err := o.loadGroup(ctx, s.groupID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return "the group of " + s.Name + " has ended", nil
+	}
+	if err = cmp.Or(err, o.lookAtGroup(ctx, &f)); err != nil {
+		return "", err
+	}
+	switch m, isMember := f.member(s.ID); {
+	case !isMember || m.State == client.MemberLeaving || f.group.ReplaceAfter == 0:
+		return "the group no longer replaces " + s.Name, nil
+	case m.State == client.MemberReady || f.seesCluster && !m.isSilent:
+		return s.Name + " answers again, and is not replaced", nil
+	default:
+		return replaceHold(f, m).Reason, nil
+	}
+}
+
+func (o *Operations) resetDeadServer(ctx context.Context, run *workflow.Run, s deadServer) error {
+	if why, err := o.reasonToSpare(ctx, s); err != nil {
+		return err
+	} else if why != "" {
+		return leaveAlone(ctx, run, why)
+	}
+	if err := o.sendReset(ctx, s.Server, provider.HardReset); err != nil {
+		return err
+	}
+	run.Log(ctx, "%s is silent to Kubernetes and to the manager, and all other nodes are well: it is reset once", s.Name)
+	return nil
+}
+
+func (o *Operations) sendReset(ctx context.Context, s fleet.Server, kind provider.Reset) error {
+	driver, err := o.Drivers.Driver(ctx, s.AccountID)
+	if err != nil {
+		return err
+	}
+	return o.WaitIfBusy(o.ResetServer(ctx, s, driver, kind), "Hetzner to take an order for "+s.Name)
+}
+
+func (o *Operations) waitAfterReset(ctx context.Context, run *workflow.Run, s deadServer) error {
+	if reason, err := o.NotReadyReason(ctx, s.Server); err == nil && reason == "" {
+		return leaveAlone(ctx, run, s.Name+" is Ready again after its reset")
+	}
+	if o.Now().Sub(run.StepStarted()) < o.Paced(resetGrace) {
+		return workflow.Wait(s.Name+" to come back", o.Paced(replacePoll))
+	}
+	return nil
+}
+
+// switchDeadServerOff makes sure that no volume has two writers.
+func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run, s deadServer) error {
+	decided, err := run.Get(switchedOffKey, new(bool))
+	if err != nil {
+		return err
+	}
+	if !decided {
+		if why, err := o.reasonToSpare(ctx, s); err != nil {
+			return err
+		} else if why != "" {
+			return leaveAlone(ctx, run, why)
+		}
+		run.Log(ctx, "the reset has not helped: %s is switched off", s.Name)
+		if err := run.Set(ctx, switchedOffKey, true); err != nil {
+			return err
+		}
+	}
+
+	if power, err := o.powerOf(ctx, s.Server); err != nil || power == fleet.PowerOff {
+		return err
+	}
+	return cmp.Or[error](o.sendReset(ctx, s.Server, provider.PowerOff), workflow.Wait(s.Name+" to be off", o.Paced(replacePoll)).WithTimeout(o.Paced(operation.BusyTimeout)))
+}
+
+// powerOf asks the provider. A server that is deleted is off.
+func (o *Operations) powerOf(ctx context.Context, s fleet.Server) (fleet.Power, error) {
+	driver, err := o.Drivers.Driver(ctx, s.AccountID)
+	if err != nil {
+		return fleet.PowerUnknown, err
+	}
+	power, err := driver.Power(ctx, s.ProviderID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return fleet.PowerOff, nil
+	}
+	return power, err
+}
+
+// releaseDeadServer makes the group one short, so that it orders a server as it does for any other.
+func (o *Operations) releaseDeadServer(ctx context.Context, run *workflow.Run, s deadServer) error {
+	f, err := o.loadGroup(ctx, s.groupID)
+	m, isMember := f.member(s.ID)
+	if fleet.KindOf(err) == fleet.NotFound || err == nil && !isMember {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	err = o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
+		g.Revision++
+		return cmp.Or(releaseMember(ctx, e, g, m.GroupMember), e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name))
+	})
+	if err != nil {
+		return o.WaitIfBusy(err, "another change of the group")
+	}
+	run.Log(ctx, "%s has left group %s, which orders a new server", s.Name, f.group.Name)
+	return o.keepGroupNow(ctx, s.groupID)
+}
+
+func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, s deadServer) error {
+	f, err := o.loadGroup(ctx, s.groupID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return leaveAlone(ctx, run, "the group has ended: "+s.Name+" stays switched off, and costs money until it is destroyed")
+	}
+	if err != nil {
+		return err
+	}
+	if ready := len(f.inState(client.MemberReady)); ready < f.group.Count {
+		return workflow.Wait(fmt.Sprintf("group %s to have %d Ready workers", f.group.Name, f.group.Count), o.Paced(replacePoll))
+	}
+	run.Log(ctx, "group %s has %d Ready workers again", f.group.Name, f.group.Count)
+	return nil
+}
+
+// askAboutDeadServer asks if volumes of pods would be lost. In a cluster with approvals it always asks: the manager is the first
+// to want the deletion, and whoever answers is the second.
+func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, s deadServer) error {
+	switch answer, _ := run.Answer(); answer {
+	case s.Name:
+		return nil
+	case keepAnswer:
+		return leaveAlone(ctx, run, s.Name+" is kept: it is switched off, and costs money until it is destroyed")
+	}
+	needsApproval, err := o.Store.RequiresApproval(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	volumes, err := o.localVolumes(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return workflow.Wait("Kubernetes to list its volumes", o.Paced(replacePoll))
+	}
+
+	q := fleet.Question{Title: "Destroy the dead server " + s.Name + "?", Answers: []string{keepAnswer, s.Name}}
+	switch claims := volumes[s.Hostname()]; {
+	case len(claims) > 0:
+		q.Detail = "A new worker has taken its place. These volumes of pods lie on its disk, and would be lost: " + fleet.JoinTruncated(claims, 10) + "."
+	case needsApproval:
+		q.Detail = "A new worker has taken its place. In this cluster, nothing is deleted without a person's yes."
+	default:
+		return nil
+	}
+	q.Choices = []fleet.QuestionChoice{
+		{Answer: keepAnswer, Label: "Keep it", Meaning: "It stays switched off, with its disk, and costs money until you destroy it."},
+		{Answer: s.Name, Label: "Destroy it", Meaning: "It leaves the cluster. If the manager has created it, it is deleted with its disk."},
+	}
+	q.Text = fmt.Sprintf("%s %s To destroy it, answer %s. To keep it switched off, answer %s", q.Title, q.Detail, s.Name, keepAnswer)
+	return workflow.Ask(q)
+}
+
+func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s deadServer) error {
+	if power, err := o.powerOf(ctx, s.Server); err != nil {
+		return err
+	} else if power != fleet.PowerOff {
+		return leaveAlone(ctx, run, "somebody has switched "+s.Name+" on again: it stays, in no group")
+	}
+	id, err := run.StartChild(ctx, workflow.Request{
+		Kind: verb.Destroy.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Key: s.ID, Actor: groupActor,
+		Input: verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}, Lost: true},
+	})
+	if err != nil {
+		return o.WaitIfBusy(err, "the other operation on "+s.Name)
+	}
+	run.Log(ctx, "%s is destroyed by operation %s", s.Name, id)
+	return workflow.Wait("the dead server to be destroyed", o.Paced(replacePoll))
+}
+
+func (o *Operations) waitForDestroy(ctx context.Context, run *workflow.Run, child fleet.Operation) error {
+	switch {
+	case child.State == fleet.Succeeded:
+		return nil
+	case child.State.IsFinal() && child.FinishedAt.After(run.StepStarted()):
+		return workflow.Permanent(fleet.Errorf(fleet.Refused, "the dead server is not destroyed: %s", operation.DescribeOutcome(child)).
+			WithHint("it still costs money. Try again: %s", operation.RetryCommand(run)))
+	case child.State.IsFinal(): // a person has retried this operation
+		if err := o.Engine.RetryFrom(ctx, child.ID, groupActor, "", nil); err != nil {
+			return err
+		}
+	}
+	return workflow.Wait("the dead server to be destroyed", o.Paced(replacePoll))
+}
