@@ -100,22 +100,22 @@ type PlacedOrders struct {
 
 // Catalog returns today's server types and prices. account may be "" if there is only one Cloud project.
 func (c *Client) Catalog(ctx context.Context, account string) (catalog Catalog, err error) {
-	return catalog, c.call(ctx, http.MethodGet, "/server-types", url.Values{"account": {account}}, nil, &catalog)
+	return catalog, c.call(ctx, http.MethodGet, apiPath("/server-types"), url.Values{"account": {account}}, nil, &catalog)
 }
 
 // QuoteServers returns what CreateServers would order, and its monthly sum. It changes nothing.
 func (c *Client) QuoteServers(ctx context.Context, n NewServers) (q Quote, err error) {
-	return q, c.call(ctx, http.MethodPost, "/orders/quote", nil, n, &q)
+	return q, c.call(ctx, http.MethodPost, apiPath("/orders/quote"), nil, n, &q)
 }
 
 // CreateServers orders Cloud servers, which cost money, and installs them as nodes. n.Agreed must be the Monthly of a quote.
 func (c *Client) CreateServers(ctx context.Context, n NewServers) (o PlacedOrders, err error) {
-	return o, c.call(ctx, http.MethodPost, "/orders", nil, n, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/orders"), nil, n, &o)
 }
 
 // Orders lists the open orders of a cluster, or of all clusters for "", oldest first.
 func (c *Client) Orders(ctx context.Context, cluster string) (l List[Order], err error) {
-	return l, c.call(ctx, http.MethodGet, "/orders", url.Values{"cluster": {cluster}}, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/orders"), url.Values{"cluster": {cluster}}, nil, &l)
 }
 
 // DropOrder gives up the open order with this id or name. It deletes no server: one that exists stays, and goes on costing money.
