@@ -69,7 +69,10 @@ func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record f
 	case fleet.KindOf(err) == fleet.Conflict: // each look takes two calls of the project's budget
 		order.RetryAt, order.Failures = p.Now().Add(min(p.Now().Sub(order.SentAt)/4, p.Paced(time.Minute))), 0
 		return record, p.saveOrder(ctx, order, order.State, "")
+	case fleet.KindOf(err) == fleet.Refused && slices.ContainsFunc(order.Refusals, isFailedCreation):
+		p.run.Warn(ctx, "%v. It is installed all the same, because somebody has retried it", err)
 	case fleet.KindOf(err) == fleet.Refused:
+		order.Refusals = append(order.Refusals, fleet.OrderRefusal{At: p.Now(), Location: order.Location, Reason: creationFailed})
 		return record, stopError{error: fleet.Errorf(fleet.Refused, "%w", err).WithHint("the server exists, and costs money. To delete it: %s", fleet.Command("server destroy", order.Name))}
 	case fleet.KindOf(err) == fleet.NotFound && p.Now().Sub(order.SentAt) < p.Paced(time.Minute): // too new to be sure
 		return record, nil
@@ -94,6 +97,10 @@ func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record f
 	order.ServerID = record.ID
 	return record, nil
 }
+
+const creationFailed = "creation failed"
+
+func isFailedCreation(r fleet.OrderRefusal) bool { return r.Reason == creationFailed }
 
 // assign puts a server into its cluster, or clears s if it has to wait for the cluster's endpoint.
 func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, all []fleet.Order) (err error) {

@@ -254,12 +254,18 @@ func TestALimitIsMetOnceAnHour(t *testing.T) {
 func TestAFailedCreationStopsOnlyItsOrderAndIsNotForgotten(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) { f.CreationFails = 1 })
-		s.WantFailure(t, s.buy(workersIn(2, "fsn1")).Operation.ID, "1 of 2 servers have joined. prod-worker-1: hcloud: the creation", "cost money")
+		op := s.buy(workersIn(2, "fsn1")).Operation
+		s.WantFailure(t, op.ID, "1 of 2 servers have joined. prod-worker-1: hcloud: the creation", "cost money")
 		s.pass(30 * time.Minute)
 		s.wantOrders("prod-worker-1 created fsn1", "prod-worker-2 joined fsn1")
+		s.Retry(t, op.ID)
+		s.WaitSuccess(t, op.ID)
+		s.wantOrders("prod-worker-1 joined fsn1", "prod-worker-2 joined fsn1")
 
-		_, err := s.Manager.Assign(t.Context(), "test", "prod-worker-2", client.AssignmentChange{Cluster: new("")})
-		s.check(err)
+		for _, order := range s.orders() {
+			_, err := s.Manager.Assign(t.Context(), "test", order.Name, client.AssignmentChange{Cluster: new("")})
+			s.check(err)
+		}
 		operationtest.WantError(t, "cluster", s.Manager.DeleteCluster(t.Context(), "test", "prod"), "prod-worker-1", "--drop")
 		operationtest.WantError(t, "account", s.Store.Edit(t.Context(), "remove", nil, func(e *store.Edit) error {
 			return e.RemoveAccount(t.Context(), s.orders()[0].AccountID)
