@@ -12,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -37,9 +36,12 @@ func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) err
 	return errors.Join(errs...)
 }
 
-// keepGroupNow implements manage.Manager.KeepGroup. The change has had its rights checked, so this is the manager's own work.
-func (o *Operations) keepGroupNow(ctx context.Context, id string) error {
-	return o.keepGroup(rights.Unscoped(rights.WithCaller(context.WithoutCancel(ctx), nil)), id, 0)
+// keepGroupNow implements manage.Manager.KeepGroup. This is the manager's own work, so it has neither the caller nor the scope of the
+// request, whose rights were checked when the change was saved.
+func (o *Operations) keepGroupNow(_ context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return o.keepGroup(ctx, id, 0)
 }
 
 // keepGroup checks a group, and starts what it needs. Any number of replicas may do that at once: a decision is only carried out
