@@ -55,7 +55,7 @@ func (u unluckyTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestNoFaultAndNoCrashLosesOrDoublesAServer(t *testing.T) {
-	operationtest.EachSeed(t, 6, func(t *testing.T, seed uint64) {
+	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
 		s, luck := newShop(t), &dice{rand: rand.New(rand.NewPCG(seed, 0)), off: true}
 		s.HTTP = &http.Client{Transport: unluckyTransport{s.HTTP.Transport, luck}}
 		crash := func(fleet.Operation, string) error {

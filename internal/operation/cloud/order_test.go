@@ -31,7 +31,7 @@ func TestAnEmptyProjectBecomesACluster(t *testing.T) {
 		s.InstallSteps = nil
 		s.StartEngine(t, workflow.Options{})
 		ordered := s.buy(client.NewServers{
-			NewCluster: &client.NewCluster{Name: "prod"}, ControlPlanes: 3, ControlPlaneType: "cpx22", Workers: 1, Type: "cax21", Locations: []string{"fsn1"},
+			NewCluster: &client.NewCluster{Name: "prod", Firewall: true}, ControlPlanes: 3, ControlPlaneType: "cpx22", Workers: 1, Type: "cax21", Locations: []string{"fsn1"},
 		})
 		s.WaitSuccess(t, ordered.Operation.ID)
 		s.wantOrders("prod-control-plane-1 joined fsn1", "prod-control-plane-2 joined fsn1", "prod-control-plane-3 joined fsn1", "prod-worker-1 joined fsn1")
