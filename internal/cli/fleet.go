@@ -88,7 +88,7 @@ computer, with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would
 If the fleet changes between the plan and your answer, you get the new plan and the question again. With --yes, it makes up to
 three plans, and stops if a new plan removes something that the first did not.
 
-Groups of workers order and destroy servers. --yes does not agree to that: add --agree-monthly and --agree-remove, as the plan says.`,
+Groups of workers order and destroy servers. --yes does not agree to that: add --max-monthly and --agree-remove, as the plan says.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -109,7 +109,7 @@ Groups of workers order and destroy servers. --yes does not agree to that: add -
 	}
 	in.addFlags(cmd)
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
-	cmd.Flags().StringVar(&in.request.Monthly, "agree-monthly", "", "with --yes: the most that the changed groups of workers may cost a month, net")
+	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: the most that the changed groups of workers may cost a month, net")
 	return cmd
 }
 
@@ -231,7 +231,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 func checkConsentFlags(needed, given client.GroupConsent) error {
 	var flags []string
 	if needed.Monthly != "" && given.Monthly == "" {
-		flags = append(flags, "--agree-monthly "+needed.Monthly)
+		flags = append(flags, "--max-monthly "+needed.Monthly)
 	}
 	if slices.ContainsFunc(needed.Remove, func(name string) bool { return !slices.Contains(given.Remove, name) }) {
 		flags = append(flags, "--agree-remove "+strings.Join(needed.Remove, ","))

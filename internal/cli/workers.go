@@ -52,9 +52,12 @@ or location applies to new servers only. A node that stays dead is reset once, a
 	f.StringSliceVar(&w.change.Remove, "remove", nil, "destroy this member; without --count, the number shrinks by it")
 	f.BoolVar(&w.change.End, "end", false, "end the group; its servers stay, as ordinary workers")
 	f.StringVar(&w.change.Account, "account", "", "the Cloud project of a new group; the default is that of the cluster's servers")
+	f.StringVar(&w.change.Monthly, "max-monthly", "", "with --yes: change nothing if the net sum a month of the whole group is higher than this")
 	f.BoolVarP(&w.confirmed, "yes", "y", false, "do not ask")
 	addDryRunFlag(cmd, &w.dryRun, "only show what would be ordered and deleted, and what it costs (or --plan)")
 	w.wait.addFlags(cmd)
+	p.completeFlag(cmd, "type", serverTypeNames(&w.change.Account))
+	p.completeFlag(cmd, "location", offeredLocations(&w.change.Account, &w.change.Type))
 	completeFlagValues(cmd, "replace-after", "30m", "2h", "never")
 	p.markServerFlag(cmd, "add", clusterServer)
 	p.markServerFlag(cmd, "remove", clusterServer)
@@ -79,6 +82,9 @@ func (w *workersCommand) run(ctx context.Context, c *client.Client, args []strin
 
 	if err := w.confirm(ctx, plan); err != nil {
 		return err
+	}
+	if w.confirmed && w.change.Monthly != "" {
+		plan.Change.Monthly = w.change.Monthly
 	}
 	if plan, err = c.SetWorkerGroup(ctx, cluster, w.group, plan.Change); err != nil {
 		return err

@@ -295,7 +295,7 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 	}
 
 	out.Order, out.Change.GroupConsent = p.toOrder(), p.consent()
-	if p.request.Count != nil || len(p.staying) <= p.group.Count {
+	if p.group.Count != p.old.Count && len(p.staying) <= p.group.Count {
 		out.Change.Count = new(p.group.Count)
 	}
 	out.Does = slices.Concat(p.describeSettings(), p.describeMembers(), p.describeCost())

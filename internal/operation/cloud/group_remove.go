@@ -86,6 +86,11 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 		return hold, nil
 	}
 
+	// The member before it has left the group a few steps before its removal ends.
+	others, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.Destroy.Kind, Active: true})
+	if err != nil || slices.ContainsFunc(others, func(op fleet.Operation) bool { return op.State != fleet.Asking }) {
+		return hold, err
+	}
 	err = o.startRemoval(ctx, removal.Actor, serverID, m.Server)
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {
 		hold = fleet.GroupHold{Reason: fmt.Sprintf("%s cannot be removed: %s", m.Name, err), NeedsPerson: true, Hint: fleet.AdviceOf(err)}

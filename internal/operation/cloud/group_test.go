@@ -19,8 +19,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -57,8 +58,14 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		_, err := l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{Count: new(3), GroupConsent: client.GroupConsent{Remove: []string{"prod-worker-1"}}})
 		operationtest.WantError(t, "two less, with one name", err, "does not name all", "prod-worker-")
 
+		limited := rights.WithCaller(ctx, &rights.Caller{Rights: rights.Set{{Level: rights.Level{Role: rights.Administrator}, ClusterID: l.ClusterRecord(t).ID}}})
+		l.must(l.Manager.PreviewWorkerGroup(limited, "prod", "", client.WorkerGroupChange{Count: new(4)}))
+		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(6), GroupConsent: client.GroupConsent{Monthly: "999"}})
+		operationtest.WantError(t, "more, by the cluster's administrator", err, "needs the role", "")
+
 		// A member is taken away, and its successor would cost more.
 		l.Sim.Cloud.SetPrice("cpx32", 4000)
+		l.set(client.WorkerGroupChange{ReplaceAfter: "1h"}) // no yes to the new price
 		l.SetState(t, "prod-worker-1", fleet.Known)
 		l.must(l.Manager.Assign(ctx, "ada", "prod-worker-1", client.AssignmentChange{Cluster: new("")}))
 		l.pass(10 * time.Minute)
@@ -152,6 +159,15 @@ func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 		l.settle("2 of 2")
 		l.wantLedger("-1 -2 3")
 		l.wantNodes("control-plane-1", "old", "prod-worker-3")
+
+		// With approvals, nobody deletes alone: neither a person nor the manager.
+		l.must(nil, l.Store.Edit(ctx, "require approval", nil, func(e *store.Edit) error { return e.RequireApproval(ctx, op.ClusterID, true) }))
+		_, err = l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{GroupConsent: client.GroupConsent{Remove: []string{"old"}}})
+		operationtest.WantError(t, "one less", err, "second person", "")
+		l.hang("prod-worker-3", true)
+		l.must(nil, l.Ops.Approve(ctx, "ada", l.waitForQuestion().ID, "keep"))
+		l.pass(4 * time.Minute)
+		l.wantLedger("-1 -2 3 4")
 	})
 }
 
@@ -200,8 +216,7 @@ func TestAGroupDeletesOnlyTheDeadAndTheNamed(t *testing.T) {
 		l.settle("2 of 2")
 		l.wantLedger("-1 2")
 
-		l.Machine(t, "prod-worker-2").SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
-		l.Machine(t, "prod-worker-2").Reset()
+		l.hang("prod-worker-2", true)
 		l.passUntil("a dead worker", func() bool { return l.group().Ready == 1 })
 		if plan := l.set(client.WorkerGroupChange{Count: new(0)}); !slices.Equal(plan.Change.Remove, []string{"prod-worker-2", "old"}) {
 			t.Errorf("it removes %q", plan.Change.Remove)
