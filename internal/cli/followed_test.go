@@ -125,6 +125,7 @@ func newHintFollower(t *testing.T) *hintFollower {
 	}
 
 	edge := sim.AddCloud(hetzner.Token("others"), "edge-1") // in a project that the manager does not know
+	sim.Cloud.AddLoadBalancer(cloud, "api", 0, 6443)
 	a, err := newTestApp(t.Cleanup, sim)
 	if err != nil {
 		t.Fatal(err)

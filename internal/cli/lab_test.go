@@ -58,6 +58,7 @@ func setup(env *testscript.Env) error {
 		sim.AddCloud(cloud, name)
 		sim.AddDedicated("#ws+cli", "metal-"+name)
 	}
+	sim.Cloud.AddLoadBalancer(cloud, "api", sim.Cloud.AddNetwork(cloud, "lan", "eu-central"), 6443)
 
 	a, err := newTestApp(env.Defer, sim)
 	if err != nil {

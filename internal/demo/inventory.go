@@ -65,6 +65,9 @@ func startSimulator(o Options) (*simulator.Simulator, *inventory, error) {
 		inv.machines = append(inv.machines, sim.AddCloud(inv.tokens[cloudAdded/serversPerCloudProject], name))
 		cloudAdded++
 	}
+	if len(inv.tokens) > 0 {
+		sim.Cloud.AddLoadBalancer(inv.tokens[0], "api", sim.Cloud.AddNetwork(inv.tokens[0], "lan", "eu-central"), 6443)
+	}
 
 	if o.FaultSeed != 0 {
 		inv.injectFaults(o.FaultSeed)

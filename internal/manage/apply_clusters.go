@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -71,10 +72,11 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		}
 	}
 	c.PrivateNetwork, c.PrivateMTU = doc.PrivateNetwork, doc.PrivateMTU
-	if err := a.m.LinkCloud(ctx, &c, &doc.LoadBalancer, nil); err != nil {
+	links := linker{a.m, slices.Collect(maps.Values(a.after.accounts)), slices.Collect(maps.Values(a.after.Clusters))}
+	if err := links.link(ctx, &c, &doc.LoadBalancer, nil); err != nil {
 		return "", atField("loadBalancer", err)
 	}
-	if err := a.m.LinkCloud(ctx, &c, nil, &doc.CloudNetwork); err != nil {
+	if err := links.link(ctx, &c, nil, &doc.CloudNetwork); err != nil {
 		return "", atField("cloudNetwork", err)
 	}
 	if policy := fleet.DiskPolicy(doc.DiskPolicy); cmp.Or(policy, fleet.CleanOnly) != cmp.Or(c.DiskPolicy, fleet.CleanOnly) {

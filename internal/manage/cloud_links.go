@@ -16,9 +16,27 @@ import (
 
 // LinkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider
 // only about a reference that is new, because forms and files repeat the old ones.
-func (m *Manager) LinkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
+func (m *Manager) LinkCloud(ctx context.Context, c *fleet.Cluster, balancer, network *string) (err error) {
+	l := linker{m: m}
+	if l.accounts, err = m.Store.Accounts(ctx); err != nil {
+		return err
+	}
+	if l.clusters, err = m.Store.Clusters(ctx); err != nil {
+		return err
+	}
+	return l.link(ctx, c, balancer, network)
+}
+
+// linker finds load balancers and networks for records that need not be stored yet.
+type linker struct {
+	m        *Manager
+	accounts []fleet.Account
+	clusters []fleet.Cluster
+}
+
+func (l linker) link(ctx context.Context, c *fleet.Cluster, balancer, network *string) error {
 	if balancer != nil && (!isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) || c.BalancerStatus().Gone) {
-		name, link, err := m.findBalancer(ctx, c, strings.TrimSpace(*balancer))
+		name, link, err := l.findBalancer(ctx, c, strings.TrimSpace(*balancer))
 		if err == nil {
 			c.LoadBalancer, c.Cloud.Balancer = name, link
 		} else if !isLinked(*balancer, c.LoadBalancer, c.Cloud.Balancer) { // one that is still gone blocks no other change
@@ -28,7 +46,7 @@ func (m *Manager) LinkCloud(ctx context.Context, c *fleet.Cluster, balancer, net
 	if network == nil || isLinked(*network, c.CloudNetwork, c.Cloud.Network) {
 		return nil
 	}
-	name, link, err := m.findNetwork(ctx, strings.TrimSpace(*network))
+	name, link, err := l.findNetwork(ctx, strings.TrimSpace(*network))
 	if err == nil {
 		c.CloudNetwork, c.Cloud.Network = name, link
 	}
@@ -58,11 +76,11 @@ func (m *Manager) lookUpLinks(ctx context.Context, ref string, change client.Clu
 	}, err
 }
 
-func (m *Manager) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) (name string, link fleet.CloudLink, err error) {
+func (l linker) findBalancer(ctx context.Context, c *fleet.Cluster, ref string) (name string, link fleet.CloudLink, err error) {
 	if ref == "" {
 		return "", link, nil
 	}
-	found, err := findInCloud(ctx, m, "load balancer", ref, provider.NetworkDriver.LoadBalancers, func(b provider.LoadBalancer) (string, string) { return b.ID, b.Name })
+	found, err := findInCloud(ctx, l, "load balancer", ref, provider.NetworkDriver.LoadBalancers, func(b provider.LoadBalancer) (string, string) { return b.ID, b.Name })
 	if err != nil {
 		return "", link, err
 	}
@@ -72,21 +90,17 @@ func (m *Manager) findBalancer(ctx context.Context, c *fleet.Cluster, ref string
 		return "", link, err
 	}
 	link = fleet.CloudLink{AccountID: found.accountID, ID: b.ID, Zone: b.Zone, Endpoint: fmt.Sprintf("https://%s:%d", b.Address, port)}
-	return found.name, link, m.checkBalancerFits(ctx, c, b)
+	return found.name, link, l.checkBalancerFits(ctx, c, b)
 }
 
-func (m *Manager) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provider.LoadBalancer) error {
-	clusters, err := m.Store.Clusters(ctx)
-	if err != nil {
-		return err
-	}
-	for _, other := range clusters {
+func (l linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provider.LoadBalancer) error {
+	for _, other := range l.clusters {
 		if other.ID != c.ID && other.Cloud.Balancer.ID == b.ID {
 			return fleet.Errorf(fleet.Refused, "load balancer %s serves cluster %s, and would send its requests to both clusters", b.Name, other.Name).
 				WithHint("each cluster needs its own")
 		}
 	}
-	firewall, err := m.Store.Firewall(ctx, c.ID)
+	firewall, err := l.m.Store.Firewall(ctx, c.ID)
 	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
 		return fleet.Errorf(fleet.Refused, "the firewall of %s limits the Kubernetes API to some networks, and would shut out load balancer %s", c.Name, b.Name).
 			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes", "everywhere"))
@@ -94,11 +108,11 @@ func (m *Manager) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b pro
 	return err
 }
 
-func (m *Manager) findNetwork(ctx context.Context, ref string) (name string, link fleet.CloudLink, err error) {
+func (l linker) findNetwork(ctx context.Context, ref string) (name string, link fleet.CloudLink, err error) {
 	if ref == "" {
 		return "", link, nil
 	}
-	found, err := findInCloud(ctx, m, "Cloud network", ref, provider.NetworkDriver.Networks, func(n provider.Network) (string, string) { return n.ID, n.Name })
+	found, err := findInCloud(ctx, l, "Cloud network", ref, provider.NetworkDriver.Networks, func(n provider.Network) (string, string) { return n.ID, n.Name })
 	if err != nil {
 		return "", link, err
 	}
@@ -146,25 +160,21 @@ type cloudObject[T any] struct {
 
 // findInCloud finds a load balancer or a network in all Cloud accounts, by ID, name or ACCOUNT/NAME.
 func findInCloud[T any](
-	ctx context.Context, m *Manager, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
+	ctx context.Context, l linker, kind, ref string, list func(provider.NetworkDriver, context.Context) ([]T, error), identify func(T) (id, name string),
 ) (found cloudObject[T], err error) {
 	if err := rights.Check(ctx, rights.Level{Role: rights.Administrator}); err != nil { // they belong to the account, not to a cluster
-		return found, err
-	}
-	accounts, err := m.Store.Accounts(ctx)
-	if err != nil {
 		return found, err
 	}
 
 	var matches []cloudObject[T]
 	var names, qualified []string
 	var listErr error
-	for _, a := range accounts {
+	for _, a := range l.accounts {
 		if a.Provider != fleet.HetznerCloud {
 			continue
 		}
 		var all []T
-		driver, err := m.networkDriver(ctx, a.ID)
+		driver, err := l.driver(ctx, a)
 		if err == nil {
 			all, err = list(driver, ctx)
 		}
@@ -190,11 +200,14 @@ func findInCloud[T any](
 	case len(names) == 0:
 		return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have none: create it at https://console.hetzner.cloud")
 	}
-	return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have %s", fleet.JoinTruncated(names, 10))
+	return found, fleet.Errorf(fleet.Invalid, "no %s %q", kind, ref).WithHint("the Cloud accounts have %s", fleet.JoinTruncated(slices.Sorted(slices.Values(names)), 10))
 }
 
-func (m *Manager) networkDriver(ctx context.Context, accountID string) (provider.NetworkDriver, error) {
-	driver, err := m.Drivers.Driver(ctx, accountID)
+func (l linker) driver(ctx context.Context, a fleet.Account) (provider.NetworkDriver, error) {
+	driver, err := l.m.Drivers.Driver(ctx, a.ID)
+	if fleet.KindOf(err) == fleet.NotFound { // files may define the account, too
+		driver, err = l.m.Drivers.New(a)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,9 @@ func (b *balancerRound) update(ctx context.Context) error {
 	if err != nil {
 		problem = err.Error()
 	}
+	if fleet.KindOf(err) == fleet.Refused && fleet.HintOf(err) != "" {
+		problem += ": " + fleet.HintOf(err)
+	}
 	b.status.Health = b.status.Health.WithResult(problem, b.Now())
 	return cmp.Or(b.save(ctx), err)
 }

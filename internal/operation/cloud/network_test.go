@@ -1,6 +1,7 @@
 package cloud_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,7 +55,9 @@ func (l *networkLab) keepAfter(d time.Duration) {
 	for range 2 {
 		go func() { done <- l.Reconciler.KeepBalancers(l.t.Context()) }()
 	}
-	l.t.Log(<-done, <-done)
+	if err := errors.Join(<-done, <-done); err != nil {
+		l.t.Log(err)
+	}
 }
 
 func (l *networkLab) wantTargets(want string) {
@@ -202,7 +205,7 @@ func TestTargetsFollowTheControlPlanes(t *testing.T) {
 		l.keepAfter(0)
 		l.wantTargets(all)
 
-		reboot := l.Start(t, verb.Reboot, two, `{}`)
+		reboot := l.Start(t, verb.Reboot, two, `{"yes": true}`)
 		l.WaitUntil(t, reboot.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
 		l.wantTargets(dedicated + " control-plane-3/private role=ingress")
 		l.WaitSuccess(t, reboot.ID)
