@@ -233,6 +233,9 @@ func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) respo
 			}
 		}
 		c.resources[kind.plural] = slices.DeleteFunc(c.resources[kind.plural], func(o resource) bool { return o == res })
+		if b, isBalancer := res.(*loadBalancer); isBalancer { // hcloud-go expects an action
+			return okResponse(map[string]any{"action": b.startAction(c, "delete_load_balancer").view()})
+		}
 		return response{status: http.StatusNoContent}
 	})
 }
