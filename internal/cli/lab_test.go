@@ -143,6 +143,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"field":      cmdJSONField,
 		"journal":    cmdJournal,
 		"plug":       cmdPowerOn,
+		"forgotten":  cmdForgetOrder,
 		"checkup":    cmdCheckUp,
 		"compare":    cmdCompareConfigs,
 		"port":       cmdFreePort,

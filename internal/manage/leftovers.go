@@ -119,11 +119,10 @@ func serverLeftover(a fleet.Account, s provider.Server, o fleet.Order, price fle
 		Account: client.Ref{ID: a.ID, Name: a.Name}, Kind: client.IdleServer, ID: s.ProviderID, Name: s.Name, Detail: s.Product, Location: s.Location,
 		Net: price.Net, Gross: price.Gross, Currency: price.Currency,
 	}
-	remove := fleet.Command("account leftovers", a.Name, "--delete", s.Name)
-	l.Next = fmt.Sprintf("install it in a cluster, or delete it: %s", remove)
+	l.Next = fmt.Sprintf("install it in a cluster, or delete it: %s", fleet.Command("account leftovers", a.Name, "--delete", s.Name))
 	if o.ID == "" {
 		l.Kind = client.UnknownServer
-		l.Next = fmt.Sprintf("it may be a running node. Keep it: %s. Or delete it: %s", fleet.Command("account leftovers", a.Name, "--take-over", s.Name), remove)
+		l.Next = fmt.Sprintf("it may be a running node. Keep it: %s. Or use --delete", fleet.Command("account leftovers", a.Name, "--take-over", s.Name))
 	}
 	return l
 }

@@ -332,7 +332,7 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 	return cmp.Or(err, o.releaseCordonUnlessWiping(ctx, run))
 }
 
-// destroyRetryPoint continues with a server that is wiped or may be deleted. Otherwise it starts over, because the node was
+// destroyRetryPoint continues with a server that is wiped or deleted. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
 func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
 	if !operation.HasReachedStep(op, inspectServerStep) { // it has not been confirmed yet
@@ -349,11 +349,11 @@ func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, 
 
 	values := map[string]any{retryChildKey: true}
 	hasLeft := slices.ContainsFunc(o.afterLeaveSteps(), func(st workflow.Step) bool { return st.Name == op.Step })
-	deleting := order.State == fleet.OrderDeleting || order.State == fleet.OrderGone
+	mayHavePods := op.Step == deleteServerStep && order.State.IsOpen() && s.Assignment.Role != fleet.ControlPlane
 	switch {
-	case hasLeft && (op.Step != deleteServerStep || deleting || !downtime.RequestedAt.IsZero()):
+	case hasLeft && !mayHavePods:
 		return "", values, nil
-	case !downtime.RequestedAt.IsZero() && !deleting:
+	case !hasLeft && !downtime.RequestedAt.IsZero():
 		if _, bootErr := o.BootID(ctx, s); bootErr != nil {
 			return waitWipedStep, nil, nil
 		}

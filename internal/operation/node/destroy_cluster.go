@@ -206,6 +206,7 @@ func (o *Operations) finishDestroyCluster(ctx context.Context, run *workflow.Run
 		run.Warn(ctx, "%s was ordered for %s, is not deleted, and may still cost money: %s", order.Name, c.Name, fleet.Command("account leftovers", ""))
 	}
 
+	o.UpdateBalancer(ctx, run, c.ID) // somebody else gets the addresses
 	var orderIDs []string
 	for _, s := range d.Servers {
 		orderIDs = append(orderIDs, s.OrderID)

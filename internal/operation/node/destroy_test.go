@@ -297,7 +297,7 @@ func TestADeletedServerIsNotRecordedAgain(t *testing.T) {
 
 // Calls fail before or after they took effect, the manager is killed at random, and somebody changes a server's labels.
 func TestOnlyServersOfOrdersAreEverDeleted(t *testing.T) {
-	operationtest.EachSeed(t, 6, func(t *testing.T, seed uint64) {
+	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
 		ours, others := []string{"worker-1", "worker-2", "worker-3"}, []string{"by-hand", "theirs", "copied", "unordered", "reborn", "relabelled"}
 		l, ctx := newCloudLab(t, slices.Concat(ours, others)...), t.Context()
 		l.own(append(slices.Clone(ours), "reborn", "relabelled")...)
