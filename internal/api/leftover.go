@@ -31,6 +31,6 @@ func (a *api) destroyLeftover(ctx context.Context, in *leftoverInput) (*body[cli
 	if err != nil {
 		return nil, err
 	}
-	op, err := a.Operations.Start(ctx, access.Actor(ctx), verb.Destroy.Kind, s.ID, []byte(`{"yes": true}`))
+	op, err := a.Operations.Start(ctx, access.Actor(ctx), verb.DestructionVerb().Kind, s.ID, []byte(`{"yes": true}`))
 	return a.operationResponse(ctx, op, err)
 }

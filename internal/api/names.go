@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"maps"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -35,17 +36,15 @@ func (a *api) loadOperationNames(ctx context.Context, all ...fleet.Operation) (n
 	for _, v := range clusters {
 		n[v.ID] = v.Name
 	}
+	var ids []string
 	for _, o := range all {
-		if _, known := n[o.ServerID]; known || o.ServerID == "" {
-			continue
+		if o.ServerID != "" {
+			ids = append(ids, o.ServerID)
 		}
-		s, err := a.store.Server(ctx, o.ServerID)
-		if err != nil && fleet.KindOf(err) != fleet.NotFound {
-			return nil, err
-		}
-		n[o.ServerID] = s.Name
 	}
-	return n, nil
+	servers, err := a.store.ServerNames(ctx, ids)
+	maps.Copy(n, servers)
+	return n, err
 }
 
 // activeOperations returns each server's unfinished operation, by server ID.

@@ -33,6 +33,9 @@ var Destroy = Verb{
 	},
 }
 
+// DestructionVerb returns Destroy, for the code that ends servers which the manager has created.
+func DestructionVerb() Verb { return Destroy }
+
 type DestroyOptions struct {
 	Confirmation
 	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
