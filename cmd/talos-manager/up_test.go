@@ -98,7 +98,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 			screen += u.run(c)
 		}
 	}
-	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `firewall +on`, `Cluster first is healthy`, `open ports`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
+	for _, want := range []string{`(?s)no\s+one-time\s+code.*\[y/N\]`, `instead, answer new`, `firewall +on`, `Cluster first is healthy`, `open ports`, `cp-1 +Ready +control-plane`, `worker-1 +Ready`} {
 		if !regexp.MustCompile(want).MatchString(screen) {
 			t.Errorf("%s is missing:\n%s", want, screen)
 		}
@@ -119,7 +119,9 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expect("diff before .kube/config && kubectl config use-context admin@first", 0)
 	u.expectInstalls(2)
 
-	u.expect("talos-manager up second", 4, "there is no free server")
+	u.expect("talos-manager up second --yes", 4, "there is no free server")
+	u.reply("Location [fsn1]", "mars", "Location", "", "Server type", "cpx32", "Number of servers in cluster second [2]", "", "Create 2 servers for 71.98 EUR net", "n")
+	u.expect("talos-manager up second", 2, `"mars" is not in the list`, "cpx32 4 amd64 8 GB 160 GB 35.99 EUR", "nothing was done")
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
 
 	// The manager loses its data. A new one must leave the running nodes alone. A Cloud firewall would keep it from their rescue systems.
@@ -208,7 +210,7 @@ func TestUpSaysWhyItsManagerDoesNotStart(t *testing.T) {
 	serve(" --backup-dir daily --backup-keep 14 --password a-long-secret")
 	u.expect("talos-manager up", 6, "would drop: BACKUP_DIR, BASIC_AUTH_PASSWORD hint", "talos-manager serve --data-dir "+u.dataDir)
 	serve("")
-	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up", 4, "runs in the background now", "no free server")
+	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager up --yes", 4, "runs in the background now", "no free server")
 	u.killManager()
 
 	u.expect(`echo '{"state": "done", "server": "root@tools", "url": "https://manager.example.com"}' >`+filepath.Join(u.dataDir, app.MoveMarkFile), 0)

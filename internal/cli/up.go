@@ -26,6 +26,7 @@ type upFlags struct {
 	stdin                   credentialsInput
 	user                    string
 	servers, controlPlanes  []string
+	cloud                   cloudFlags
 	answers                 []string
 	diskPolicy              string
 	yes                     bool
@@ -42,29 +43,33 @@ type upRun struct {
 	cluster client.Cluster // without an ID until it is created
 	answers installAnswers
 
-	account      client.Ref                    // has the given credentials; zero if none were given
-	foreignNodes map[string]client.ForeignNode // by server ID; set by findForeignNodes
+	retriedOrders []client.Order                // as they were before
+	wantedSize    int                           // the servers that the cluster has once this run has succeeded
+	account       client.Ref                    // has the given credentials; zero if none were given
+	foreignNodes  map[string]client.ForeignNode // by server ID; set by findForeignNodes
 }
 
 func (p *program) upCommand() *cobra.Command {
 	u := &upRun{program: p}
 	cmd := &cobra.Command{
-		Use: "up [CLUSTER]", Short: "Turn rented servers into a healthy cluster, with a kubeconfig",
-		Long: `Turn rented Hetzner servers into a healthy cluster, and add it to the kubeconfig
-of kubectl. The command asks for what is missing, and shows what it will do
-before any server restarts. Without CLUSTER, it takes the manager's only
-cluster, or calls a new one "first".
+		Use: "up [CLUSTER]", Short: "Turn new or rented servers into a healthy cluster, with a kubeconfig",
+		Long: `Turn new Cloud servers, or Hetzner servers that you have, into a healthy cluster,
+and add it to the kubeconfig of kubectl. The command asks for what is missing,
+and shows what it will do and cost before any server is ordered or restarts.
+Without CLUSTER, it takes the manager's only cluster, or calls a new one "first".
 
 It uses the manager of --url or of the current context. Without one, it starts a
 manager in the background that only this computer can reach.
 
 Run it again at any time: it starts that manager if it has stopped, continues
-unfinished installs, and shows the health of the cluster.
+unfinished orders and installs, and shows the health of the cluster. --count is
+the size of the cluster, so nothing is ordered twice.
 
 Without a terminal, flags give the answers. --yes never deletes data: that needs
 --answer with the disk's serial number, or --disk-policy. If an install's question
-stays open, the exit code is 11.`,
+stays open, the exit code is 11. --yes orders servers only together with --type.`,
 		Example: `  talos-manager up
+  talos-manager up prod --type cpx32 --location fsn1 --count 5
   HCLOUD_TOKEN=$(cat token) talos-manager up prod --servers cp-1,worker-1 --yes
   talos-manager up prod --user '#ws+abc' --password-stdin --servers all --answer smallest --answer db-1=S675NX1T364492 --yes < password`,
 		Args: expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
@@ -75,6 +80,9 @@ stays open, the exit code is 11.`,
 			if u.flags.namesFirewall = cmd.Flags().Changed("firewall"); !u.flags.namesFirewall {
 				u.flags.firewall = u.isInteractive() && !u.flags.yes // only a person who sees the proposal gets it
 			}
+			if cmd.Flags().Changed("count") && u.flags.cloud.count < 1 {
+				return &usageError{text: "up: --count must be at least 1", hint: "it is the number of all servers of the cluster"}
+			}
 			if err := u.checkFlags(); err != nil {
 				return err
 			}
@@ -84,6 +92,9 @@ stays open, the exit code is 11.`,
 	u.flags.add(cmd)
 	p.completeFlag(cmd, "servers", serverNames)
 	p.completeFlag(cmd, "control-planes", serverNames)
+	p.completeFlag(cmd, "type", serverTypeNames(&u.flags.cloud.account))
+	p.completeFlag(cmd, "location", offeredLocations(&u.flags.cloud.account, &u.flags.cloud.serverType))
+	p.completeFlag(cmd, "account", accountNames)
 	return cmd
 }
 
@@ -94,10 +105,14 @@ func (o *upFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&o.stdin.password, "password-stdin", false, "read its password from stdin (or set HETZNER_WEBSERVICE_PASSWORD)")
 	f.StringSliceVar(&o.servers, "servers", nil, "servers to install; for a new cluster also a pattern like 'worker-*', or all")
 	f.StringSliceVar(&o.controlPlanes, "control-planes", nil, "servers that become control planes; default: by their names, else the first one or three")
+	f.StringVar(&o.cloud.serverType, "type", "", "create the missing servers in the Cloud, of this type, like cpx32")
+	f.StringSliceVar(&o.cloud.locations, "location", nil, "where to create them, like fsn1; they are spread over several")
+	f.IntVar(&o.cloud.count, "count", 0, "how many servers the cluster has in the end; of three or more in a new cluster, three are control planes")
+	f.StringVar(&o.cloud.account, "account", "", "Cloud project that pays for them, if the manager has several")
 	f.StringArrayVar(&o.answers, "answer", nil, "answer to an install's question: smallest (blank disk), hide (old systems on other disks), or SERVER=SERIAL, which chooses that disk and deletes its data")
 	f.StringVar(&o.diskPolicy, "disk-policy", "", "what new installs overwrite without a question: clean-only, wipe-ours or wipe-all")
 	f.BoolVar(&o.firewall, "firewall", false, "give a new cluster a firewall that closes the ports it does not need; the question proposes it, --yes alone does not")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before the servers restart")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before the servers restart, or before those of --type are ordered")
 	f.DurationVar(&o.timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the installs continue. The default is no limit")
 	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	cmd.MarkFlagsMutuallyExclusive("token-stdin", "password-stdin")
@@ -105,6 +120,8 @@ func (o *upFlags) add(cmd *cobra.Command) {
 }
 
 func (o *upFlags) namesServers() bool { return len(o.servers)+len(o.controlPlanes) > 0 }
+
+func (o *upFlags) addsServers() bool { return o.namesServers() || o.cloud.isSet() }
 
 // checkFlags refuses mistakes that show without a manager.
 func (u *upRun) checkFlags() (err error) {
@@ -114,7 +131,7 @@ func (u *upRun) checkFlags() (err error) {
 	if u.answers, err = parseInstallAnswers(u.flags.answers); err != nil {
 		return err
 	}
-	return cmp.Or(fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)), fleet.DiskPolicy(u.flags.diskPolicy).Check())
+	return cmp.Or(u.checkCloudFlags(), fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)), fleet.DiskPolicy(u.flags.diskPolicy).Check())
 }
 
 // checkAnswersForNewManager lists everything that a script must add, before a manager is started for nothing.
@@ -123,11 +140,11 @@ func (u *upRun) checkAnswersForNewManager() error {
 		return nil
 	}
 	problems := []error{u.checkCredentialsGiven()}
-	if !u.flags.namesServers() {
+	if !u.flags.addsServers() {
 		problems = append(problems, missingServers())
 	}
 	if !u.flags.yes {
-		problems = append(problems, missingConfirmation())
+		problems = append(problems, missingConfirmation(u.flags.cloud.isSet()))
 	}
 	return errors.Join(problems...)
 }
@@ -137,11 +154,15 @@ func missingAnswer(what, hint string) error {
 }
 
 func missingServers() error {
-	return missingAnswer("the servers", "add --servers NAME,NAME or --servers all")
+	return missingAnswer("the servers", "add --servers NAME,NAME or --servers all. For new Cloud servers, add --type, --location and --count")
 }
 
-func missingConfirmation() error {
-	return fleet.Errorf(fleet.Refused, "up: servers will restart, and nobody is at a terminal to confirm it").WithHint("add --yes if you want that")
+func missingConfirmation(orders bool) error {
+	effect := "restart"
+	if orders {
+		effect = "be ordered"
+	}
+	return fleet.Errorf(fleet.Refused, "up: servers will %s, and nobody is at a terminal to confirm it", effect).WithHint("add --yes if you want that")
 }
 
 func (u *upRun) run(ctx context.Context) error {
@@ -214,7 +235,7 @@ func chooseCluster(all []client.Cluster, name string) client.Cluster {
 }
 
 func (u *upRun) listClusters(all client.List[client.Cluster]) error {
-	if u.flags.namesServers() {
+	if u.flags.addsServers() {
 		names := mapSlice(all.Items, func(c client.Cluster) string { return c.Name })
 		return &usageError{text: "up: which cluster? There are " + summarizeNames(names), hint: u.commandLineWith("CLUSTER")}
 	}
@@ -243,7 +264,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		fmt.Fprintf(t.w, "Cluster %s is healthy: %s, Kubernetes %s.\n", u.cluster.Name, formatCount(len(h.Nodes), "node"), stripControlChars(h.Kubernetes.Version))
 		fmt.Fprintf(t.w, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t.w, "  look at it\t%s\n", u.client.URL())
-		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s --servers NAME\n", u.cluster.Name)
+		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
 		if u.cluster.Firewall {
 			fmt.Fprintf(t.w, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
 		}
@@ -252,6 +273,13 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 			fmt.Fprintf(t.w, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
 		}
 	})
+}
+
+func (u *upRun) flagsForMoreServers(nodes int) string {
+	if f := u.flags.cloud; f.serverType != "" && len(f.locations) > 0 {
+		return fmt.Sprintf("--type %s --location %s --count %d", f.serverType, strings.Join(f.locations, ","), nodes+1)
+	}
+	return "--servers NAME"
 }
 
 func isHealthy(h client.ClusterHealth) bool { return len(healthProblems(h)) == 0 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -80,34 +81,47 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 	if len(installs) == 0 {
 		return nil
 	}
-	planes, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Role: client.ControlPlane})
-	if err != nil {
-		return err
-	}
-	blocksOthers := func(o client.Operation) bool {
-		return o.Err() != nil && u.cluster.BootstrappedAt.IsZero() && containsServer(planes.Items, client.Server{ID: o.Server.ID})
-	}
 	view := newProgressView(u.err)
 	view.summarize = installSummary{}.nextLine
+	orders := u.newOrderWatcher(view, installs)
 	u.notef("The full logs are at %s/operations", u.client.URL())
 	defer u.notef("")
 
-	ids := operationIDsOf(installs)
 	for {
-		blockers, err := u.followUntilBlocked(ctx, u.client, ids, func(ctx context.Context, onEvent func(client.Event)) error {
-			return u.followUntil(ctx, view, installs, blocksOthers, onEvent)
+		blocksOthers, err := u.newBlockCheck(ctx)
+		if err != nil {
+			return err
+		}
+		ids := operationIDsOf(installs)
+		var started []watchedOperation
+		blockers, err := u.followUntilBlocked(ctx, u.client, ids, func(ctx context.Context, onEvent func(client.Event)) (err error) {
+			started, err = orders.followUntilNewInstalls(ctx, ids, func(ctx context.Context) error {
+				return u.followUntil(ctx, view, installs, blocksOthers, onEvent)
+			})
+			return err
 		})
+		if installs = append(installs, started...); len(started) > 0 {
+			continue
+		}
 		if len(blockers) == 0 {
-			return cmp.Or(err, u.joinFailures(installs))
+			return cmp.Or(err, u.joinFailures(ctx, installs))
 		}
 		others := slices.DeleteFunc(blockers, func(o client.Operation) bool { return slices.Contains(ids, o.ID) && !awaitsApproval(o) })
 		if err = u.answerQuestions(ctx, installs); err == nil {
 			err = u.askAboutBlockers(ctx, u.client, others, ids)
 		}
 		if err != nil {
-			return errors.Join(err, u.joinFailures(installs))
+			return errors.Join(err, u.joinFailures(ctx, installs))
 		}
 	}
+}
+
+// newBlockCheck returns a function that reports whether an operation is the failed install of a control plane that others wait for.
+func (u *upRun) newBlockCheck(ctx context.Context) (func(client.Operation) bool, error) {
+	planes, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Role: client.ControlPlane})
+	return func(o client.Operation) bool {
+		return o.Err() != nil && o.Server != nil && u.cluster.BootstrappedAt.IsZero() && containsServer(planes.Items, client.Server{ID: o.Server.ID})
+	}, err
 }
 
 // followUntil shows the installs until all have ended, or stop accepts one of them.
@@ -136,12 +150,20 @@ func (u *upRun) followUntil(ctx context.Context, view *progressView, installs []
 	return err
 }
 
-// joinFailures returns the errors of the failed installs, and says how to continue.
-func (u *upRun) joinFailures(installs []watchedOperation) error {
+// joinFailures returns the errors of the failed installs and orders, and says how to continue.
+func (u *upRun) joinFailures(ctx context.Context, installs []watchedOperation) error {
 	var failures []error
 	var last *client.Error
 	for _, o := range installs {
-		if e, failed := errors.AsType[*client.Error](o.Err()); failed {
+		err := o.Err()
+		if isOrderOperation(o) && o.Final() {
+			err = u.findOrderFailure(ctx, o.Operation)
+		}
+		e, failed := errors.AsType[*client.Error](err)
+		if err != nil && !failed {
+			failures = append(failures, err)
+		}
+		if failed {
 			if o.Cause != nil && o.Cause.Code == string(fleet.CodeCredentials) {
 				e.Hint += "\nTo replace the credentials: talos-manager account rotate ACCOUNT"
 			}
@@ -149,7 +171,7 @@ func (u *upRun) joinFailures(installs []watchedOperation) error {
 		}
 	}
 	if last != nil {
-		last.Hint += "\nTo try again and finish the cluster: " + u.commandLineWith()
+		last.Hint = strings.TrimSpace(last.Hint + "\nTo try again and finish the cluster: " + u.commandLineWith())
 	}
 	return errors.Join(failures...)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const rentHint = "rent servers at Hetzner, then run this again. If they are in another project: talos-manager account add --name NAME"
+const rentHint = "rent servers at Hetzner, or create Cloud servers with --type, --location and --count.\nIf they are in another project: talos-manager account add --name NAME"
 
 // listFreeServers returns the servers that up offers, and names the foreign nodes that it leaves out.
 func (u *upRun) listFreeServers(ctx context.Context) ([]client.Server, error) {

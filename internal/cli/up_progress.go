@@ -45,6 +45,8 @@ func (s installSummary) nextLine(o client.Operation) string {
 // describeInstallPhase returns "" for steps that only check or choose.
 func describeInstallPhase(o client.Operation) string {
 	switch {
+	case o.Kind == verb.Order.Kind: // each order has its own lines
+		return ""
 	case o.State == client.Succeeded:
 		return cmp.Or(o.Outcome, "Ready")
 	case o.Final():

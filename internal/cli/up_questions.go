@@ -76,7 +76,7 @@ func (a *installAnswers) find(serverID string, q client.Question) string {
 func (u *upRun) answerQuestions(ctx context.Context, installs []watchedOperation) error {
 	var unanswered []error
 	for _, install := range installs {
-		if install.Final() {
+		if install.Final() || isOrderOperation(install) {
 			continue
 		}
 		o, err := u.client.Operation(ctx, install.ID)

@@ -20,6 +20,8 @@ type serverChoice struct {
 	named   []client.Server // by the flags, members included
 	added   []client.Server
 	planes  []client.Server // the control planes among added
+
+	offersNew bool // answerNew is an answer
 }
 
 // chooseAdditions takes the servers and roles from the flags. It asks for them only while no install has begun in the cluster.
@@ -180,6 +182,11 @@ func namesOf(servers []client.Server) []string {
 }
 
 func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Server, error) {
+	c.offersNew = u.offersNewServers(ctx, c)
+	if len(c.free)+len(c.members) == 0 && c.offersNew {
+		u.notef("\nThere is no free server for cluster %s, so it needs new Cloud servers.", u.cluster.Name)
+		return nil, errWantsNewServers
+	}
 	if len(c.free)+len(c.members) == 0 {
 		return nil, fleet.Errorf(fleet.NotFound, "there is no free server for cluster %s", u.cluster.Name).WithHint(rentHint)
 	}
@@ -207,6 +214,9 @@ func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Ser
 		question = "More servers [none]: "
 	}
 	u.notef("Answer with numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
+	if c.offersNew {
+		u.notef("For new Cloud servers instead, answer %s.", answerNew)
+	}
 	return u.askUntilValid(ctx, c, question, c.free, func(servers []client.Server) error {
 		if len(servers)+len(c.members) == 0 {
 			return errors.New("choose at least one, or stop with Ctrl-C")
@@ -246,6 +256,10 @@ func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question stri
 		answer, err := u.promptOptional(ctx, question)
 		if err != nil {
 			return nil, err
+		}
+
+		if answer == answerNew && c.offersNew {
+			return nil, errWantsNewServers
 		}
 
 		var servers []client.Server

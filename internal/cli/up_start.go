@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -18,36 +17,38 @@ import (
 // upWork is what is left to do in a cluster.
 type upWork struct {
 	serverChoice
+	orderWork
 	unstarted   []client.Server    // members that need an install
 	stopped     []client.Operation // installs to retry
 	running     []string           // IDs of installs
 	unavailable []client.Server    // members that up never installs
 }
 
-// startInstalls asks for what is missing, starts the installs that are left, and returns them with the running ones. It changes
-// no cluster and no server before the confirmation.
+// startInstalls asks for what is missing, starts the orders and installs that are left, and returns them with the running ones. It
+// changes no cluster and no server before the confirmation.
 func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation, err error) {
 	w, err := u.findWork(ctx)
 	if err != nil {
 		return nil, err
 	}
-	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == len(w.members)
+	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == w.size()
 	if err := u.findGivenAccount(ctx); err != nil {
-		if isNew || u.flags.namesServers() || len(w.unstarted)+len(w.stopped) > 0 {
+		if isNew || u.flags.addsServers() || len(w.unstarted)+len(w.stopped)+len(w.toRetry()) > 0 {
 			return nil, err
 		}
 		u.noteWrapped("note: " + err.Error()) // nothing would use them
 	}
-	if w.serverChoice, err = u.chooseAdditions(ctx, w.members, isNew); err != nil {
+	if err := u.chooseServersOrOrders(ctx, &w, isNew); err != nil {
 		return nil, err
 	}
 	for _, s := range filterServers(w.named, func(s client.Server) bool { return containsServer(w.unavailable, s) }) {
 		u.noteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
 	}
 	u.dropUnnamedMembers(&w)
-	if err := u.resolveAnswers(ctx); err != nil {
+	if err := cmp.Or(u.dropUnwantedRetry(&w), u.resolveAnswers(ctx)); err != nil {
 		return nil, err
 	}
+	u.wantedSize = w.size() + len(w.added) + len(w.quote.Servers)
 
 	for _, id := range w.running {
 		op, err := u.watchFromNow(ctx, id, u.client.Operation)
@@ -56,30 +57,55 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 		}
 		installs = append(installs, op)
 	}
-	if len(w.added)+len(w.unstarted)+len(w.stopped) == 0 {
-		return installs, nil
+	if len(w.added)+len(w.unstarted)+len(w.stopped)+len(w.quote.Servers)+len(w.toRetry()) > 0 {
+		started, err := u.confirmAndStartWork(ctx, &w)
+		if installs = append(installs, started...); err != nil {
+			return installs, err
+		}
 	}
+	if w.operation.ID != "" {
+		installs = append(installs, watchedOperation{Operation: w.operation})
+	}
+	return installs, nil
+}
 
-	if err := u.checkControlPlanes(w); err != nil {
+// chooseServersOrOrders adds to w either the servers that exist and are chosen, or the quote of new ones.
+func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool) (err error) {
+	if !u.flags.cloud.isSet() {
+		if w.serverChoice, err = u.chooseAdditions(ctx, w.members, isNew); !errors.Is(err, errWantsNewServers) {
+			return err
+		}
+	}
+	return u.quoteMissingServers(ctx, w)
+}
+
+func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []watchedOperation, err error) {
+	if err := u.checkControlPlanes(*w); err != nil {
 		return nil, err
 	}
 	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {
 		return nil, err
 	}
-	if err := u.confirm(ctx, w); err != nil {
+	if err := u.confirm(ctx, *w); err != nil {
 		return nil, err
 	}
-	if err := u.assign(ctx, w); err != nil {
+	if err := u.assign(ctx, *w); err != nil {
 		return nil, err
 	}
-	started, err := u.start(ctx, w)
-	return append(installs, started...), err
+	if started, err = u.start(ctx, *w); err != nil {
+		return started, err
+	}
+	w.operation, err = u.startOrders(ctx, *w)
+	return started, err
 }
 
 // findWork sorts the cluster's servers by the state of their installs. Nodes need nothing, whatever their health.
 func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 	if u.cluster.ID == "" {
 		return w, nil
+	}
+	if w.orderWork, err = u.findOrders(ctx); err != nil { // first, or an order that ends meanwhile could be missing in both lists
+		return w, err
 	}
 	l, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID})
 	if err != nil {
@@ -94,6 +120,10 @@ func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 			continue
 		}
 		if state == fleet.Ready || state == fleet.Unhealthy {
+			w.markJoined(s)
+			continue
+		}
+		if w.isLeftToOrders(s) {
 			continue
 		}
 		if s.Condition != nil && (s.Assignment.Draft || s.Condition.Code == "runs-already") {
@@ -175,12 +205,19 @@ func (u *upRun) checkControlPlanes(w upWork) error {
 		return nil
 	}
 	planes := w.withRole(client.ControlPlane, w.members, w.added)
+	if w.countRole(client.ControlPlane) > len(planes) || slices.ContainsFunc(w.toRetry(), isControlPlaneOrder) { // its order sets the endpoint
+		return nil
+	}
 	if len(planes) == 0 {
 		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("name a free server with --control-planes")
 	}
 	endpoint := "https://" + net.JoinHostPort(planes[0].Address(), "6443")
 	if u.cluster.ID == "" {
 		u.cluster.Endpoint = endpoint
+	}
+	if u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0 {
+		return fleet.Errorf(fleet.Conflict, "cluster %s has no endpoint, because no control plane was created for it", u.cluster.Name).
+			WithHint("set it first: talos-manager cluster endpoint %s %s", u.cluster.Name, endpoint)
 	}
 
 	current, err := url.Parse(u.cluster.Endpoint)
@@ -202,84 +239,6 @@ func (u *upRun) planInstalls(ctx context.Context, servers []string) (client.Inst
 
 func (u *upRun) installRequest(servers []string) client.InstallPlanRequest {
 	return client.InstallPlanRequest{Servers: servers, InstallOptions: client.InstallOptions{DiskPolicy: u.flags.diskPolicy}}
-}
-
-// confirm shows what will happen, and asks once.
-func (u *upRun) confirm(ctx context.Context, w upWork) error {
-	servers := append(serverIDs(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
-	plan, err := u.planInstalls(ctx, servers)
-	if err != nil {
-		return err
-	}
-	note := "" // the plan's own note leaves out servers that are not assigned yet
-	for _, s := range plan.Servers {
-		note = cmp.Or(note, fleet.Delivery(s.Delivery).Note())
-	}
-	u.notef("\n%s\n", stripControlChars(u.describeWork(w, note)))
-
-	switch {
-	case u.flags.yes:
-		return nil
-	case !u.isInteractive():
-		return missingConfirmation()
-	}
-	return u.confirmYes(ctx, "Install Talos on "+formatCount(len(servers), "server")+"?")
-}
-
-func (u *upRun) describeWork(w upWork, deliveryNote string) string {
-	lines := []string{"Cluster " + u.cluster.Name + ", at " + u.cluster.Endpoint}
-	if u.cluster.ID == "" {
-		lines[0] = "New cluster " + u.cluster.Name + ", at " + u.cluster.Endpoint
-	}
-	list := func(title string, names []string) {
-		const indent = 18
-		if text := wrapText(strings.Join(names, ", "), maxTextWidth-indent); text != "" {
-			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
-		}
-	}
-	list("control planes", namesOf(w.withRole(client.ControlPlane, w.toInstall())))
-	list("workers", namesOf(w.withRole(client.Worker, w.toInstall())))
-	if u.cluster.ID == "" && u.flags.firewall {
-		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
-	}
-	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
-
-	paragraphs := []string{"These servers restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w), deliveryNote}
-	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
-		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
-	}
-	if len(w.withRole(client.ControlPlane, w.members, w.added)) == 2 {
-		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
-	}
-	if len(w.withRole(client.Worker, w.members, w.added)) == 0 {
-		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods.")
-	}
-	for _, text := range paragraphs {
-		if text != "" {
-			lines = append(lines, "", wrapText(text, maxTextWidth))
-		}
-	}
-	return strings.Join(lines, "\n")
-}
-
-// describeDiskPolicy names the most permissive policy that may apply.
-func (u *upRun) describeDiskPolicy(w upWork) string {
-	policies := []string{u.flags.diskPolicy}
-	if u.flags.diskPolicy == "" {
-		policies = []string{u.cluster.DiskPolicy}
-		for _, s := range w.unstarted {
-			policies = append(policies, s.Assignment.DiskPolicy)
-		}
-	}
-	switch {
-	case slices.Contains(policies, client.WipeAll):
-		return "The disk policy wipe-all deletes data there without a question."
-	case slices.Contains(policies, client.WipeOurs):
-		return "The disk policy wipe-ours deletes an earlier Talos of this manager without a question; other data needs the disk's serial number."
-	case len(w.stopped) > 0:
-		return "An install that is tried again keeps the disk policy and the answers that it had."
-	}
-	return "If that disk has data, it is deleted only after you give its serial number."
 }
 
 // assign creates the cluster if necessary, and adds the chosen servers with free node names, control planes first.

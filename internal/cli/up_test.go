@@ -61,6 +61,31 @@ func TestAnInterruptedUpProposesTheSameControlPlanes(t *testing.T) {
 	}
 }
 
+func TestCountIsTheSizeOfTheCluster(t *testing.T) {
+	for _, c := range []struct {
+		why, members, orders   string
+		running                bool
+		count, planes, workers int
+	}{
+		{"two servers have one control plane", "", "", false, 2, 1, 1},
+		{"three have three", "", "", false, 3, 3, 0},
+		{"orders count, and only once", "a:controlplane", "a:controlplane b:controlplane c:controlplane d:worker", false, 5, 0, 1},
+		{"a smaller number orders nothing", "a:controlplane b:worker", "", true, 1, 0, 0},
+		{"a running cluster gets workers", "a:controlplane b:worker", "a:controlplane", true, 5, 0, 3},
+		{"dropped control planes come again", "", "a:controlplane", false, 5, 2, 2},
+		{"also the third of a running cluster", "a:controlplane b:controlplane", "a:controlplane b:controlplane", true, 4, 1, 1},
+		{"control planes that people chose stay as they are", "a:controlplane", "", false, 5, 0, 4},
+	} {
+		w := upWork{serverChoice: serverChoice{members: serversNamed(c.members)}}
+		for _, s := range serversNamed(c.orders) {
+			w.orders = append(w.orders, client.Order{Name: s.Name, Role: s.Assignment.Role, State: "sent"})
+		}
+		if planes, workers := w.missingRoles(c.count, c.running); planes != c.planes || workers != c.workers {
+			t.Errorf("%s: got %d control planes and %d workers, want %d and %d", c.why, planes, workers, c.planes, c.workers)
+		}
+	}
+}
+
 func TestAnswerFlagsDeleteOnlyWhatTheyName(t *testing.T) {
 	choice := client.Question{Answers: []string{"A", "B"}, Shared: "smallest"}
 	loss := client.Question{Answers: []string{"A", "B"}, All: true}

@@ -79,7 +79,7 @@ func newProgressView(w io.Writer) *progressView {
 // call continues where this one ended.
 func (v *progressView) follow(ctx context.Context, c *client.Client, ops []watchedOperation, onEvent func(client.Event)) error {
 	for _, o := range ops {
-		v.subjectWidth = max(v.subjectWidth, len(o.Subject()))
+		v.widenSubjects(o.Subject())
 	}
 	problems := make([]error, len(ops))
 	var followers sync.WaitGroup
@@ -102,6 +102,20 @@ func (v *progressView) follow(ctx context.Context, c *client.Client, ops []watch
 	followers.Wait()
 	v.close()
 	return errors.Join(problems...)
+}
+
+func (v *progressView) widenSubjects(subject string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.subjectWidth = max(v.subjectWidth, len(subject))
+}
+
+// note prints a line that comes from no operation.
+func (v *progressView) note(subject, text string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.printLine(time.Now(), subject, text)
+	v.redrawStatus()
 }
 
 func (v *progressView) handleEvent(id, subject string, e client.Event) {

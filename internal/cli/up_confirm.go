@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// confirm shows what will happen, and asks once.
+func (u *upRun) confirm(ctx context.Context, w upWork) error {
+	servers := append(serverIDs(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
+	note, err := u.findDeliveryNote(ctx, w, servers)
+	if err != nil {
+		return err
+	}
+	u.notef("\n%s\n", stripControlChars(u.describeWork(w, note)))
+
+	sum, ordered := w.addedCost()
+	switch {
+	case u.flags.yes:
+		return nil
+	case !u.isInteractive():
+		return missingConfirmation(ordered > 0)
+	case ordered > 0:
+		return u.confirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", formatCount(ordered, "server"), sum))
+	}
+	return u.confirmYes(ctx, "Install Talos on "+formatCount(len(servers)+len(w.toRetry()), "server")+"?")
+}
+
+// findDeliveryNote returns what it means for safety if a machine config is pushed, or "".
+func (u *upRun) findDeliveryNote(ctx context.Context, w upWork, servers []string) (note string, err error) {
+	if u.local != nil && len(w.quote.Servers) > 0 { // no plan knows them yet, but they cannot reach this computer
+		note = fleet.Push.Note()
+	}
+	if len(servers) == 0 {
+		return note, nil
+	}
+	plan, err := u.planInstalls(ctx, servers)
+	for _, s := range plan.Servers { // the plan's own note leaves out servers that are not assigned yet
+		note = cmp.Or(note, fleet.Delivery(s.Delivery).Note())
+	}
+	return note, err
+}
+
+func (u *upRun) describeWork(w upWork, deliveryNote string) string {
+	lines := []string{"Cluster " + u.cluster.Name}
+	if u.cluster.ID == "" {
+		lines[0] = "New cluster " + u.cluster.Name
+	}
+	if u.cluster.Endpoint != "" && u.cluster.Endpoint != fleet.PendingEndpoint {
+		lines[0] += ", at " + u.cluster.Endpoint
+	}
+	list := func(title string, names []string) {
+		const indent = 18
+		if text := wrapText(strings.Join(names, ", "), maxTextWidth-indent); text != "" {
+			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
+		}
+	}
+	list("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...))
+	list("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...))
+	if len(w.quote.Servers) > 0 {
+		list("new servers", append(describeQuote(w.quote), "paid by account "+w.quote.Account))
+	}
+	if u.cluster.ID == "" && u.flags.firewall {
+		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
+	}
+	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
+
+	for _, o := range w.toRetry() {
+		list("try again", []string{describeStoppedOrder(o)})
+	}
+
+	paragraphs := slices.Concat([]string{describeCost(w), u.describeRestarts(w), deliveryNote}, w.quote.Notes)
+	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
+		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
+	}
+	if w.countRole(client.ControlPlane) == 2 {
+		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
+	}
+	if w.countRole(client.Worker) == 0 {
+		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods.")
+	}
+	for _, text := range paragraphs {
+		if text != "" {
+			lines = append(lines, "", wrapText(text, maxTextWidth))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func describeCost(w upWork) string {
+	sum, servers := w.addedCost()
+	if servers == 0 {
+		return ""
+	}
+	return "This adds " + sum.String() + " a month, at today's prices and with IPv4 addresses. Hetzner bills a server until you destroy it."
+}
+
+// describeRestarts returns what happens to the servers that exist, or "" if the run touches none.
+func (u *upRun) describeRestarts(w upWork) string {
+	names := append(namesOf(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Subject() })...)
+	if len(names) == 0 {
+		return ""
+	}
+	subject := "These servers"
+	if len(w.quote.Servers)+len(w.toRetry()) > 0 {
+		subject = "The servers that you have (" + summarizeNames(names) + ")"
+	}
+	return subject + " restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w)
+}
+
+// describeDiskPolicy names the most permissive policy that may apply.
+func (u *upRun) describeDiskPolicy(w upWork) string {
+	policies := []string{u.flags.diskPolicy}
+	if u.flags.diskPolicy == "" {
+		policies = []string{u.cluster.DiskPolicy}
+		for _, s := range w.unstarted {
+			policies = append(policies, s.Assignment.DiskPolicy)
+		}
+	}
+	switch {
+	case slices.Contains(policies, client.WipeAll):
+		return "The disk policy wipe-all deletes data there without a question."
+	case slices.Contains(policies, client.WipeOurs):
+		return "The disk policy wipe-ours deletes an earlier Talos of this manager without a question; other data needs the disk's serial number."
+	case len(w.stopped) > 0:
+		return "An install that is tried again keeps the disk policy and the answers that it had."
+	}
+	return "If that disk has data, it is deleted only after you give its serial number."
+}
