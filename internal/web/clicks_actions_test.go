@@ -44,6 +44,7 @@ func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
 	}
 
 	clickThroughFirewall(t, l, b)
+	clickThroughOrder(t, l, b)
 }
 
 // clickThroughFirewall visits the pages of a firewall that only a form leads to, and switches it on.
@@ -64,4 +65,27 @@ func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
 	b.ClickText("Switch on the firewall")
 	b.WaitForText("Update the firewall of prod")
 	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
+}
+
+// clickThroughOrder visits the previews that only a form leads to, on a phone, and orders a worker.
+func clickThroughOrder(t *testing.T, l *lab, b *webtest.Tab) {
+	t.Helper()
+	look := func(name string, texts ...string) {
+		t.Helper()
+		b.WaitForText(texts...)
+		assertFitsScreen(b, t, true)
+		b.CheckAccessibility()
+		saveScreenshots(b, name)
+	}
+	b.Navigate("/clusters/prod/workers")
+	b.Click(`input[value="cpx32"]`)
+	b.ClickText("Show what changes")
+	look("group-preview", "Keep 3 workers for up to 107.97")
+
+	b.Navigate("/servers/create?cluster=prod")
+	b.Click(`input[value="cpx32"]`)
+	b.ClickText("Show the price")
+	look("order-preview", "prod-worker-1")
+	b.ClickText("Order 1 server for 35.99 EUR a month")
+	look("order-run", "Create servers", "Ordering cpx32 in fsn1")
 }

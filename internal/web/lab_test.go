@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
@@ -40,6 +41,7 @@ type lab struct {
 	sim     *simulator.Simulator
 	app     *app.App
 	store   *store.Store
+	logins  *access.Access
 	server  *httptest.Server
 	browser *http.Client
 	nodes   *operationtest.Lab // set instead of app by newLabWithNodes
@@ -79,7 +81,7 @@ func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
 	}
 
 	t.Cleanup(func() { a.Close() })
-	l := &lab{sim: sim, app: a, store: a.Store}
+	l := &lab{sim: sim, app: a, store: a.Store, logins: a.Access}
 	l.server = httptest.NewServer(httpd.WithRecovery(log, httpd.WithBrowserSecurity(a.Handler)))
 	t.Cleanup(l.server.Close)
 	l.browser = l.newBrowser(t)

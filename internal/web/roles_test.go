@@ -45,7 +45,7 @@ func (l *lab) loginAs(t testing.TB, name string, roles ...rights.Binding) viewer
 	person, err := l.store.CreatePerson(t.Context(), store.Person{Name: name, Roles: roles})
 	must(t, err)
 	response := httptest.NewRecorder()
-	must(t, l.app.Access.StartSession(response, httptest.NewRequestWithContext(t.Context(), http.MethodPost, l.server.URL+"/login", nil), person, rights.ByPassword))
+	must(t, l.logins.StartSession(response, httptest.NewRequestWithContext(t.Context(), http.MethodPost, l.server.URL+"/login", nil), person, rights.ByPassword))
 	origin, err := url.Parse(l.server.URL)
 	must(t, err)
 

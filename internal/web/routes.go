@@ -2,7 +2,7 @@
 // lists every route with its action in the table of package rights: that of the REST route that does the same.
 //
 // Package page holds what all pages share, and packages progress and records hold views that several areas use. Each area
-// (servers, clusters, actions, backups, configs, installs, operations, settings, home) is its own package, with one file for each
+// (servers, clusters, actions, backups, configs, installs, orders, operations, settings, home) is its own package, with one file for each
 // page's loader and handlers and a template beside it.
 //
 // The pages make no decisions about records or servers; manage, operation and reconcile do. They contain no inline scripts or
@@ -21,6 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/home"
 	"github.com/talos-manager/talos-manager/internal/web/installs"
 	"github.com/talos-manager/talos-manager/internal/web/operations"
+	"github.com/talos-manager/talos-manager/internal/web/orders"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -42,6 +43,7 @@ type site struct {
 	backups  *backups.Site
 	configs  *configs.Site
 	installs *installs.Site
+	orders   *orders.Site
 	ops      *operations.Site
 	settings *settings.Site
 	verbs    *actions.Site
@@ -53,7 +55,7 @@ func newSite(deps Deps) *site {
 	return &site{
 		Site: r, home: home.New(r, ops), servers: servers.New(r, ops), clusters: clusters.New(r, ops), configs: configs.New(r),
 		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r), verbs: actions.New(r),
-		backups: backups.New(r, deps.RestoreTests),
+		backups: backups.New(r, deps.RestoreTests), orders: orders.New(r),
 	}
 }
 
@@ -148,6 +150,7 @@ func (s *site) pages() map[string]page.PageRoute {
 		"/rules/{id}/off":         page.Show("update-rule", s.configs.RuleSwitchPage(true)),
 	}
 	maps.Copy(all, s.firewallPages())
+	maps.Copy(all, s.cloudPages())
 	for path, route := range s.verbs.Pages() {
 		if _, ok := all[path]; !ok { // a page that an area writes by hand replaces the generated one
 			all[path] = route
@@ -170,6 +173,27 @@ func (s *site) firewallPages() map[string]page.PageRoute {
 	}
 }
 
+func (s *site) cloudPages() map[string]page.PageRoute {
+	return map[string]page.PageRoute{
+		page.CreateServersPath:    page.Show(page.OrderAction, s.orders.LoadCreatePage),
+		"/clusters/{ref}/workers": page.Show("set-worker-group", s.orders.LoadGroupPage),
+		page.OrdersPath:           page.Show("list-orders", s.orders.LoadListPage),
+
+		"/accounts/{ref}/leftovers/{id}/destroy": page.Show("destroy-leftover", s.settings.LoadDeleteLeftoverPage),
+	}
+}
+
+func (s *site) cloudActions() map[string]page.FormRoute {
+	return map[string]page.FormRoute{
+		"POST " + page.CreateServersPath: page.Do(page.OrderAction, s.orders.CreateServers),
+		"POST /clusters/{ref}/workers":   page.Do("set-worker-group", s.orders.SetGroup),
+		"POST /orders/{ref}/drop":        page.Do("drop-order", s.orders.DropOrder),
+
+		"POST /accounts/{ref}/leftovers/{id}/take-over": page.Do("take-over-leftover", s.settings.TakeOverLeftover),
+		"POST /accounts/{ref}/leftovers/{id}/destroy":   page.Do("destroy-leftover", s.settings.DeleteLeftover),
+	}
+}
+
 // layerPathPrefixes returns the paths of layers. Configs and the layers of clusters, roles and servers all have the same pages.
 func layerPathPrefixes() []string { return []string{"/configs/{ref}", "/layers/{scope}/{owner}"} }
 
@@ -189,7 +213,7 @@ func (s *site) layerPages() map[string]page.PageRoute {
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.FormRoute {
 	all := map[string]page.FormRoute{"/": page.Do("open-pages", s.NotFound)}
-	for _, group := range []map[string]page.FormRoute{s.verbs.Handlers(), s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.backupActions(), s.configActions()} {
+	for _, group := range []map[string]page.FormRoute{s.verbs.Handlers(), s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.backupActions(), s.configActions(), s.cloudActions()} {
 		maps.Copy(all, group)
 	}
 	for path, target := range movedPages {

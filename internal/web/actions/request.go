@@ -31,7 +31,10 @@ func (s *Site) loadRequest(r *http.Request, v verb.Verb) (req request, err error
 	req = request{Verb: v, values: readOptions(v, formValues(r))}
 	clusterRef := r.PathValue("ref")
 	if v.Target() == verb.Server {
-		if req.server, err = s.Store.Server(ctx, r.PathValue("ref")); err != nil || !req.server.Assignment.Assigned() {
+		if req.server, err = s.Store.Server(ctx, r.PathValue("ref")); err != nil {
+			return req, err
+		}
+		if err := s.fitDestroy(ctx, &req); err != nil || !req.server.Assignment.Assigned() {
 			return req, err
 		}
 		clusterRef = req.server.Assignment.ClusterID

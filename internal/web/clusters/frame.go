@@ -26,6 +26,7 @@ type frame struct {
 	causes []condition.Cause
 	nodes  []store.NodeGroup // one for each server, unless there are more than page.MaxSquares
 	status manage.FleetStatus
+	orders []fleet.Order // the open ones
 }
 
 type header struct {
@@ -72,6 +73,9 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 	if err != nil {
 		return f, err
 	}
+	if f.orders, err = s.Store.Orders(ctx, store.OrderFilter{ClusterID: f.Cluster.ID, Open: true}); err != nil {
+		return f, err
+	}
 	f.header = s.loadHeader(ctx, f, owners[f.Cluster.ID])
 	return f, nil
 }
@@ -86,7 +90,7 @@ func (s *Site) loadCluster(r *http.Request) (fleet.Cluster, error) {
 func (s *Site) loadHeader(ctx context.Context, f frame, hasExtension bool) header {
 	c, row := f.Cluster, records.NewClusterRow(f.Cluster, f.nodes, f.status)
 	h := header{
-		Row: row, Sentence: describeState(row), Actions: page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: hasExtension}),
+		Row: row, Sentence: describeState(row), Actions: page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: hasExtension, HasOrder: len(f.orders) > 0}),
 		Bootstrapped: !c.BootstrappedAt.IsZero(),
 	}
 	if i := slices.IndexFunc(f.causes, func(cause condition.Cause) bool { return strings.HasPrefix(h.Sentence, cause.Fact) }); i >= 0 {

@@ -31,6 +31,10 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
+	cloud, err := s.loadCloudPart(ctx, f)
+	if err != nil {
+		return page.View{}, err
+	}
 	base := "/clusters/" + f.Cluster.ID
 	strip, openDay, err := s.LoadStripPart(r, records.StripSubject{ClusterID: f.Cluster.ID, Since: f.Cluster.BootstrappedAt, URL: base, HistoryURL: base + "/history"})
 	if err != nil {
@@ -47,9 +51,11 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	}
 
 	changes := records.ChangesPart(history, base+"/history")
-	v := f.view("", overviewTab(nodes, strip, extensions, checklist, changes, report),
-		strip, extensions, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
-	v.ReloadOn = func(c store.Change) bool { return reloadOn("events", "hours")(c) || records.AffectsChecklist(c) }
+	v := f.view("", overviewTab(nodes, strip, cloud, extensions, checklist, changes, report),
+		strip, cloud, extensions, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
+	v.ReloadOn = func(c store.Change) bool {
+		return reloadOn("events", "hours", "orders", "worker_groups")(c) || records.AffectsChecklist(c)
+	}
 	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(r, f) }
 	if report != nil {
 		v.Address += "?ask=now"

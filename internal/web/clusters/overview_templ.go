@@ -10,7 +10,7 @@ import templruntime "github.com/a-h/templ/runtime"
 
 import "github.com/talos-manager/talos-manager/internal/web/page"
 
-func overviewTab(nodes nodeList, strip, extensions, checklist, changes page.Part, report *nodeReport) templ.Component {
+func overviewTab(nodes nodeList, strip, cloud, extensions, checklist, changes page.Part, report *nodeReport) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -46,6 +46,10 @@ func overviewTab(nodes nodeList, strip, extensions, checklist, changes page.Part
 			return templ_7745c5c3_Err
 		}
 		templ_7745c5c3_Err = nodesCard(nodes).Render(ctx, templ_7745c5c3_Buffer)
+		if templ_7745c5c3_Err != nil {
+			return templ_7745c5c3_Err
+		}
+		templ_7745c5c3_Err = cloud.Component.Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -20,6 +20,7 @@ type guide struct {
 	Shown    bool
 	Key      records.SSHKey
 	Accounts []string // names
+	HasCloud bool     // an account is a Cloud project
 	Servers  int
 }
 
@@ -37,6 +38,7 @@ func (s *Site) loadGuide(ctx context.Context, accounts []fleet.Account) (g guide
 	g = guide{Shown: true, Key: records.PublicSSHKey(s.RescueKey)}
 	for _, a := range accounts {
 		g.Accounts = append(g.Accounts, a.Name)
+		g.HasCloud = g.HasCloud || a.Provider == fleet.HetznerCloud
 	}
 	g.Servers, err = s.Store.CountServers(ctx, store.ServerFilter{})
 	return g, err

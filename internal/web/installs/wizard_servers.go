@@ -10,7 +10,6 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -26,7 +25,7 @@ type serversData struct {
 	FixedCluster bool          // the address names the cluster
 	Clusters     []page.Option
 	ClusterNames page.Names
-	New          clusterDefaults
+	New          records.ClusterDefaults
 }
 
 // serverList describes the list of all servers that are not nodes.
@@ -35,12 +34,6 @@ type serverList struct {
 	Matching  int
 	All       int
 	Locations []page.Option
-}
-
-// clusterDefaults are the defaults and choices for a new cluster.
-type clusterDefaults struct {
-	Name, Talos, Kubernetes string
-	Schematics              []page.Option
 }
 
 // maxUnfiltered is the number of servers up to which the list has no filter.
@@ -109,18 +102,8 @@ func (s *Site) loadClusterChoice(ctx context.Context, d *serversData, ref string
 		d.Cluster = all[i]
 	}
 
-	d.New.Name, d.New.Talos = freeClusterName(all), s.Manager.DefaultTalos(ctx)
-	d.New.Kubernetes = machineconfig.DefaultKubernetesFor(d.New.Talos)
-	d.New.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "Plain Talos"})
+	d.New, err = s.LoadClusterDefaults(ctx, all)
 	return err
-}
-
-func freeClusterName(all []fleet.Cluster) string {
-	name := "prod"
-	for n := 2; slices.ContainsFunc(all, func(c fleet.Cluster) bool { return c.Name == name }); n++ {
-		name = "cluster-" + strconv.Itoa(n)
-	}
-	return name
 }
 
 func parseListFilter(q url.Values) records.ServerFilter {
@@ -159,6 +142,14 @@ func (d serversData) title() string {
 		return "New cluster"
 	}
 	return "Install Talos"
+}
+
+// createURL returns the form that orders Cloud servers for the wizard's cluster.
+func (d serversData) createURL() string {
+	if d.Cluster.ID == "" {
+		return page.CreateServersPath + "?new=true"
+	}
+	return page.CreateServersPath + "?cluster=" + d.Cluster.ID
 }
 
 // listQuery returns the query of page n of the list.

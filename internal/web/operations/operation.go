@@ -26,7 +26,8 @@ type operationData struct {
 	Parent   page.Option // URL and title; zero if it has no parent
 	Log      logFilter
 
-	BackupKey page.Part
+	BackupKey    page.Part
+	ServerIsGone bool // a destroyed server keeps its name, but not its page
 }
 
 // controls holds the folded forms below the steps or nodes.
@@ -70,6 +71,9 @@ func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
 			page.NewPart("operation-controls", d.Controls, controlPanels), d.BackupKey,
 		),
 		ReloadOn: func(c store.Change) bool {
+			if op.Kind == verb.Order.Kind && (c.Table == "orders" || c.Table == "operations") {
+				return true
+			}
 			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID || (c.Table == "clusters" || c.Table == "backups") && c.ID == op.ClusterID
 		},
 		Sheet:    func() (page.Sheet, error) { return stepsSheet(op), nil },
@@ -87,6 +91,13 @@ func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operati
 	var title string
 	if d.Row, title, err = s.describe(ctx, op); err != nil {
 		return d, err
+	}
+	if op.ServerID != "" {
+		n, err := s.Store.CountServers(ctx, store.ServerFilter{IDs: []string{op.ServerID}, IncludeMissing: true})
+		if err != nil {
+			return d, err
+		}
+		d.ServerIsGone = n == 0
 	}
 	if d.Parent, err = s.loadParentLink(ctx, op); err != nil {
 		return d, err
@@ -113,6 +124,9 @@ func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operati
 		if d.Nodes, err = s.loadNodeList(ctx, page.FormatCount(len(rollout.Nodes), "node")+", in their order", rollout.Nodes); err != nil {
 			return d, err
 		}
+	}
+	if err := s.showOrders(ctx, op, &d); err != nil {
+		return d, err
 	}
 	if d.Heading.Status.Tone == page.Working && !repeatsNodes(op) {
 		d.Nodes.TimeLeft = d.Run.Rate

@@ -33,6 +33,7 @@ type Subject struct {
 	Busy     bool // an operation runs on the server, so no other can start
 
 	HasExtension bool // its own settings have an own extension
+	HasOrder     bool // the manager has created the server, or one of the cluster
 }
 
 func (s Subject) clusterID() string {

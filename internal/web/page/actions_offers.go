@@ -58,6 +58,8 @@ func serverVerbOffers(subject Subject) []offer {
 			o.applies = false
 		case subject.lacksArgumentOf(v):
 			o.applies = false
+		case v.CloudOnly: // also one that is off, is missing, or has never become a node
+			o.applies = s.Provider == fleet.HetznerCloud && (s.Assignment.Assigned() || subject.HasOrder)
 		case v.Page.WorksWhenOff:
 			o.applies = s.IsNode()
 		case v.CordonedOnly:
@@ -125,7 +127,11 @@ func clusterOffers(subject Subject) (all []offer) {
 	at := "/clusters/" + url.PathEscape(c.ID) + "/"
 	runs := !c.BootstrappedAt.IsZero()
 	for _, v := range verb.GeneratedFor(verb.Cluster) {
-		all = append(all, offer{verbAction(v, c.ID, c.Name), runs && !subject.lacksArgumentOf(v)})
+		applies := runs && !subject.lacksArgumentOf(v)
+		if v.Kind == verb.DestroyCluster.Kind {
+			applies = subject.HasOrder
+		}
+		all = append(all, offer{verbAction(v, c.ID, c.Name), applies})
 	}
 	// Menus start with the upgrades, which the registry lists after the other roll-outs.
 	slices.SortStableFunc(all, func(a, b offer) int { return upgradeRank(a) - upgradeRank(b) })
@@ -133,6 +139,8 @@ func clusterOffers(subject Subject) (all []offer) {
 	return append(all,
 		handWritten{"cluster kubeconfig", "list-access", "Kubeconfig", "Kubeconfig of %s", at + "access", "talosconfig kubectl access credentials download", true}.offer(c.Name),
 		handWritten{"server install", "install-servers", "Add nodes…", "Add nodes to %s", "/install?cluster=" + url.QueryEscape(c.ID), "install grow scale worker", true}.offer(c.Name).common(!runs),
+		handWritten{"server create --cluster", OrderAction, "Create Cloud servers…", "Create Cloud servers for %s", CreateServersPath + "?cluster=" + url.QueryEscape(c.ID), "order buy new add grow scale worker", true}.offer(c.Name),
+		handWritten{"cluster workers --group", OrderAction, "Keep a group of workers…", "Keep a group of workers in %s", at + "workers?new=true", "pool scale count replace", runs}.offer(c.Name),
 		handWritten{"cluster backup drill", "note-drill", "Test a restore…", "Restore test of %s", at + "restore-test", "drill check verify backup", runs}.offer(c.Name),
 		handWritten{"cluster bootstrap", "bootstrap-cluster", "Start etcd…", "Start etcd of %s", at + "bootstrap", "bootstrap", !runs}.offer(c.Name),
 		handWritten{"cluster endpoint", "set-cluster-endpoint", "Change the endpoint…", "Change the endpoint of %s", at + "endpoint", "address api dns load balancer", true}.offer(c.Name),

@@ -66,6 +66,9 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "check")}, "/clusters/prod/firewall", false},
 		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "off")}, "/clusters/prod/firewall/off", false},
 		{condition.Remedy{Remedy: fleet.Command("cluster firewall", "prod", "on", "--talos-only", "--port", "'a: tcp 1'")}, "/clusters/prod/firewall/on?port=a%3A+tcp+1&talos-only=true", false},
+		{condition.Remedy{Remedy: fleet.Command("cluster workers", "prod", "--group", "ci", "--count", "3")}, "/clusters/prod/workers?count=3&group=ci", false},
+		{condition.Remedy{Remedy: fleet.Command("server create", "", "--cluster", "prod")}, "/servers/create?cluster=prod", false},
+		{condition.Remedy{Remedy: fleet.Command("account leftovers", "cloud")}, LeftoversURL, false},
 		{condition.Remedy{Remedy: fleet.Command("cluster health", "prod")}, "/clusters/prod", false},
 	} {
 		if a, ok := RemedyAction(t.Context(), tc.remedy); !ok || a.Href != tc.href || a.Immediate != tc.immediate {

@@ -95,8 +95,10 @@ func findInvalidField(form url.Values, err error) string {
 		if slices.Contains([]string{"form", "base", "do", "of", "next", "back", "confirm"}, name) {
 			continue
 		}
-		if score := matchScore(fleet.RejectedValuesOf(err), form.Get(name)); score > best {
-			best, found = score, id+"-"+name
+		for _, value := range form[name] {
+			if score := matchScore(fleet.RejectedValuesOf(err), value); score > best {
+				best, found = score, id+"-"+name
+			}
 		}
 	}
 	return found

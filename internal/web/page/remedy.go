@@ -182,7 +182,7 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{"/operations", "To the operations"}
 	}
 
-	return Option{}
+	return cloudRemedyPage(remedy)
 }
 
 // recipeURL returns the address of a recipe's page, filled in as the command "recipe apply" advises.

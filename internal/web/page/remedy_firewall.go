@@ -19,20 +19,24 @@ func firewallRemedyPage(remedy fleet.Remedy) Option {
 	case !slices.Contains(remedy.Args, "on"):
 		return Option{address, "To the firewall"}
 	}
+	return Option{WithQuery(address+"/on", parseFlags(remedy.Args)), "Set the firewall…"}
+}
 
+// parseFlags returns the flags of a command by name. A flag without a value is "true".
+func parseFlags(args []string) url.Values {
 	query := url.Values{}
-	for i, arg := range remedy.Args {
+	for i, arg := range args {
 		flag, isFlag := strings.CutPrefix(arg, "--")
 		name, value, hasValue := strings.Cut(flag, "=")
 		switch {
 		case !isFlag:
 		case hasValue:
 			query.Add(name, strings.Trim(value, `'"`))
-		case i+1 < len(remedy.Args) && !strings.HasPrefix(remedy.Args[i+1], "--"):
-			query.Add(name, strings.Trim(remedy.Args[i+1], `'"`))
+		case i+1 < len(args) && !strings.HasPrefix(args[i+1], "--"):
+			query.Add(name, strings.Trim(args[i+1], `'"`))
 		default:
 			query.Add(name, "true")
 		}
 	}
-	return Option{WithQuery(address+"/on", query), "Set the firewall…"}
+	return query
 }

@@ -51,6 +51,9 @@ type SentForm struct {
 	id string // key in the store
 }
 
+// ID returns the key of a stored form, as in URLWithFormID.
+func (f SentForm) ID() string { return f.id }
+
 type sentKey struct{}
 
 // SentFormFrom returns the form that the page responds to, or the zero value.

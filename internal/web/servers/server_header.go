@@ -24,6 +24,7 @@ var (
 // serverHeaderData holds the data that all pages of a server show at the top.
 type serverHeaderData struct {
 	Server  fleet.Server
+	Order   fleet.Order // zero unless the manager has created it
 	Row     records.ServerRow
 	Code    condition.Code
 	Tab     page.Tab
@@ -53,8 +54,11 @@ func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderDa
 	if err != nil {
 		return d, err
 	}
+	if d.Order, err = s.OrderOf(ctx, d.Server); err != nil {
+		return d, err
+	}
 	subject := records.ServerSubject(&d.Server, standing)
-	subject.HasExtension = owners[d.Server.ID]
+	subject.HasExtension, subject.HasOrder = owners[d.Server.ID], d.Order.ID != ""
 	d.Actions = page.Actions(ctx, subject)
 
 	causes, err := s.FleetCauses(ctx)

@@ -19,8 +19,9 @@ import (
 
 // accountsData is the view model of the accounts page. It never holds credentials.
 type accountsData struct {
-	Rows []accountRow
-	Key  records.SSHKey
+	Rows      []accountRow
+	Key       records.SSHKey
+	Leftovers leftoversData
 }
 
 type accountRow struct {
@@ -65,6 +66,9 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 	}
 
 	d := accountsData{Key: records.PublicSSHKey(s.RescueKey)}
+	if d.Leftovers, err = s.loadLeftovers(r, all); err != nil {
+		return page.View{}, err
+	}
 	for _, a := range all {
 		row, err := s.loadAccountRow(r.Context(), a)
 		if err != nil {
@@ -86,6 +90,7 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 			{Label: "Show how many calls are left", CLI: "account budgets", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
 			{Label: "Change the credentials of an account", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
 			{Label: "List their servers now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
+			{Label: "List what costs money and belongs to nobody", CLI: "account leftovers", API: "GET /api/v1/leftovers"},
 			{Label: "Forget an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
 		},
 	}, nil

@@ -1,0 +1,26 @@
+package cloud
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// OrdersOf returns the orders that an operation has worked on, and those that it will take up.
+func (o *Operations) OrdersOf(ctx context.Context, op fleet.Operation) ([]fleet.Order, error) {
+	var ids []string
+	value, err := o.Store.OperationValue(ctx, op.ID, ordersKey)
+	if len(value) > 0 {
+		err = json.Unmarshal(value, &ids)
+	}
+	if err != nil {
+		return nil, err
+	}
+	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: op.ClusterID})
+	return slices.DeleteFunc(orders, func(order fleet.Order) bool {
+		return !slices.Contains(ids, order.ID) && (op.State.IsFinal() || !isRunning(order))
+	}), err
+}

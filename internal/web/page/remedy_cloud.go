@@ -1,0 +1,41 @@
+package page
+
+import (
+	"net/url"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+const (
+	// CreateServersPath is the page that orders Cloud servers, and OrderAction is its action in the table of package rights.
+	CreateServersPath = "/servers/create"
+	OrderAction       = "create-servers"
+
+	// OrdersPath lists the orders that are not nodes yet.
+	OrdersPath = "/orders"
+
+	// LeftoversURL asks Hetzner what costs money and belongs to nobody.
+	LeftoversURL = "/accounts?ask=now#leftovers"
+)
+
+// GroupURL returns the form of a group of workers. flags are those of the command "cluster workers".
+func GroupURL(clusterRef string, flags url.Values) string {
+	return WithQuery("/clusters/"+url.PathEscape(clusterRef)+"/workers", flags)
+}
+
+// cloudRemedyPage returns the link for a command about Cloud servers, or the zero Option.
+func cloudRemedyPage(remedy fleet.Remedy) Option {
+	switch remedy.Action {
+	case "server create", "server types":
+		return Option{WithQuery(CreateServersPath, url.Values{"cluster": parseFlags(remedy.Args)["cluster"]}), "Create Cloud servers…"}
+	case "server orders":
+		return Option{OrdersPath, "See the orders"}
+	case "account leftovers":
+		return Option{LeftoversURL, "See what is left over"}
+	case "cluster workers":
+		if remedy.Target != "" {
+			return Option{GroupURL(remedy.Target, parseFlags(remedy.Args)), "Change the group…"}
+		}
+	}
+	return Option{}
+}
