@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -48,11 +47,11 @@ func (r *Runner) UpdateBalancer(ctx context.Context, run *workflow.Run, clusterI
 func (r *Runner) keepBalancerFor(ctx context.Context, run *workflow.Run, clusterID string, hold map[string]string) {
 	const maxTries = 5
 	var err error
-	tries := 0
-	_ = wait.Until(ctx, "the load balancer", r.Paced(time.Second), func(ctx context.Context) (bool, error) { // err has the outcome
-		err, tries = r.keepBalancer(ctx, clusterID, hold), tries+1
-		return fleet.KindOf(err) != fleet.Conflict || tries == maxTries, nil
-	})
+	for range maxTries { // after a conflict, the next try starts from what the other one has stored
+		if err = r.keepBalancer(ctx, clusterID, hold); fleet.KindOf(err) != fleet.Conflict {
+			break
+		}
+	}
 	if err != nil {
 		run.Warn(ctx, "the load balancer may have the wrong targets for a moment: %v", err)
 	}
