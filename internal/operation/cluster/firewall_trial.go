@@ -44,7 +44,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m operation.FirewallMemb
 	}
 	defer node.Close()
 	change := ingressChange{node: node}
-	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return u.prepareChange(ctx, m, &change) }); err != nil {
+	if err := u.prepareChange(ctx, m, &change); err != nil {
 		return err
 	}
 
@@ -68,10 +68,15 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m operation.FirewallMemb
 }
 
 func (u *ingressUpdate) prepareChange(ctx context.Context, m operation.FirewallMember, c *ingressChange) error {
-	version, err := c.node.Version(ctx)
-	if err != nil {
+	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+		version, err := c.node.Version(ctx)
+		c.version = version.Tag
+		return err
+	}); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, ingressCallTimeout) // it answers, and may be busy
+	defer cancel()
 	running, persistent, err := c.node.MachineConfigs(ctx)
 	if err != nil {
 		return err
@@ -81,7 +86,7 @@ func (u *ingressUpdate) prepareChange(ctx context.Context, m operation.FirewallM
 	}
 
 	ingress := u.plan.Ingress.Of(m.Assignment.Role)
-	c.version, c.before = version.Tag, running
+	c.before = running
 	if c.running, err = machineconfig.WithIngress(running, ingress, c.version, m.Wanted.Blocks); err != nil {
 		return err
 	}
