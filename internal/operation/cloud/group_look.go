@@ -128,7 +128,7 @@ func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
 		m.heldBy = ""
 	}
 	switch op := latest[m.Server.ID]; {
-	case op != nil && (!op.State.IsFinal() || op.State == fleet.Cancelled && op.Kind == verb.Destroy.Kind && m.State != client.MemberNotReady):
+	case op != nil && (!op.State.IsFinal() || op.State == fleet.Cancelled && op.Kind == verb.DestructionVerb().Kind && m.State != client.MemberNotReady):
 		m.heldBy = "has an operation"
 	case m.isDeleted || m.State == client.MemberFailed:
 	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
@@ -154,8 +154,10 @@ func (o *Operations) lookAtOperations(ctx context.Context, f *groupFacts) error 
 	if err != nil {
 		return err
 	}
-	harmless := []string{verb.ReplaceWorker.Kind, verb.Order.Kind, verb.Backup.Kind, verb.Request.Kind}
-	f.isBusy = slices.ContainsFunc(active, func(op fleet.Operation) bool { return !slices.Contains(harmless, op.Kind) })
+	harmless := []string{verb.ReplaceWorker.Kind, verb.Order.Kind, verb.Request.Kind}
+	f.isBusy = slices.ContainsFunc(active, func(op fleet.Operation) bool {
+		return !slices.Contains(harmless, op.Kind) && !verb.ByKind(op.Kind).ReadOnly
+	})
 
 	last, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.ReplaceWorker.Kind, Limit: 1})
 	if len(last) > 0 {

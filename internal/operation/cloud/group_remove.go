@@ -75,7 +75,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 		return hold, err
 	}
 	op := latest[serverID]
-	switch isOurs := op != nil && op.Kind == verb.Destroy.Kind && op.FinishedAt.After(removal.At); {
+	switch isOurs := op != nil && op.Kind == verb.DestructionVerb().Kind && op.FinishedAt.After(removal.At); {
 	case op != nil && !op.State.IsFinal():
 		return hold, nil
 	case isOurs && op.State == fleet.Cancelled:
@@ -87,7 +87,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	}
 
 	// The member before it has left the group a few steps before its removal ends.
-	others, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.Destroy.Kind, Active: true})
+	others, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.DestructionVerb().Kind, Active: true})
 	if err != nil || slices.ContainsFunc(others, func(op fleet.Operation) bool { return op.State != fleet.Asking }) {
 		return hold, err
 	}
@@ -112,7 +112,7 @@ func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s
 	if err != nil {
 		return err
 	}
-	_, err = o.StartApproved(ctx, actor, verb.Destroy.Kind, serverID, input)
+	_, err = o.StartApproved(ctx, actor, verb.DestructionVerb().Kind, serverID, input)
 	return err
 }
 

@@ -254,7 +254,7 @@ func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s
 		return leaveAlone(ctx, run, "somebody has switched "+s.Name+" on again: it stays, in no group")
 	}
 	id, err := run.StartChild(ctx, workflow.Request{
-		Kind: verb.Destroy.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Key: s.ID, Actor: groupActor,
+		Kind: verb.DestructionVerb().Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Key: s.ID, Actor: groupActor,
 		Input: verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}, Lost: true},
 	})
 	if err != nil {
