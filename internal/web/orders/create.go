@@ -155,7 +155,7 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 	servers := page.FormatCount(len(q.Servers), "server")
 	form := page.ActionForm{
 		Name: createForm, Title: "Order " + servers + " for " + q.Cluster, Post: page.CreateServersPath, Back: editURL(r, page.CreateServersPath),
-		Summary: fmt.Sprintf("At today’s prices, the project %s pays %s a month until you destroy %s.", q.Account, fleet.Price(q.Monthly), page.Plural(len(q.Servers), "it", "them")),
+		Summary: fmt.Sprintf("At today’s prices, the project %s pays %s a month until you destroy %s.", q.Account, fleet.Price(q.Monthly), page.Plural(len(q.Servers), "the server", "the servers")),
 		Button:  fmt.Sprintf("Order %s for %s a month", servers, formatNet(q.Monthly)), Hint: "Net, at today’s prices. Hetzner bills by the hour.",
 	}
 	if q.NewCluster {

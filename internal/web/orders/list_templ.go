@@ -284,7 +284,7 @@ func orderRow(o fleet.Order, cluster string) templ.Component {
 			}
 		}
 		if o.Problem != "" && o.ServerID != "" {
-			templ_7745c5c3_Err = page.LinkButton(page.ActionURL(verb.Destroy, o.ServerID, nil), "Destroy…", false).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.LinkButton("/servers/"+o.ServerID, "To the server", false).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
