@@ -71,6 +71,16 @@ func TestOneYesMakesAClusterOfNewServersAtTheSumThatWasShown(t *testing.T) {
 	l.assertOpenOrders(t, 6)
 }
 
+func TestAClusterShowsItsBalancerAndNetwork(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.addAccounts(t)
+	l.sim.Cloud.AddLoadBalancer(cloudToken, "front", l.sim.Cloud.AddNetwork(cloudToken, "back", "eu-central"), 6443)
+	fill := url.Values{"type": {"cpx32"}, "loadBalancer": {"front"}, "cloudNetwork": {"back"}}
+	l.submit(t, l.submit(t, l.get(t, createPath, http.StatusOK), createPath, fill, http.StatusOK), createPath, nil, http.StatusOK)
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Load balancer front", "not checked yet", "Private network back", "in eu-central")
+}
+
 func TestNothingIsOfferedWithoutAPrice(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

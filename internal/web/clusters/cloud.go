@@ -82,6 +82,11 @@ func (g groupRow) status() page.Status {
 	return status
 }
 
+// hint returns the advice with the labels of its buttons in place of their commands.
+func (g groupRow) hint() []page.HintPiece {
+	return page.SplitHint(fleet.Operation{Hint: g.Advice.Text, Cause: fleet.Cause{Remedies: g.Advice.Remedies}})
+}
+
 // listedMembers returns all members of a small group, and those of a large one that are not ready.
 func (g groupRow) listedMembers() (all []client.GroupMember) {
 	for _, m := range g.Members {
