@@ -36,9 +36,19 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 
 	byID := keyBy(servers, func(s fleet.Server) string { return s.ID })
 	for _, o := range orders {
-		if s, isInCluster := byID[o.ServerID]; o.State.IsOpen() || isInCluster {
-			all = append(all, newGroupMember(g, o, s))
+		record, isInCluster := byID[o.ServerID]
+		if !o.State.IsOpen() && !isInCluster {
+			continue
 		}
+		m := newGroupMember(g, o, record)
+		if o.State == fleet.OrderCreated && !isInCluster {
+			if m.HasLeft, err = isUsedElsewhere(ctx, s, o); err != nil {
+				return nil, err
+			} else if m.HasLeft {
+				m.State = client.MemberLeaving
+			}
+		}
+		all = append(all, m)
 	}
 	for _, id := range g.Added {
 		m := newGroupMember(g, fleet.Order{}, byID[id])
@@ -47,6 +57,15 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 	}
 	slices.SortFunc(all, func(a, b GroupMember) int { return fleet.CompareNames(a.Name, b.Name) })
 	return all, nil
+}
+
+// isUsedElsewhere reports whether somebody has given a new worker another cluster or role, so that its group must not delete it.
+func isUsedElsewhere(ctx context.Context, st *store.Store, o fleet.Order) (bool, error) {
+	s, err := st.Server(ctx, o.ServerID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return false, nil
+	}
+	return s.Assignment.Assigned() && (s.Assignment.ClusterID != o.ClusterID || s.Assignment.Role != fleet.Worker), err
 }
 
 func newGroupMember(g fleet.WorkerGroup, o fleet.Order, s fleet.Server) GroupMember {

@@ -350,7 +350,7 @@ func (p *groupPlan) describeMembers() (all []string) {
 	for _, m := range p.removed {
 		switch {
 		case m.Order.ID == "":
-			all = append(all, m.Name+" leaves the cluster. The manager has not created it: it stays at Hetzner, and you go on paying for it.")
+			all = append(all, m.Name+" is wiped, and leaves the cluster. The manager has not created it: it stays at Hetzner, and you go on paying for it.")
 		case m.Order.State == fleet.OrderWanted:
 			all = append(all, "The order of "+m.Name+" is withdrawn.")
 		default:

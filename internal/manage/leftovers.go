@@ -210,6 +210,10 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 	if err != nil {
 		return err
 	}
+	group, _, err := GroupOf(ctx, m.Store, s)
+	if err != nil {
+		return err
+	}
 	order := fleet.Order{
 		ID: listed.Order, ClusterID: s.Assignment.ClusterID, AccountID: p.Account.ID, Actor: actor, Name: listed.Name, ProviderID: listed.ProviderID, ServerID: s.ID,
 		State:         fleet.OrderJoined, // in an earlier state it would be installed
@@ -239,9 +243,34 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 		case busy >= 0:
 			return fleet.Errorf(fleet.Conflict, "server %s is busy with %s (operation %s)", s.Name, active[busy].Kind, active[busy].ID).WithHint("wait for its end")
 		}
+		if order.GroupID, err = keepMembership(ctx, e, group.ID, order); err != nil {
+			return err
+		}
 		if err := e.ReplaceOrder(ctx, order); err != nil {
 			return err
 		}
 		return e.Audit(ctx, actor, "server.take-over", "server", s.ID, "took over "+s.Name+", which this manager has created")
 	})
+}
+
+// keepMembership returns the group for the order of a server that is taken over: the one that it is in, or else that of the order
+// which this one replaces. The server no longer counts as added, because the plans of a group promise not to delete such a one.
+func keepMembership(ctx context.Context, e *store.Edit, groupID string, o fleet.Order) (string, error) {
+	if groupID == "" {
+		closed, err := e.Orders(ctx, store.OrderFilter{ID: o.ID, ProviderID: o.ProviderID})
+		if len(closed) == 0 {
+			return "", err
+		}
+		return closed[0].GroupID, nil
+	}
+	g, err := e.LockWorkerGroup(ctx, groupID)
+	if err != nil {
+		return "", err
+	}
+	if g.IsRemoving(o.ServerID) {
+		return "", fleet.Errorf(fleet.Conflict, "server %s is leaving group %s, and was not to be deleted", o.Name, g.Name).WithHint("wait until it has left")
+	}
+	g.Revision++
+	g.Added = slices.DeleteFunc(g.Added, func(id string) bool { return id == o.ServerID })
+	return g.ID, e.UpdateWorkerGroup(ctx, g)
 }

@@ -17,13 +17,6 @@ func (e *Edit) ReplaceOrder(ctx context.Context, o fleet.Order) error {
 	return err
 }
 
-// EndWorkerGroups deletes the groups of a cluster. Their servers stay.
-func (e *Edit) EndWorkerGroups(ctx context.Context, clusterID string) error {
-	_, err := e.t.ExecContext(ctx, `DELETE FROM worker_groups WHERE cluster_id = $1`, clusterID)
-	e.t.markChanged("clusters", clusterID)
-	return err
-}
-
 // ForgetDeletedServer deletes the record of a server that its provider no longer has, even while an operation works on it. It
 // reports whether it did: a server that belongs to a cluster stays.
 func (e *Edit) ForgetDeletedServer(ctx context.Context, id string) (bool, error) {

@@ -44,6 +44,7 @@ type memberFacts struct {
 	isSilent  bool   // Kubernetes does not list it as Ready, and its Talos does not answer us
 	isDeleted bool   // the provider has no server with its ID
 	isOn      bool   // the provider says so
+	isListed  bool   // Kubernetes has its node, whatever the records say
 	heldBy    string // what a person has done to it, or is doing: "is cordoned"
 }
 
@@ -104,9 +105,13 @@ func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
 	switch due := m.Order.StoppedAt.Add(f.paced(failurePause)); {
 	case len(failed) > 1 || followsFailure:
 		hold.Reason = "two new servers in a row have failed"
+	case m.isListed: // it has joined late, or after the backup from which the records come, and may hold data
+		hold.Reason = "the install of " + m.Name + " has stopped, but its node is in the cluster"
 	case g.ReplaceAfter == 0 || m.Order.Cancelled || m.Order.ServerID == "" || m.heldBy != "":
 	case f.now.Before(due):
 		hold.RetryAt, hold.NeedsPerson = due, false
+	case !f.seesCluster && !f.cluster.BootstrappedAt.IsZero():
+		hold.Reason, hold.NeedsPerson = m.Name+" is not replaced: the control planes are not all well, or out of reach", false
 	default:
 		return groupDecision{discard: m.ID}
 	}

@@ -88,6 +88,10 @@ func TestDecide(t *testing.T) {
 
 		{"failed", failed, well, "discard a", ""},
 		{"just failed", failed, func(f *groupFacts) { f.members[0].Order.StoppedAt = ago(1) }, "", "has not joined"},
+		{"failed, but a node", failed, func(f *groupFacts) {
+			f.addReport(operation.ClusterReport{Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{{Name: "a"}}}})
+		}, "person", "its node is in the cluster"},
+		{"failed, and cut off", failed, func(f *groupFacts) { f.cluster.BootstrappedAt, f.seesCluster = ago(600), false }, "", "out of reach"},
 		{"failed, never", failed, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "person", "has not joined"},
 		{"failed again", failed, func(f *groupFacts) { f.group.FailedAt, f.group.Count = ago(60), 5 }, "person", "two new servers"},
 		{"failed after a success", failed, func(f *groupFacts) { f.group.FailedAt = ago(550) }, "discard a", ""},

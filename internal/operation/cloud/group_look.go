@@ -102,7 +102,9 @@ func (f *groupFacts) addReport(report operation.ClusterReport) {
 		}
 	}
 	for i := range f.members {
-		if m := &f.members[i]; m.isDeleted && !m.Server.IsNode() { // it has no node that could answer
+		m := &f.members[i]
+		_, m.isListed = nodes[cmp.Or(m.Server.Hostname(), m.Name)]
+		if m.isDeleted && !m.Server.IsNode() { // it has no node that could answer
 			m.isSilent = true
 		}
 	}

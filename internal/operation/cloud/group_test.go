@@ -107,6 +107,37 @@ func TestAGroupStopsAfterTwoFailedServers(t *testing.T) {
 	})
 }
 
+func TestAGroupLeavesAFailedServerThatSomebodyUsesElsewhere(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newGroupLab(t)
+		l.InstallSteps[0].Do = func(context.Context, *workflow.Run) error { return workflow.Permanent(errors.New("no image")) }
+		l.StartEngine(t, workflow.Options{})
+		l.set(groupOf(1))
+		l.settle("0 of 1, 1 failed, prod-worker-1 has not joined")
+		l.must(l.Manager.CreateCluster(ctx, "ada", client.NewCluster{Name: "test", Endpoint: "https://192.0.2.2:6443"}))
+		l.must(l.Manager.Assign(ctx, "ada", "prod-worker-1", client.AssignmentChange{Cluster: new("test"), Role: new(client.Worker)}))
+		l.pass(24 * time.Minute)
+		if s := l.Server(t, "prod-worker-1"); !s.Assignment.Assigned() {
+			t.Errorf("the server has left its new cluster: %+v", s)
+		}
+	})
+}
+
+func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newRunningGroupLab(t, workflow.Options{})
+		manager, err := l.Store.ManagerID(ctx)
+		l.must(nil, err)
+		l.Sim.Cloud.SetLabels(l.Machine(t, "old"), map[string]string{provider.ManagerLabel: manager, provider.OrderLabel: "lost"})
+		l.set(groupOf(1, "old"))
+		l.must(l.Manager.TakeOverLeftover(ctx, "ada", "cloud", l.Server(t, "old").ProviderID, client.LeftoverConsent{Name: "old"}))
+		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(0)})
+		if text := strings.Join(plan.Does, " "); !strings.Contains(text, "old (ready) is deleted") || len(l.group().Members) != 1 {
+			t.Errorf("the plan says %q of %+v, %v", text, l.group(), err)
+		}
+	})
+}
+
 func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newRunningGroupLab(t, workflow.Options{})

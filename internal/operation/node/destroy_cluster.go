@@ -127,21 +127,34 @@ func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run) 
 // endGroups keeps anything from ordering servers in the place of the deleted ones.
 func (o *Operations) endGroups(ctx context.Context, run *workflow.Run) error {
 	clusterID := run.Operation().ClusterID
+	groups, err := o.Store.WorkerGroups(ctx, clusterID)
+	if err != nil {
+		return err
+	}
 	return o.Store.Edit(ctx, "end the groups of workers", nil, func(e *store.Edit) error {
+		for _, g := range groups { // first, so that none adds an order after they are read
+			if err := e.RemoveWorkerGroup(ctx, g.ID); err != nil {
+				return err
+			}
+		}
 		orders, err := e.Orders(ctx, store.OrderFilter{ClusterID: clusterID, Open: true})
 		if err != nil {
 			return err
 		}
 		for _, order := range orders {
-			if order.State != fleet.OrderWanted {
+			was := order.State
+			if !was.IsUnfinished() {
 				continue
 			}
-			order.State, order.ClosedAt = fleet.OrderDropped, o.Now()
-			if err := e.UpdateOrder(ctx, fleet.OrderWanted, order); err != nil {
+			order.Cancelled = true // one whose server may exist stays open, and is not sent again
+			if was == fleet.OrderWanted {
+				order.State, order.ClosedAt = fleet.OrderDropped, o.Now()
+			}
+			if err := e.UpdateOrder(ctx, was, order); err != nil {
 				return err
 			}
 		}
-		return e.EndWorkerGroups(ctx, clusterID)
+		return nil
 	})
 }
 
