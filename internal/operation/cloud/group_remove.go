@@ -84,6 +84,8 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 		return fleet.GroupHold{Reason: "the removal of " + m.Name + " has stopped", Hint: fleet.Advicef("to go on: %s", fleet.Command("operation retry", op.ID))}, nil
 	case isOurs:
 		return hold, nil
+	case removal.Actor == groupActor && m.Server.State == fleet.Ready && m.Server.StateSince.After(removal.At):
+		return hold, o.spareMember(ctx, f.group, m)
 	}
 
 	// The member before it has left the group a few steps before its removal ends.
@@ -114,6 +116,15 @@ func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s
 	}
 	_, err = o.StartApproved(ctx, actor, verb.DestructionVerb().Kind, serverID, input)
 	return err
+}
+
+// spareMember forgets the removal of a member that the group had given up, and whose node has become Ready since.
+func (o *Operations) spareMember(ctx context.Context, seen fleet.WorkerGroup, m memberFacts) error {
+	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
+		g.Revision++
+		g.Removals = slices.DeleteFunc(g.Removals, func(r fleet.GroupRemoval) bool { return r.MemberID == m.ID })
+		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, fmt.Sprintf("group %s keeps %s: it is Ready after all", g.Name, m.Name))
+	})
 }
 
 // stopRemovals forgets all removals, because a person has cancelled one. Their servers count as members again.

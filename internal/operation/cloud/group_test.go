@@ -123,6 +123,25 @@ func TestAGroupLeavesAFailedServerThatSomebodyUsesElsewhere(t *testing.T) {
 	})
 }
 
+func TestAGroupKeepsAMemberThatIsReadyBeforeItsTurnToGo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newGroupLab(t)
+		l.StartEngine(t, workflow.Options{})
+		givenUp := time.Now()
+		l.set(groupOf(1))
+		l.settle("1 of 1")
+		orders, err := l.Store.Orders(ctx, store.OrderFilter{})
+		l.must(nil, err)
+		l.must(nil, l.Store.Edit(ctx, "give it up", nil, func(e *store.Edit) error {
+			g, err := e.LockWorkerGroup(ctx, orders[0].GroupID)
+			g.Removals = []fleet.GroupRemoval{{MemberID: orders[0].ID, Actor: "talos-manager", At: givenUp}}
+			return errors.Join(err, e.UpdateWorkerGroup(ctx, g))
+		}))
+		l.settle("1 of 1")
+		l.wantLedger("1")
+	})
+}
+
 func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newRunningGroupLab(t, workflow.Options{})

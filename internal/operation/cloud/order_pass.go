@@ -28,6 +28,7 @@ type pass struct {
 	mu       sync.Mutex
 	catalogs map[string]func() (provider.Catalog, error) // by account
 	limits   sync.Map                                    // the stopError of a reached limit, by account and type
+	soldOut  sync.Map                                    // the text of a refusal, by account, type and location
 }
 
 func (o *Operations) newPass(run *workflow.Run) *pass {

@@ -118,6 +118,11 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 			reasons = append(reasons, fmt.Sprintf("%s costs %s %s net in %s, more than the %s agreed", order.Type, price.Rounded().Net, price.Currency, location, order.Agreed.Rounded().Net))
 			continue
 		}
+		offer := [3]string{order.AccountID, order.Type, location}
+		if reason, refused := p.soldOut.Load(offer); refused {
+			reasons = append(reasons, reason.(string))
+			continue
+		}
 
 		err = p.send(ctx, driver, order, location)
 		refusal, refused := errors.AsType[*provider.NotCreatedError](err)
@@ -132,6 +137,7 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 			return stop
 		}
 		p.run.Log(ctx, "%s: %v", order.Name, err)
+		p.soldOut.Store(offer, err.Error())
 		reasons = append(reasons, err.Error())
 	}
 	return stopError{errors.New(strings.Join(reasons, ", ")), retryPause}

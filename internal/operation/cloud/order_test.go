@@ -205,6 +205,16 @@ func TestTheNextLocationIsTriedUnlessItCostsMore(t *testing.T) {
 	})
 }
 
+func TestALocationThatIsSoldOutIsAskedOnceForAllOrders(t *testing.T) {
+	inShop(t, func(t *testing.T, s *shop) {
+		s.Sim.Cloud.SetStock("cpx32", hetzner.SoldOut, "fsn1")
+		s.WantFailure(t, s.buy(workersIn(3, "fsn1")).Operation.ID, "prod-worker-1, prod-worker-2, prod-worker-3: cpx32 is sold out in fsn1", "by themselves")
+		if all := s.orders(); len(all[1].Refusals)+len(all[2].Refusals) > 0 {
+			t.Errorf("Hetzner was asked again: %+v", all)
+		}
+	})
+}
+
 func TestAStrangersServerWithTheNameIsLeftAlone(t *testing.T) {
 	for whose, labels := range map[string]map[string]string{"a person's": nil, "another manager's": {provider.OrderLabel: "other", provider.ManagerLabel: "other"}} {
 		t.Run(whose, func(t *testing.T) {
