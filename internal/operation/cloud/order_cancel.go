@@ -47,7 +47,7 @@ func (o *Operations) cancelInstall(ctx context.Context, run *workflow.Run, order
 	return err
 }
 
-// DropOrder gives up the open order with this ID or name. A server that it has made stays, and the manager will never delete it.
+// DropOrder gives up the open order with this ID or name. A server that it has made stays, as a leftover without an order.
 func (o *Operations) DropOrder(ctx context.Context, actor, ref string) (order fleet.Order, err error) {
 	if err := checkMayOrder(ctx); err != nil {
 		return order, err
