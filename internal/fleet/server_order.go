@@ -53,9 +53,8 @@ type Order struct {
 type OrderSpec struct {
 	Role      Role     `json:"role"`
 	Type      string   `json:"type"`
-	Locations []string `json:"locations"`          // in the order in which they are tried
-	Agreed    Price    `json:"agreed"`             // the most that the server may cost a month
-	Replaces  string   `json:"replaces,omitempty"` // ID of the server whose place in the group it takes
+	Locations []string `json:"locations"` // in the order in which they are tried
+	Agreed    Price    `json:"agreed"`    // the most that the server may cost a month
 }
 
 // OrderProgress is what has happened to an order.

@@ -130,8 +130,8 @@ type Cluster struct {
 	VSwitch           string `json:"vSwitch,omitempty" doc:"vSwitch that joins its dedicated servers: its name or VLAN, or ACCOUNT/NAME" numeric:"true"`
 	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"network that contains the private addresses of its servers, like 10.0.0.0/16"`
 	PrivateMTU        int    `json:"privateMTU,omitempty"`
-	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true"`
-	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true"`
+	LoadBalancer      string `json:"loadBalancer,omitempty" numeric:"true" doc:"existing load balancer of Hetzner Cloud whose targets are kept to the healthy control planes"`
+	CloudNetwork      string `json:"cloudNetwork,omitempty" numeric:"true" doc:"existing private network of Hetzner Cloud that new Cloud servers join"`
 	DiskPolicy        string `json:"diskPolicy,omitempty" doc:"what installs of its servers may overwrite without a question"`
 	Secrets           Value  `json:"secrets,omitempty" doc:"its Talos secrets bundle. Without this field, a new cluster gets new secrets"`
 	Layer

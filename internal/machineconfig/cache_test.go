@@ -35,6 +35,8 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 			switch f.Name {
 			case "Patches":
 				in.Patches = []Patch{{"a", "c"}}
+			case "Ingress":
+				in.Ingress = ingressOfSize(1, 1)
 			case "Ahead":
 				in.Ahead = fleet.KubernetesUpgrade{Version: "x", Components: []string{"y"}}
 			default:

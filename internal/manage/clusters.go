@@ -199,9 +199,6 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
 			WithHint("take them out first: %s. Without the cluster's secrets you cannot log in to its nodes", fleet.UnassignCommand(servers[0].Ref()))
 	}
-	if err := m.checkNotCanary(ctx, c); err != nil {
-		return err
-	}
 	loss := "Its secrets, patches and stored snapshots are deleted."
 	return m.withApproval(ctx, actor, c.ID, "delete-cluster", "deleting cluster "+c.Name, loss, func(ctx context.Context) error {
 		if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {

@@ -74,24 +74,3 @@ func PolicySettings(p fleet.Policy) client.Policy {
 	}
 	return settings
 }
-
-// checkNotCanary refuses to delete a cluster that the policy of another waits for. That one would never be upgraded again.
-func (m *Manager) checkNotCanary(ctx context.Context, canary fleet.Cluster) error {
-	clusters, err := m.Store.Clusters(rights.Unscoped(ctx))
-	if err != nil {
-		return err
-	}
-	for _, c := range clusters {
-		switch p, err := m.Store.Policy(rights.Unscoped(ctx), c.ID); {
-		case err != nil:
-			return err
-		case p.CanaryCluster != canary.ID:
-		case !rights.ScopeOf(ctx).Contains(c.ID):
-			return fleet.Errorf(fleet.Refused, "the policy of a cluster that is not yours waits for %s", canary.Name).WithHint("ask an administrator of all clusters to change it")
-		default:
-			return fleet.Errorf(fleet.Refused, "the policy of cluster %s waits for %s", c.Name, canary.Name).
-				WithHint("change it first: %s", fleet.Command("cluster policy", c.Name, "--canary-cluster", "''"))
-		}
-	}
-	return nil
-}

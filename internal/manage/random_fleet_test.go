@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -159,9 +160,23 @@ func (b *fleetBuilder) build() {
 	}
 	b.addRules()
 	if b.flip("delete a cluster") {
-		b.try(nil, b.DeleteCluster(b.Context(), "ada", pick(b, "cluster", b.clusters...)))
+		b.deleteUnlessCanary(pick(b, "cluster", b.clusters...))
 	}
 	b.addNotifiers()
+}
+
+// deleteUnlessCanary spares a cluster that a policy waits for: the export of that policy is rightly refused.
+func (b *fleetBuilder) deleteUnlessCanary(name string) {
+	clusters, err := b.Store.Clusters(b.Context())
+	b.must(nil, err)
+	for _, c := range clusters {
+		p, err := b.Store.Policy(b.Context(), c.ID)
+		b.must(nil, err)
+		if slices.ContainsFunc(clusters, func(canary fleet.Cluster) bool { return canary.Name == name && canary.ID == p.CanaryCluster }) {
+			return
+		}
+	}
+	b.try(nil, b.DeleteCluster(b.Context(), "ada", name))
 }
 
 func (b *fleetBuilder) addAccount(n client.NewAccount) {

@@ -131,7 +131,7 @@ func (b Batch) plan(highest int, group []fleet.Order) ([]fleet.Order, error) {
 	}
 	used := map[string]int{}
 	for _, order := range group {
-		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting && (b.Replaces == "" || order.ServerID != b.Replaces)
+		stays := order.State != fleet.OrderLeaving && order.State != fleet.OrderDeleting
 		if stays {
 			used[locationOf(order)]++
 		}
