@@ -56,6 +56,7 @@ or location applies to new servers only. A node that stays dead is reset once, a
 	f.BoolVarP(&w.confirmed, "yes", "y", false, "do not ask")
 	addDryRunFlag(cmd, &w.dryRun, "only show what would be ordered and deleted, and what it costs (or --plan)")
 	w.wait.addFlags(cmd)
+	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "type", serverTypeNames(&w.change.Account))
 	p.completeFlag(cmd, "location", offeredLocations(&w.change.Account, &w.change.Type))
 	completeFlagValues(cmd, "replace-after", "30m", "2h", "never")

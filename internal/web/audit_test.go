@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strconv"
 	"strings"
 	"testing"
@@ -66,6 +67,9 @@ func TestEveryFormAboveAReaderIsAudited(t *testing.T) {
 		must(t, err)
 
 		r := httptest.NewRequest(http.MethodPost, fillRoute(path, refs, false), nil)
+		if path == createPath { // without the sum that a page has shown, it only previews
+			r.PostForm = url.Values{"shown": {"1"}}
+		}
 		r.Header.Set("Authorization", "Bearer "+token)
 		l.app.Handler.ServeHTTP(httptest.NewRecorder(), r)
 		all, err := l.store.AuditEntries(t.Context(), store.AuditFilter{Person: name})
