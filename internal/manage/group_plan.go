@@ -71,10 +71,6 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 	return p, m.planPrice(ctx, p, account)
 }
 
-func (p *groupPlan) command(args ...string) fleet.Remedy {
-	return GroupCommand(p.cluster, p.group, args...)
-}
-
 // GroupCommand returns the command that shows or changes a group.
 func GroupCommand(c fleet.Cluster, g fleet.WorkerGroup, args ...string) fleet.Remedy {
 	if g.Name != fleet.DefaultGroup {

@@ -214,7 +214,8 @@ func TestTargetsFollowTheControlPlanes(t *testing.T) {
 		l.LeaveAndVerify(t, "test", two, `{"yes": true}`)
 		l.wantTargets(dedicated + " control-plane-3/private role=ingress")
 
-		l.must(l.api.LoadBalancer.Delete(ctx, l.balancer))
+		deletion, _, deleteErr := l.api.LoadBalancer.DeleteWithResult(ctx, l.balancer)
+		l.must(deletion, deleteErr)
 		l.keepAfter(5 * time.Minute)
 		causes := condition.Causes(condition.Snapshot{Now: l.Now(), Clusters: []fleet.Cluster{l.ClusterRecord(t)}})
 		if len(causes) != 1 || causes[0].Fact != "Load balancer api has been gone" {

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
 	"github.com/talos-manager/talos-manager/internal/patches"
@@ -17,6 +19,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
 	node.New(o.Runner)
+	cloud.New(o.Runner, &manage.Manager{})
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(definitions))
