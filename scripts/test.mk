@@ -59,8 +59,12 @@ mixed: packages compile
 web: tools
 	$(go_test) -skip '$(concurrent)' ./internal/web
 
-commands operations protocols: tools
+commands protocols: tools
 	$(go_test) -skip '$(emulated_tests)' $($@)
+
+# Their clock stands still while they wait for a processor, so they yield it to tests whose clock does not.
+operations: tools
+	renice -n 5 $$$$ >/dev/null; $(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: packages
 	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(raced_demos)' ./internal/demo

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -51,6 +52,9 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 		address := m.Addresses()[0].String()
 		apply := func(ctx context.Context, c *client.Client) error {
 			_, err := c.ApplyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: config})
+			if err != nil && strings.Contains(err.Error(), "certificate required") { // it has the config, and its answer to that was lost
+				return nil
+			}
 			return err
 		}
 		if err := s.retryTalosCall(ctx, "apply the config to "+m.Name, apply, client.WithMaintenanceMode(address, nil), client.WithEndpoints(address)); err != nil {

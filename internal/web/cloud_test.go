@@ -118,7 +118,7 @@ func TestAGroupChangesOnlyAsItsPreviewShowed(t *testing.T) {
 	p = l.get(t, change, http.StatusOK)
 	p.assertNoText(t, "Today’s prices")
 	p = l.submit(t, p, form, oneValue("count", "1"), http.StatusOK)
-	p.assertText(t, "worker-2 leaves the cluster", "Remove 1 worker")
+	p.assertText(t, "worker-2 is wiped, and leaves the cluster", "Remove 1 worker")
 	p = l.submit(t, p, form, oneValue("confirm", "yes"), http.StatusUnprocessableEntity)
 	p.assertFieldError(t, "group-confirm", "not typed")
 	l.submit(t, p, form, oneValue("confirm", "prod"), http.StatusOK).assertText(t, "1 of 1, 1 leaving")
