@@ -13,7 +13,7 @@ import (
 
 // BenchmarkFirewall gives new rules to all nodes of running clusters. The times include the simulator's work.
 func BenchmarkFirewall(b *testing.B) {
-	sizes := []int{100, 300, 1000}
+	sizes := []int{25, 100}
 	for b.Loop() {
 		var columns [][]measurement
 		for _, n := range sizes {
@@ -25,7 +25,7 @@ func BenchmarkFirewall(b *testing.B) {
 
 func measureFirewall(b *testing.B, nodes int) []measurement {
 	b.Helper()
-	s := startBenchRunner(b, Options{Servers: nodes, Speed: 5, Dir: b.TempDir()})
+	s := startBenchRunner(b, Options{Servers: nodes, Speed: 10, Dir: b.TempDir()})
 	defer s.shutdown()
 	ctx, cancel := context.WithTimeout(b.Context(), 20*time.Minute)
 	defer cancel()
