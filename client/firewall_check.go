@@ -37,7 +37,7 @@ type CheckedPort struct {
 	Fault    bool      `json:"fault,omitempty" doc:"the measurement disagrees with the rules"`
 }
 
-// CheckedPath tells whether some nodes reach others, and with packets of which size.
+// CheckedPath holds the reach and the packet size between two groups of nodes.
 type CheckedPath struct {
 	From       NodeGroup `json:"from"`
 	To         NodeGroup `json:"to"`

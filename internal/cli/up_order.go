@@ -51,7 +51,7 @@ func isOrderOf(s client.Server) func(client.Order) bool {
 
 func isControlPlaneOrder(o client.Order) bool { return o.Role == client.ControlPlane }
 
-// checkCloudFlags refuses flags that contradict each other, and lists those that are missing if up may not ask.
+// checkCloudFlags refuses contradictory flags. If up cannot ask, it also reports the missing flags.
 func (u *upRun) checkCloudFlags() error {
 	f := u.flags.cloud
 	switch {
@@ -111,7 +111,7 @@ func (w orderWork) markJoined(node client.Server) {
 	}
 }
 
-// size counts the cluster's servers, and those that are ordered.
+// size returns the number of the cluster's servers, including ordered ones.
 func (w upWork) size() int { return len(w.members) + len(w.unassignedOrders()) }
 
 func (w upWork) unassignedOrders() []client.Order {

@@ -130,7 +130,7 @@ func writeGroupPlans(w io.Writer, plans ...client.WorkerGroupPlan) {
 	}
 }
 
-// showGroups prints all groups of a cluster, or only the one that the command names.
+// showGroups prints the cluster's groups. With onlyOne, it prints only the named group.
 func (w *workersCommand) showGroups(ctx context.Context, c *client.Client, cluster string, onlyOne bool) error {
 	if !onlyOne {
 		groups, err := c.WorkerGroups(ctx, cluster)

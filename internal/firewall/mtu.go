@@ -62,7 +62,7 @@ func PathBetween(a, b Endpoint) Path {
 	return p
 }
 
-// linkAndLimit returns the MTU of a link, and the one that its network carries.
+// linkAndLimit returns the link's MTU and the network's MTU.
 func (e Endpoint) linkAndLimit(private bool) (link, limit int) {
 	if private {
 		return e.Private, map[fleet.Provider]int{fleet.HetznerCloud: CloudNetworkMTU, fleet.HetznerRobot: VSwitchMTU}[e.Provider]

@@ -21,7 +21,7 @@ const (
 	OrderDropped  OrderState = "dropped"  // given up while no server existed
 )
 
-// IsOpen reports whether a server exists for the order, may exist, or is to be created.
+// IsOpen reports whether the order has a server, or may still get one.
 func (s OrderState) IsOpen() bool { return s != OrderGone && s != OrderDropped }
 
 // IsUnfinished reports whether the order still has to become a node.

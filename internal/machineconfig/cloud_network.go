@@ -25,9 +25,9 @@ machine:
         mtu: ${private_mtu}
 `
 
-// CloudNetworkPatches returns the patches for a Cloud server whose second card, with the address mac, is in a private network. They
-// bring up that card, and keep the kubelet and etcd in subnet; Talos would give them the lowest address. What rendered, the config
-// for in, has already is left out. They are separate so that a change of the form rewrites only the one that it must.
+// CloudNetworkPatches returns the patches for a server in a Cloud network. They bring up the card with the address mac, and
+// pin the kubelet and etcd to subnet; Talos would otherwise choose the lowest address. Settings that rendered already has are
+// omitted. The patches are separate, so that a change of the config form rewrites only the affected patch.
 func CloudNetworkPatches(in Input, rendered []byte, mac, subnet string) (all []fleet.Patch, err error) {
 	c, err := loadConfig(rendered)
 	if err != nil {

@@ -65,7 +65,7 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 	return n
 }
 
-// includedSubnets returns the networks of a filter, without those that it excludes.
+// includedSubnets returns the networks of a subnet filter. It skips negated entries.
 func includedSubnets(filter []string) (all []netip.Prefix) {
 	for _, text := range filter {
 		if p, err := netip.ParsePrefix(text); err == nil {

@@ -79,7 +79,7 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	return p.group.ID, a.claim(kindWorkerGroup, doc.Name, p.group.ID)
 }
 
-// groupChange returns the change from a group to its document. If members must go, those that the request names go first.
+// groupChange returns the change that makes a group match its document. Members named in the request are removed first.
 func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fleetfile.WorkerGroup) (client.WorkerGroupChange, error) {
 	r := client.WorkerGroupChange{Type: doc.Type, Locations: doc.Locations}
 	if doc.Type == "" || doc.Account == "" || len(doc.Locations) == 0 {

@@ -35,8 +35,8 @@ type groupPlan struct {
 	volumesErr     error
 }
 
-// planGroup checks a change of the group old, which has only its name if it is new. It chooses the members that must go
-// beyond those that the request names. account is needed only if the group is new.
+// planGroup validates a change of a group. If the request names too few members to remove, it chooses the rest.
+// For a new group, old has only a name, and account is required.
 func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account, r client.WorkerGroupChange) (*groupPlan, error) {
 	p := &groupPlan{cluster: c, old: old, group: old, request: r}
 	if old.ID == "" {

@@ -253,8 +253,8 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 	})
 }
 
-// keepMembership returns the group for the order of a server that is taken over: the one that it is in, or else that of the order
-// which this one replaces. The server no longer counts as added, because the plans of a group promise not to delete such a one.
+// keepMembership returns the group of a server that is taken over: its current group, else its previous order's.
+// The server stops being an added member, because plans promise never to delete added members.
 func keepMembership(ctx context.Context, e *store.Edit, groupID string, o fleet.Order) (string, error) {
 	if groupID == "" {
 		closed, err := e.Orders(ctx, store.OrderFilter{ID: o.ID, ProviderID: o.ProviderID})

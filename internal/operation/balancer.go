@@ -117,8 +117,8 @@ func (r *Runner) activeHolds(ctx context.Context, stored, added map[string]strin
 	return all, nil
 }
 
-// probe asks the API of each control plane, and notes since when targets have been silent. While none answers, the manager may
-// be the one that is cut off, and that time does not count.
+// probe queries each control plane's API, and records when a target fell silent. If none answers, the silence is not
+// counted, because the manager itself may be cut off.
 func (b *balancerRound) probe(ctx context.Context) {
 	b.answers = map[string]bool{}
 	var mu sync.Mutex
