@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -30,13 +32,26 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	for _, packed := range dirs {
 		dir := filepath.Dir(packed)
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			a := openReleased(t, dir)
-			if os.Getenv("RELEASED") == filepath.Base(dir) {
-				writeAnswers(t, a, filepath.Join(dir, "answers.json"))
-			}
-			checkAnswers(t, a, dir)
+			synctest.Test(t, func(t *testing.T) {
+				a := openReleased(t, dir)
+				advanceToLastEvent(t, a)
+				if os.Getenv("RELEASED") == filepath.Base(dir) {
+					writeAnswers(t, a, filepath.Join(dir, "answers.json"))
+				}
+				checkAnswers(t, a, dir)
+			})
 		})
 	}
+}
+
+// advanceToLastEvent sets the clock to the time of the recording, so that its invitations and approvals never expire.
+func advanceToLastEvent(t *testing.T, a *App) {
+	t.Helper()
+	last, err := a.Store.Events(t.Context(), store.EventFilter{Limit: 1, Since: time.Now().Add(time.Hour)})
+	if err != nil || len(last) == 0 {
+		t.Fatalf("the recording has no event: %v", err)
+	}
+	time.Sleep(time.Until(last[0].At) + time.Minute)
 }
 
 // checkAnswers compares what the API says now with what a release said.
@@ -74,9 +89,10 @@ func ask(t *testing.T, a *App, address string) (int, any) {
 
 // records are the lists of the API, and what else it says of each item that needs no node, provider or factory.
 var records = map[string][]string{
-	"accounts": {""}, "clusters": {"", "/access", "/backup-plan", "/backups", "/drills", "/gates"}, "configs": {""}, "drafts": nil, "events": nil,
+	"accounts": {""}, "clusters": {"", "/access", "/backup-plan", "/backups", "/drills", "/gates", "/approval", "/firewall", "/workers"},
+	"configs": {""}, "drafts": nil, "events": nil,
 	"notifiers": nil, "operations": {"", "/log"}, "rules": nil, "schematics": {""}, "servers": {"", "/machine-config"}, "ssh-key": nil, "tokens": nil,
-	"vswitches": nil,
+	"vswitches": nil, "audit": nil, "extensions": nil, "groups": nil, "orders": nil, "people": {""},
 }
 
 // writeAnswers keeps what the API says of all records, for a release that is added.
