@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -19,7 +20,7 @@ import (
 
 const (
 	// groupActor is the actor of what a group does by itself.
-	groupActor = "talos-manager"
+	groupActor = operation.PoolActor
 	// recheckPause is the time until a group asks the provider again whether it may order.
 	recheckPause = 5 * time.Minute
 )

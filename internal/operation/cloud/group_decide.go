@@ -41,11 +41,14 @@ type groupFacts struct {
 // memberFacts is a member with what was just observed of it.
 type memberFacts struct {
 	manage.GroupMember
+	isDown    bool   // Kubernetes responds, and does not list it as Ready
 	isSilent  bool   // Kubernetes does not list it as Ready, and its Talos does not answer us
 	isDeleted bool   // the provider has no server with its ID
 	isOn      bool   // the provider says so
 	isListed  bool   // Kubernetes has its node, whatever the records say
 	heldBy    string // what a person has done to it, or is doing: "is cordoned"
+
+	presentsCertificate bool // it runs at the provider, and its Talos port presents a TLS certificate of any CA
 }
 
 // groupDecision is what a group does next.
@@ -148,7 +151,10 @@ func (f groupFacts) confirmHint(purpose string) fleet.Advice {
 
 // decideOnSilence watches a silent member, and replaces it once it has been watched for long enough.
 func decideOnSilence(f groupFacts) (d groupDecision) {
-	i := slices.IndexFunc(f.members, func(m memberFacts) bool { return m.isSilent && m.State == client.MemberNotReady })
+	i := slices.IndexFunc(f.members, func(m memberFacts) bool {
+		isOverdue := m.presentsCertificate && f.now.Sub(m.Server.StateSince) >= f.paced(f.group.ReplaceAfter)
+		return m.State == client.MemberNotReady && (m.isSilent || isOverdue)
+	})
 	if i < 0 || f.group.ReplaceAfter == 0 || f.replacement.ID != "" && !f.replacement.State.IsFinal() {
 		return d
 	}
@@ -189,6 +195,8 @@ func replaceHold(f groupFacts, m memberFacts) fleet.GroupHold {
 		why = "the control planes are not all well, or out of reach"
 	case f.isBusy:
 		why = "an operation works on the cluster"
+	case m.presentsCertificate && m.heldBy != heldByOperation:
+		return fleet.GroupHold{Reason: describeAlive(m.Name), NeedsPerson: true, Hint: aliveHint(f.cluster, m)}
 	case m.heldBy != "":
 		why = "it " + m.heldBy
 	case len(down) > 0:
@@ -204,4 +212,17 @@ func replaceHold(f groupFacts, m memberFacts) fleet.GroupHold {
 		return fleet.GroupHold{}
 	}
 	return fleet.GroupHold{Reason: m.Name + " is not replaced: " + why}
+}
+
+func describeAlive(name string) string {
+	return name + " is not replaced: its Talos port presents a TLS certificate, so it may be in use"
+}
+
+func aliveHint(c fleet.Cluster, m memberFacts) fleet.Advice {
+	health := fleet.Command("cluster health", c.Name)
+	if !m.isSilent {
+		return fleet.Advicef("find out why it is not Ready: %s", health)
+	}
+	return fleet.Advicef("check what runs on it: %s. To detach it without touching it: %s",
+		health, fleet.Command("server leave", m.Server.Ref(), "--lost"))
 }

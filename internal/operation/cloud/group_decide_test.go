@@ -71,6 +71,8 @@ func TestDecide(t *testing.T) {
 		{"just restarted", dead, func(f *groupFacts) { f.startedAt = ago(2) }, "watch", ""},
 		{"never", dead, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "", ""},
 		{"Talos answers", dead, func(f *groupFacts) { f.members[0].isSilent = false }, "", ""},
+		{"a foreign certificate", dead, func(f *groupFacts) { f.members[0].presentsCertificate = true }, "person", "TLS certificate"},
+		{"its own certificate", dead, func(f *groupFacts) { f.members[0].presentsCertificate, f.members[0].isSilent = true, false }, "person", "TLS certificate"},
 		{"cut off", dead, func(f *groupFacts) { f.seesCluster = false }, "", "control planes"},
 		{"no Cloud API", dead, func(f *groupFacts) { f.members[0].isOn = false }, "", "Hetzner"},
 		{"drained", dead, func(f *groupFacts) { f.members[0].heldBy = "is cordoned" }, "", "cordoned"},

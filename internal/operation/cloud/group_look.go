@@ -3,9 +3,7 @@ package cloud
 import (
 	"cmp"
 	"context"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -20,8 +18,9 @@ const (
 	// maxProviderLooks limits the silent members that one check looks up at the provider, so that an outage does not use up the budget.
 	maxProviderLooks = 3
 	// aftermath is how long after an operation has stopped the silence of its node is taken for its doing.
-	aftermath       = 15 * time.Minute
-	sshProbeTimeout = 3 * time.Second
+	aftermath = 15 * time.Minute
+
+	heldByOperation = "has an operation"
 )
 
 // loadGroup returns the facts that the records have.
@@ -63,10 +62,14 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 		if !isSuspect(*m) || m.Server.ID == "" {
 			continue
 		}
-		if m.isSilent && f.seesCluster && !m.isDeleted && looks < maxProviderLooks {
+		if m.isDown && m.Server.IsNode() && f.seesCluster && !m.isDeleted && looks < maxProviderLooks {
 			looks++
 			o.lookAtProvider(ctx, m)
 		}
+		if m.isDeleted { // another server may have its address by now
+			m.isSilent = m.isSilent || m.isDown
+		}
+		m.presentsCertificate = m.isOn && o.PresentsCertificate(ctx, m.Server)
 		if err := o.lookForPeople(ctx, m); err != nil {
 			return err
 		}
@@ -103,7 +106,8 @@ func (f *groupFacts) addReport(report operation.ClusterReport) {
 	}
 	for i := range f.members {
 		m := &f.members[i]
-		_, m.isListed = nodes[cmp.Or(m.Server.Hostname(), m.Name)]
+		node, isListed := nodes[cmp.Or(m.Server.Hostname(), m.Name)]
+		m.isListed, m.isDown = isListed, report.Kubernetes.Problem == "" && !node.Ready
 		if m.isDeleted && !m.Server.IsNode() { // it has no node that could answer
 			m.isSilent = true
 		}
@@ -131,24 +135,14 @@ func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
 	}
 	switch op := latest[m.Server.ID]; {
 	case op != nil && (!op.State.IsFinal() || op.State == fleet.Cancelled && op.Kind == verb.DestructionVerb().Kind && m.State != client.MemberNotReady):
-		m.heldBy = "has an operation"
+		m.heldBy = heldByOperation
 	case m.isDeleted || m.State == client.MemberFailed:
 	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
 		m.heldBy = "has an operation that has stopped"
-	case m.isOn && o.answersSSH(ctx, m.Server):
+	case m.isOn && o.AnswersSSH(ctx, m.Server):
 		m.heldBy = "runs a rescue system, or another system with SSH"
 	}
 	return err
-}
-
-func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, sshProbeTimeout)
-	defer cancel()
-	conn, err := o.Dial(ctx, "tcp", net.JoinHostPort(s.RescueAddress(), strconv.Itoa(cmp.Or(o.SSHPort, 22))))
-	if err == nil {
-		_ = conn.Close() // nothing was sent
-	}
-	return err == nil
 }
 
 func (o *Operations) lookAtOperations(ctx context.Context, f *groupFacts) error {

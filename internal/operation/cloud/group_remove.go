@@ -103,12 +103,21 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 // startRemoval destroys a server. The yes of a second person, where one is needed, was given when the removal was saved.
 func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s fleet.Server) error {
 	options := verb.DestroyOptions{Confirmation: verb.Confirmation{Yes: true}}
-	if s.IsNode() && s.State != fleet.Ready {
+	switch {
+	case !s.IsNode():
+	case o.IsDeletedAtProvider(ctx, s):
+		options.Lost = true
+	case s.State != fleet.Ready:
 		c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 		if err != nil {
 			return err
 		}
-		options.Lost = o.InspectNode(ctx, &c, s).Problem != ""
+		report := o.InspectNode(ctx, &c, s)
+		if report.OtherCluster {
+			return fleet.Errorf(fleet.Refused, "it runs as a node of another cluster").
+				WithHint("to detach it without touching it: %s", fleet.Command("server leave", s.Ref(), "--lost"))
+		}
+		options.Lost = report.Problem != ""
 	}
 	input, err := json.Marshal(options)
 	if err != nil {

@@ -159,6 +159,9 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	if power, err := o.powerOf(ctx, s.Server); err != nil || power == fleet.PowerOff {
 		return err
 	}
+	if o.PresentsCertificate(ctx, s.Server) { // the decision may be from before a restart of the manager
+		return leaveAlone(ctx, run, describeAlive(s.Name))
+	}
 	return cmp.Or[error](o.sendReset(ctx, s.Server, provider.PowerOff), workflow.Wait(s.Name+" to be off", o.Paced(replacePoll)).WithTimeout(o.Paced(operation.BusyTimeout)))
 }
 

@@ -3,9 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/firewall"
@@ -253,23 +251,9 @@ func (o *Operations) findAnswering(ctx context.Context, batch []operation.Provid
 	answers := make([]bool, len(batch))
 	operation.ForEachParallel(len(batch), func(i int) {
 		s := batch[i].Member.Server
-		answers[i] = o.ProbeTalos(ctx, s).Err == nil || batch[i].Phase != firewall.Running && o.acceptsSSH(ctx, s)
+		answers[i] = o.ProbeTalos(ctx, s).Err == nil || batch[i].Phase != firewall.Running && o.AnswersSSH(ctx, s)
 	})
 	return answers
-}
-
-func (o *Operations) acceptsSSH(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.ProbeTimeout), 300*time.Millisecond))
-	defer cancel()
-	dial := o.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(s.RescueAddress(), strconv.Itoa(cmp.Or(o.SSHPort, firewall.SSHPort))))
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
 }
 
 // reportProviderRules logs what the providers cannot express, each sentence once.

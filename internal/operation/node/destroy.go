@@ -98,6 +98,9 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 	if err := own.checkUnprotected(); err != nil {
 		return err
 	}
+	if err := o.checkNotInUse(ctx, req, own); err != nil {
+		return err
+	}
 	switch {
 	case !own.ours && !s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s is no node, and is not deleted: %s", s.Name, own.whyNot).WithHint("if nobody needs it, delete or cancel it at its provider")
@@ -272,6 +275,9 @@ func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error 
 		}
 		stays, err := own.resources(ctx)
 		if err != nil {
+			return err
+		}
+		if err := o.checkNotInUse(ctx, req, own); err != nil {
 			return err
 		}
 		p.Stays = unionOfResources(p.Stays, stays)

@@ -28,6 +28,9 @@ func (o *Operations) checkLostFlag(ctx context.Context, s fleet.Server, declared
 	_, bootErr := o.BootID(ctx, s)
 	switch {
 	case declaredLost && bootErr == nil:
+		if s.Assignment.Role == fleet.Worker && o.IsDeletedAtProvider(ctx, s) {
+			return nil
+		}
 		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", gracefulHint)
 	case !declaredLost && bootErr != nil:
 		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(bootErr)).

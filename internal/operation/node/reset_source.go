@@ -1,13 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -100,7 +97,7 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 // wipeUnconfirmedReason explains why the machine that refuses connections at the server's address may not be its wiped Talos, or returns "".
 func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Request) string {
 	s := req.Server
-	if o.answersSSH(ctx, s) {
+	if o.AnswersSSH(ctx, s) {
 		return "a system with SSH answers at " + s.Address() + ", and Talos has none"
 	}
 	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {
@@ -114,20 +111,6 @@ func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Re
 		return "Kubernetes does not say whether its node still runs"
 	}
 	return ""
-}
-
-func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
-	defer cancel()
-	dial := o.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(s.Address(), strconv.Itoa(cmp.Or(s.SSHPort(), o.SSHPort, 22))))
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
 }
 
 // rejoinedAfterWipeError returns the error for a wiped server that got a machine config from another source.
