@@ -10,6 +10,13 @@ groups:
         annotations:
           summary: Prometheus gets no figures from Talos Manager
           description: Nothing watches the clusters. Look at the log of the manager, and at its /readyz.
+      - alert: TalosManagerPanic
+        # The second term catches a panic before the first scrape.
+        expr: increase(talos_manager_panics_total[1h]) > 0 or (talos_manager_panics_total > 0 unless talos_manager_panics_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: Talos Manager recovered from a panic
+          description: Search its log for "recovered a panic", and report the stack trace.
       - alert: TalosClusterNotWell
         expr: max without (instance, pod) (talos_manager_cluster_troubles{urgent="true"}) > 0
         for: 5m

@@ -116,7 +116,7 @@ func (a *Access) refuse(ctx context.Context, need rights.Level, clusterID string
 	if err != nil {
 		return err
 	}
-	people, err := a.PeopleWith(ctx, need, clusterID)
+	people, err := a.store.PeopleWith(ctx, need, clusterID)
 	if err != nil {
 		return err
 	}
@@ -138,18 +138,4 @@ func (a *Access) refuse(ctx context.Context, need rights.Level, clusterID string
 	}
 	text := fmt.Sprintf("this needs the role %s %s, and %s %s", need, where, who, has)
 	return fleet.Errorf(fleet.Forbidden, "%s", text).WithHint("ask somebody who has it: %s", fleet.JoinTruncated(people, maxNamedPeople))
-}
-
-// PeopleWith returns the names of the people who have a level in a cluster, or everywhere.
-func (a *Access) PeopleWith(ctx context.Context, need rights.Level, clusterID string) (names []string, err error) {
-	people, err := a.store.People(ctx)
-	for _, p := range people {
-		if p.Rights().Allows(need, clusterID) {
-			names = append(names, p.Name)
-		}
-	}
-	if !a.FirstAdministratorDisabled(ctx) {
-		names = append(names, rights.FirstAdministrator)
-	}
-	return names, err
 }

@@ -43,6 +43,8 @@ type Deps struct {
 	Log        *slog.Logger
 	Logs       *logs.Receiver // nil if node logs are not received
 	Mirror     *mirror.Mirror // nil if there is no registry mirror
+
+	RotateSealKey func(ctx context.Context, actor string) (manage.SealKey, error)
 }
 
 const basePath = "/api/v1"

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 var errorType = reflect.TypeFor[client.ErrorBody]()
@@ -175,7 +175,7 @@ func (a *api) recoverPanics(next http.Handler) http.Handler {
 				panic(p)
 			}
 			if p != nil {
-				a.Log.Error("panic in a request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+				panics.Report(a.Log.With("path", r.URL.Path), "request", p)
 				writeErrorBody(w, client.Error{Status: http.StatusInternalServerError, Kind: client.Internal, Message: "internal error", Hint: "the manager's log says more"})
 			}
 		}()

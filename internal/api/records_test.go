@@ -46,8 +46,8 @@ func TestAccountsAreVerifiedBeforeTheyAreStored(t *testing.T) {
 
 func TestASyncReportsTheChangesOfEachAccount(t *testing.T) {
 	l := newLab(t)
-	l.app.Manager.SyncAccount = nil // otherwise a new account is synced at once
-	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
+	// AddAccount would sync it immediately.
+	_, err := l.app.Store.CreateAccount(t.Context(), fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: l.cloudToken})
 	l.must(err)
 	bad, err := l.app.Store.CreateAccount(t.Context(), fleet.Account{Name: "bad", Provider: fleet.HetznerRobot, User: "#ws+other", Password: "swordfish"})
 	l.must(err)

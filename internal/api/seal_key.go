@@ -14,6 +14,6 @@ func (a *api) sealKeyRoutes(h huma.API) {
 }
 
 func (a *api) changeSealKey(ctx context.Context, _ *empty) (*body[client.SealKey], error) {
-	k, err := a.Manager.RotateSealKey(ctx, access.Actor(ctx))
+	k, err := a.RotateSealKey(ctx, access.Actor(ctx))
 	return respond(client.SealKey(k), err)
 }

@@ -1,5 +1,5 @@
-// Package app is the wiring: the only place that builds the components and connects them. Tests and the demo start the same App
-// as serve does, with other addresses and another dialer.
+// Package app builds a manager from its settings: the database, a core.Core, and the listeners around it. The demo and
+// tests start the same App as serve does, with other Options.
 package app
 
 import (
@@ -16,12 +16,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/riverqueue/river/riverdriver/riverpgxv5"
-	"github.com/riverqueue/river/riverdriver/riversqlite"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/api"
+	"github.com/talos-manager/talos-manager/internal/app/core"
 	"github.com/talos-manager/talos-manager/internal/audit"
 	"github.com/talos-manager/talos-manager/internal/bootconfig"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -30,26 +29,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/logs"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cloud"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
-	"github.com/talos-manager/talos-manager/internal/operation/node"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/provider/robot"
-	"github.com/talos-manager/talos-manager/internal/reconcile"
 	"github.com/talos-manager/talos-manager/internal/restoretest"
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/telemetry"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Options hold what differs between production and a simulation.
+// Options lists all that a simulation overrides besides settings. serve sets only Version and Log.
 type Options struct {
 	Version string // of this program
 	Log     *slog.Logger
@@ -59,20 +51,18 @@ type Options struct {
 	QuickSecrets bool // see manage.Manager; also makes the hashes of passwords cheap
 	// ListenLogs, if set, opens the listener for node logs instead of the address in the settings.
 	ListenLogs func() (net.Listener, error)
+	// SkipRestoreStart, if set, is the reason why restore tests start no etcd.
+	SkipRestoreStart string
 	// Engine overrides the engine's defaults.
 	Engine workflow.Options
 }
 
 // App is the fully wired program, except for its listener.
 type App struct {
+	*core.Core
 	Settings     Settings
 	Store        *store.Store
-	Manager      *manage.Manager
-	Operations   *install.Operations
-	Cloud        *cloud.Operations
-	Reconciler   *reconcile.Reconciler
 	RestoreTests *restoretest.Runner
-	Engine       *workflow.Engine
 	Access       *access.Access
 	Audit        *audit.Forwarder
 	Boot         *bootconfig.Handler
@@ -84,6 +74,7 @@ type App struct {
 	NewDatabase  bool // the database was created at this start
 
 	log             *slog.Logger
+	panics          *panics.Monitor
 	box             *seal.Box
 	dial            func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the system's network
 	listenLogs      func() (net.Listener, error)
@@ -100,7 +91,9 @@ func New(ctx context.Context, s Settings, o Options) (*App, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	a := &App{Settings: s, log: o.Log, dial: o.Dial, listenLogs: o.ListenLogs}
+	monitor := panics.NewMonitor(o.Log)
+	o.Log = monitor.Log
+	a := &App{Settings: s, log: o.Log, panics: monitor, dial: o.Dial, listenLogs: o.ListenLogs}
 	if err := a.openDatabase(ctx); err != nil {
 		return nil, err
 	}
@@ -146,34 +139,9 @@ func (a *App) openDatabase(ctx context.Context) error {
 // buildComponents creates the components in dependency order.
 func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	client := &http.Client{Timeout: 60 * time.Second, Transport: newTransport(o.Dial)}
-	drivers := &driverCache{store: a.Store, settings: a.Settings, http: client, pace: a.Settings.Pace, logins: &robot.LoginTracker{}, byAccount: map[string]cachedDriver{}}
-	factory, err := imagefactory.New(a.Settings.FactoryURL, client)
-	if err != nil {
+	if err := a.buildCore(ctx, o, client); err != nil {
 		return err
 	}
-
-	if a.RescueKey, err = a.loadOrCreateSSHKey(ctx); err != nil {
-		return err
-	}
-	renderer := patches.NewRenderer(a.Store, factory, patches.DefaultCacheBytes)
-	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: drivers, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
-	a.Manager.ScratchDir = a.Settings.scratchDir()
-	if a.Images, err = a.newImageCache(ctx, o); err != nil {
-		return err
-	}
-	ops := operation.New(operation.Env{
-		Store: a.Store, Drivers: drivers, Factory: factory, Renderer: renderer, Key: a.RescueKey, Dial: o.Dial,
-		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
-		ImageCache: a.Images, ViaManager: a.Settings.ImagesViaManager, Installers: a.newInstallers(o),
-	})
-	ops.Host, _ = os.Hostname() // replicas without a name count as one host whose address changes
-	if o.Dial == nil {          // otherwise the host's network is not used
-		ops.UnstableReason = unstableAddressReason
-	}
-	node.New(ops)
-	a.Cloud = cloud.New(ops, a.Manager)
-	a.Operations = install.New(cluster.New(ops))
-
 	if a.tls, err = a.newTLSConfig(client); err != nil {
 		return err
 	}
@@ -181,26 +149,8 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	if a.telemetry, a.shutdownTracing, err = telemetry.New(ctx, o.Version, a.Manager, a.Audit); err != nil {
 		return err
 	}
-	if a.Engine, err = a.newEngine(o); err != nil {
-		return err
-	}
-	a.Operations.SetEngine(a.Engine)
-	a.Reconciler = &reconcile.Reconciler{
-		Store: a.Store, Drivers: drivers, Operations: ops, Cloud: a.Cloud, Log: o.Log, Now: time.Now,
-		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
-		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
-	}
-	ops.OnAlone, a.Manager.WithApproval = a.Reconciler.NotifySoon, ops.WithApproval
-	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
-	a.Manager.RunsConfiguredTalos = func(ctx context.Context, s fleet.Server) bool { return a.Operations.ProbeTalos(ctx, s).Configured }
 	a.RestoreTests = restoretest.NewRunner(a.Manager, filepath.Join(a.Settings.DataDir, "restore-test"))
-	a.wireNotifiers(o)
-	a.Manager.BindRights, a.Manager.PrepareRoles = ops.BindRights, ops.PrepareRoles
-	a.Manager.ChangeSealKey = a.rotateSealKey
-	a.Manager.SyncAccount = func(ctx context.Context, accountID string) error {
-		_, err := a.Reconciler.Sync(ctx, accountID)
-		return err
-	}
+	a.RestoreTests.SkipStart = o.SkipRestoreStart
 
 	if a.Access, err = access.New(ctx, a.Store, a.Settings.Password, filepath.Join(a.Settings.DataDir, "password")); err != nil {
 		return err
@@ -214,27 +164,45 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log, a.Access.PublicURL, a.Access.CheapHashes = o.Log, a.Settings.URL, o.QuickSecrets
-	ops.PeopleWith = a.Access.PeopleWith
 	a.Access.SignOn = a.newSignOn(o)
 	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
-	a.Handler = a.newHandler(o, factory)
+	a.Handler = a.newHandler(o)
 	return a.syncConfiguredAccounts(ctx)
 }
 
-func (a *App) newEngine(o Options) (*workflow.Engine, error) {
-	eo := o.Engine
-	eo.Log, eo.OnEnd = o.Log, a.telemetry.RecordOperation
-	eo.OnAsk = func(op fleet.Operation) {
-		if verb.AwaitsApproval(op) {
-			a.Reconciler.NotifySoon()
-		}
+func (a *App) buildCore(ctx context.Context, o Options, client *http.Client) error {
+	s := a.Settings
+	factory, err := imagefactory.New(s.FactoryURL, client)
+	if err != nil {
+		return err
 	}
-	if db := a.Store.SQLite(); db != nil {
-		eo.SingleReplica = true
-		return workflow.NewEngine(riversqlite.New(db), a.Store, a.Operations.Kinds(), eo)
+	if a.RescueKey, err = a.loadOrCreateSSHKey(ctx); err != nil {
+		return err
 	}
-	eo.PollOnly = a.Store.BehindPooler()
-	return workflow.NewEngine(riverpgxv5.New(a.Store.Postgres()), a.Store, a.Operations.Kinds(), eo)
+	if a.Images, err = a.newImageCache(ctx, o); err != nil {
+		return err
+	}
+	host, _ := os.Hostname() // replicas without a name count as one host whose address changes
+	o.Engine.OnEnd = func(op fleet.Operation) { a.telemetry.RecordOperation(op) }
+
+	a.Core, err = core.New(core.Options{
+		Env: operation.Env{
+			Store: a.Store, Factory: factory, Key: a.RescueKey, Dial: o.Dial, Host: host, URL: s.URL, Log: o.Log,
+			SSHPort: s.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: s.Pace,
+			Images: s.Images, ImageCache: a.Images, ViaManager: s.ImagesViaManager, Installers: a.newInstallers(o),
+		},
+		Drivers: &driverCache{
+			store: a.Store, settings: s, http: client, pace: s.Pace,
+			logins: &robot.LoginTracker{}, byAccount: map[string]cachedDriver{},
+		},
+		Sender: a.newSender(o), Engine: o.Engine, ScratchDir: s.scratchDir(), QuickSecrets: o.QuickSecrets,
+	})
+	if err != nil {
+		return err
+	}
+	a.Reconciler.SyncInterval, a.Reconciler.CheckInterval = s.SyncInterval, s.CheckInterval
+	a.Reconciler.HistoryMaxAge, a.Reconciler.HistoryMaxCount = s.HistoryMaxAge, s.HistoryMaxCount
+	return nil
 }
 
 // newImageCache opens the disk image cache. Its client has no overall timeout, because a download can take long.
@@ -264,7 +232,7 @@ func (a *App) newInstallers(o Options) *installer.Builder {
 }
 
 // newHandler mounts all HTTP routes. Only the health checks and the routes for servers that boot or upgrade work without a login.
-func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
+func (a *App) newHandler(o Options) http.Handler {
 	mux := http.NewServeMux()
 	a.Boot = &bootconfig.Handler{Store: a.Store, Renderer: a.Manager.Renderer, Log: o.Log, Now: time.Now, Proxies: a.Settings.TrustedProxies}
 	mux.Handle("GET /config", a.Boot)
@@ -274,6 +242,7 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
 	mux.Handle("GET /metrics", a.Access.RequireAuth(http.HandlerFunc(a.handleMetrics), refuseMetrics))
 	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
+	deps.RotateSealKey = a.RotateSealKey
 	api.Routes(mux, deps)
 	web.Routes(mux, web.Deps{
 		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
@@ -389,16 +358,9 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	a.markRunning(l)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { a.Reconciler.Run(ctx) })
-	running.Go(func() { a.resealIfNeeded(ctx) })
-	running.Go(func() { a.Boot.RunPrerenderer(ctx) })
-	running.Go(func() { a.Images.Run(ctx) })
-	running.Go(func() { a.Audit.Run(ctx) })
-	running.Go(func() { a.Operations.Installers.Run(ctx) })
-	running.Go(func() { a.runBackups(ctx) })
-	running.Go(func() { a.RestoreTests.Run(ctx) })
-	running.Go(func() { a.Store.RunCheckpoints(ctx) })
-	running.Go(func() { a.runMarkerUpdates(ctx) })
+	for name, loop := range a.loops() {
+		running.Go(func() { panics.Supervise(ctx, a.log, name, loop) })
+	}
 	running.Go(func() { serveKMS(ctx) })
 	running.Go(func() { serveLogs(ctx) })
 	running.Go(func() { serveMirror(ctx) })

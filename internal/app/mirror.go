@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/imagecache"
 	"github.com/talos-manager/talos-manager/internal/mirror"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -156,8 +157,8 @@ func (a *App) listenMirror() (serve func(context.Context), address string, err e
 	}
 	return func(ctx context.Context) {
 		var running sync.WaitGroup
-		running.Go(func() { a.Mirror.Run(ctx) })
-		running.Go(func() { a.runMirrorCache(ctx) })
+		running.Go(func() { panics.Supervise(ctx, a.log, "registry cache", a.Mirror.Run) })
+		running.Go(func() { panics.Supervise(ctx, a.log, "registry cache", a.runMirrorCache) })
 		if err := httpd.Serve(ctx, l, httpd.Options{Handler: a.Mirror, Log: a.log, TLS: a.tls}); err != nil {
 			a.log.Error("nodes get no images from here any more", "error", err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/logs"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -59,10 +60,7 @@ func (a *App) newLogReceiver(dial logs.DialFunc) *logs.Receiver {
 	r := &logs.Receiver{Store: logStore, AllowFrom: s.AllowFrom, Log: a.log, ListNodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
 	if s.ForwardTo != "" {
 		client := &http.Client{Timeout: time.Minute, Transport: newTransport(dial)}
-		if dial == nil {
-			dial = (&net.Dialer{}).DialContext
-		}
-		r.Forwarder, _ = logs.NewForwarder(s.ForwardTo, client, dial, a.log) // already validated with the settings
+		r.Forwarder, _ = logs.NewForwarder(s.ForwardTo, client, a.Operations.Dial, a.log) // already validated with the settings
 	}
 	return r
 }
@@ -99,9 +97,10 @@ func (a *App) listenNodeLogs() (serve func(context.Context), address string, err
 	return func(ctx context.Context) {
 		var running sync.WaitGroup
 		storeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-		running.Go(func() { a.Logs.Store.Run(storeCtx) })
+		running.Go(func() { panics.Supervise(storeCtx, a.log, "node logs", a.Logs.Store.Run) })
 		if a.Logs.Forwarder != nil {
-			running.Go(func() { a.Logs.Forwarder.Run(ctx, a.Logs.Store) })
+			forward := func(ctx context.Context) { a.Logs.Forwarder.Run(ctx, a.Logs.Store) }
+			running.Go(func() { panics.Supervise(ctx, a.log, "forward node logs", forward) })
 		}
 		if err := a.Logs.Serve(ctx, l, packets); err != nil {
 			a.log.Error("logs of nodes are not received any more", "error", err)

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -151,4 +152,14 @@ func (a *App) resealIfNeeded(ctx context.Context) {
 		return
 	}
 	a.log.Info("secrets are sealed with the new key", "key", a.box.KeyID(), "secrets", n)
+}
+
+// RotateSealKey re-encrypts all secrets with a new key, and audits that.
+func (a *App) RotateSealKey(ctx context.Context, actor string) (manage.SealKey, error) {
+	k, err := a.rotateSealKey(ctx)
+	if err != nil {
+		return k, err
+	}
+	text := fmt.Sprintf("encrypted %d secrets with key %s", k.Sealed, k.ID)
+	return k, a.Store.Audit(ctx, actor, "seal-key.change", "settings", k.ID, text)
 }

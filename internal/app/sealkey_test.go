@@ -57,7 +57,7 @@ func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 	was := readKeyFile(t, file)
 	a.recordSettings()
 	for range 2 {
-		k, err := a.Manager.RotateSealKey(t.Context(), "anna")
+		k, err := a.RotateSealKey(t.Context(), "anna")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,11 +151,11 @@ func TestTheSealKeyComesFromACommand(t *testing.T) {
 	s := nowhere(t, dir)
 	s.SealKeyCommand = "cat " + vault
 	a := newApp(t, s)
-	if _, err := a.Manager.RotateSealKey(t.Context(), "anna"); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "NEW,OLD") {
+	if _, err := a.RotateSealKey(t.Context(), "anna"); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "NEW,OLD") {
 		t.Errorf("without a new key: %v, hint %q", err, fleet.HintOf(err))
 	}
 	put(second, first)
-	if k, err := a.Manager.RotateSealKey(t.Context(), "anna"); err != nil || k.ID != second.ID() {
+	if k, err := a.RotateSealKey(t.Context(), "anna"); err != nil || k.ID != second.ID() {
 		t.Errorf("with a new key: %+v, %v", k, err)
 	}
 	s.SealKeyCommand = "echo no vault >&2; false"

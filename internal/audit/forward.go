@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -42,9 +43,14 @@ func (f *Forwarder) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, r := range f.Receivers {
-		running.Go(func() { f.follow(ctx, r) })
+		running.Go(func() {
+			panics.Supervise(ctx, f.Log, "forward audit log", func(ctx context.Context) { f.follow(ctx, r) })
+		})
 	}
+	panics.Supervise(ctx, f.Log, "flush audit log", f.flushAbandoned)
+}
 
+func (f *Forwarder) flushAbandoned(ctx context.Context) {
 	tick := time.Tick(time.Minute)
 	for {
 		if err := f.Store.FlushPendingAudit(ctx, f.Now().Add(-abandonedAfter)); err != nil && ctx.Err() == nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -115,31 +116,23 @@ func (h *Handler) fillCache(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	codes := make(chan store.ConfigCode)
-	var wg sync.WaitGroup
-	for range max(1, runtime.GOMAXPROCS(0)/2) {
-		wg.Go(func() {
-			for configCode := range codes {
-				rendered, err := h.render(ctx, configCode)
-				if err != nil {
-					h.Log.Debug("config not made in advance", "server", configCode.ServerID, "error", err) // the server's request will report it
-					continue
-				}
-				h.cache.put(rendered)
-			}
-		})
-	}
-
+	var group panics.ErrGroup
+	group.SetLimit(max(1, runtime.GOMAXPROCS(0)/2))
 	for _, configCode := range h.cache.prune(waiting) {
 		if ctx.Err() != nil {
 			break
 		}
-		codes <- configCode
+		group.Go(func() error {
+			rendered, err := h.render(ctx, configCode)
+			if err != nil { // the server's request will report it
+				h.Log.Debug("config not made in advance", "server", configCode.ServerID, "error", err)
+				return nil
+			}
+			h.cache.put(rendered)
+			return nil
+		})
 	}
-
-	close(codes)
-	wg.Wait()
-	return nil
+	return group.Wait()
 }
 
 // waitForRelevantChange waits for a change that can affect a config. It returns false when changes is closed.

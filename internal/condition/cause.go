@@ -68,6 +68,7 @@ const (
 	KindAlone        Kind = "alone" // somebody went on without a second person
 	KindProviderAway Kind = "provider-away"
 	KindAccount      Kind = "account"
+	KindPanic        Kind = "panic"
 	KindOther        Kind = "other"
 
 	kindPlanned Kind = "planned" // a node that is down as planned; never a cause

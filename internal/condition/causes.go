@@ -17,6 +17,7 @@ type Snapshot struct {
 	Clusters []fleet.Cluster
 	Accounts []fleet.Account // only failing ones
 	Unknown  []UnknownServers
+	Panic    Panic                   // the last one
 	Faults   []fleet.Fault           // open, at any stage, oldest first
 	Servers  map[string]fleet.Server // by ID: servers that need attention, or that Faults and Stopped name
 
@@ -82,6 +83,9 @@ func Causes(s Snapshot) []Cause {
 	}
 	for _, a := range s.Accounts {
 		all = append(all, accountCause(a))
+	}
+	if s.Panic.At.Add(panicShownFor).After(s.Now) && s.Panic.Component != "" {
+		all = append(all, panicCause(s.Panic))
 	}
 	for _, u := range s.Unknown {
 		all = append(all, unknownServersCause(u))

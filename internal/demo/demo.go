@@ -202,7 +202,8 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 	if err == nil {
 		r.app, err = app.New(ctx, settings, app.Options{
 			Version: o.Version, Log: o.Log, Dial: r.sim.Dial, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
-			ListenLogs: func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
+			ListenLogs:       func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
+			SkipRestoreStart: "the demo’s cluster is simulated, so its snapshot has no real Kubernetes in it",
 			// All simulated servers share this machine's CPU.
 			Engine: workflow.Options{PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 		})
@@ -214,7 +215,6 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 		return nil, err
 	}
 
-	r.app.RestoreTests.SkipStart = "the demo’s cluster is simulated, so its snapshot has no real Kubernetes in it"
 	running, stop := context.WithCancel(ctx)
 	r.stop = stop
 	go func() {

@@ -10,10 +10,10 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // StatusForKind returns the HTTP status for a kind of error.
@@ -98,7 +98,7 @@ func WithRecovery(log *slog.Logger, next http.Handler) http.Handler {
 				panic(p) // net/http drops the connection, so a partial body is not mistaken for a whole one
 			}
 			if p != nil {
-				log.Error("panic in a request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+				panics.Report(log.With("path", r.URL.Path), "request", p)
 				http.Error(w, "internal error", http.StatusInternalServerError)
 			}
 		}()

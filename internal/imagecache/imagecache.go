@@ -24,6 +24,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/diskspace"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Options configure a Cache.
@@ -115,7 +116,10 @@ func (c *Cache) Run(ctx context.Context) {
 		case <-ticker.C:
 			c.trim()
 		case img := <-c.fetchQueue:
-			running.Go(func() { c.fetch(ctx, img) })
+			running.Go(func() {
+				defer panics.Recover(c.Log, "image cache")
+				c.fetch(ctx, img)
+			})
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/seal"
 )
 
@@ -77,7 +78,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, options ...grpc.Serv
 	kms.RegisterKMSServiceServer(g, s)
 	stop := context.AfterFunc(ctx, g.Stop)
 	defer stop()
-	go func() {
+	go panics.Supervise(ctx, s.Log, "KMS", func(ctx context.Context) {
 		tick := time.NewTicker(refreshInterval)
 		defer tick.Stop()
 		for {
@@ -88,7 +89,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, options ...grpc.Serv
 			case <-tick.C:
 			}
 		}
-	}()
+	})
 	if err := g.Serve(l); ctx.Err() == nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // DrainPod is a pod that must leave for its node to be empty. DaemonSet pods, static pods and finished pods do not count.
@@ -71,7 +71,7 @@ const maxParallelDryRuns = 16
 // dryRunEvictions tries to evict, as a dry run, each pod that is not known to be blocked, and records any refusal.
 func (c *Cluster) dryRunEvictions(ctx context.Context, pods []DrainPod) error {
 	errs, slots := make([]error, len(pods)), make(chan struct{}, maxParallelDryRuns)
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i := range pods {
 		pod := &pods[i]
 		if pod.Terminating || pod.SkipReason != "" || pod.BlockReason != "" {

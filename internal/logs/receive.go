@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Receiver accepts log lines from nodes: newline-terminated over TCP, one per packet over UDP.
@@ -48,13 +50,15 @@ func (r *Receiver) Serve(ctx context.Context, l net.Listener, packets *net.UDPCo
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	running.Go(func() { r.refreshNodesLoop(ctx) })
+	running.Go(func() { panics.Supervise(ctx, r.Log, "node logs", r.refreshNodesLoop) })
 	errs := make(chan error, 2)
 	if packets != nil {
 		r.packets = packets
 		_ = packets.SetReadBuffer(8 << 20) // the system may allow less
 		defer packets.Close()
-		running.Go(func() { errs <- r.serveUDP(ctx, packets) })
+		running.Go(func() {
+			panics.Supervise(ctx, r.Log, "node logs", func(ctx context.Context) { errs <- r.serveUDP(ctx, packets) })
+		})
 	}
 	if l != nil {
 		defer l.Close()
@@ -122,6 +126,7 @@ func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
 			continue
 		}
 		conns.Go(func() {
+			defer panics.Recover(r.Log, "node logs")
 			r.Connections.Add(1)
 			defer r.Connections.Add(-1)
 			defer context.AfterFunc(ctx, func() { c.Close() })()

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Query describes a search of the stored lines.
@@ -98,7 +100,8 @@ func (s *Store) search(ctx context.Context, q Query, sources []source) (SearchRe
 				if ctx.Err() != nil {
 					continue
 				}
-				if err := w.searchSource(ctx, src); err != nil { // the other files are still usable
+				err := panics.Catch(s.Log, "node logs", func() error { return w.searchSource(ctx, src) })
+				if err != nil { // the other files are still usable
 					s.Log.Warn("a file of logs is damaged: a search passes over a part of it", "file", src.file.path, "error", err)
 				}
 			}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Store stores lines on disk, as a sequence of files in one directory per node.
@@ -223,8 +224,9 @@ func (s *Store) allNodes() []*nodeLog {
 
 // flush writes the pending lines of all nodes to disk.
 func (s *Store) flush() {
-	work := make(chan *nodeLog)
-	var workers sync.WaitGroup
+	nodes := s.allNodes()
+	work := make(chan *nodeLog, len(nodes)) // never blocks, even if all workers panic
+	var workers panics.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			var buf []byte
@@ -233,7 +235,7 @@ func (s *Store) flush() {
 			}
 		})
 	}
-	for _, n := range s.allNodes() {
+	for _, n := range nodes {
 		work <- n
 	}
 	close(work)

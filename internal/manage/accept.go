@@ -5,10 +5,9 @@ import (
 	"runtime"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -123,7 +122,7 @@ func (ac *acceptor) fetchOtherConfigs(ctx context.Context, fetchRunning patches.
 	}
 
 	const maxParallel = 32
-	var group errgroup.Group
+	var group panics.ErrGroup
 	group.SetLimit(maxParallel)
 	for i := range ac.others {
 		group.Go(func() error {
@@ -147,7 +146,7 @@ func (ac *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []qu
 	}
 
 	all := make([][]takeover.Setting, len(nodes))
-	var group errgroup.Group
+	var group panics.ErrGroup
 	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range nodes {
 		group.Go(func() (err error) {

@@ -34,7 +34,7 @@ func (m *Manager) AddAccount(ctx context.Context, actor string, n client.NewAcco
 	if a, err = m.Store.CreateAccount(ctx, a); err != nil {
 		return a, err
 	}
-	if err := m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")"); err != nil || m.SyncAccount == nil {
+	if err := m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")"); err != nil {
 		return a, err
 	}
 

@@ -67,7 +67,7 @@ func failAtEachWrite(t *testing.T, l *managetest.Lab, step int, install func(*te
 		db = stdlib.OpenDBFromPool(l.Store.Postgres())
 		defer db.Close()
 	}
-	l.SendTestMessage = sendNothing
+	l.OnTestMessage(sendNothing)
 	ok(l.ApplyFiles(t.Context(), "ada", fleetEdition(1, backups)))(t)
 	before, files, failAt := dump(t, db), fleetEdition(2, backups), install(t, db)
 
@@ -130,7 +130,7 @@ func TestConcurrentAppliesDoNotMix(t *testing.T) {
 		t.Run(c.reason, func(t *testing.T) {
 			database, backups, lab := storetest.Postgres(t), t.TempDir(), newLab(t)
 			replicas := []*managetest.Lab{lab.Another(t, database), lab.Another(t, database)}
-			if replicas[0].SendTestMessage = sendNothing; c.exists {
+			if replicas[0].OnTestMessage(sendNothing); c.exists {
 				ok(replicas[0].ApplyFiles(t.Context(), "ada", fleetEdition(1, backups)))(t)
 			}
 			files := []client.FleetFiles{fleetEdition(2, backups), fleetEdition(3, backups)}
@@ -162,11 +162,11 @@ func applyAtOnce(ctx context.Context, replicas []*managetest.Lab, files []client
 	errs := make([]error, len(replicas))
 	for i, l := range replicas {
 		arrive := sync.OnceFunc(planned.Done)
-		l.SendTestMessage = func(context.Context, fleet.Notifier) error {
+		l.OnTestMessage(func(context.Context, fleet.Notifier) error {
 			arrive()
 			planned.Wait()
 			return nil
-		}
+		})
 		done.Go(func() {
 			defer arrive()
 			_, errs[i] = l.ApplyFiles(ctx, "ada", files[i])

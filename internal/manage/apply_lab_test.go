@@ -49,10 +49,10 @@ type filesLab struct {
 func newFilesLab(t *testing.T) *filesLab {
 	t.Helper()
 	l := &filesLab{Lab: newLab(t), t: t}
-	l.SendTestMessage = func(context.Context, fleet.Notifier) error {
+	l.OnTestMessage(func(context.Context, fleet.Notifier) error {
 		l.messages++
 		return nil
-	}
+	})
 	l.RentServers(t, "cp-1", "db-1", "db-2")
 	l.apply(prodFile)
 	return l

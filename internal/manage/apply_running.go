@@ -4,10 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // A manager that got its records from files does not know yet which servers run. So it asks them before it generates or forgets
@@ -63,14 +62,14 @@ func (a *applier) findRunning(ctx context.Context, st *fleetState, clusters map[
 	var mu sync.Mutex
 	names := map[string]string{}
 
-	var group errgroup.Group
+	var group panics.ErrGroup
 	group.SetLimit(maxConcurrentProbes)
 	for _, s := range st.servers {
 		if !clusters[s.Assignment.ClusterID] {
 			continue
 		}
 		group.Go(func() error {
-			if s.IsUnadopted() || !s.WasNode() && a.m.RunsConfiguredTalos != nil && a.m.RunsConfiguredTalos(ctx, s) {
+			if s.IsUnadopted() || !s.WasNode() && a.m.RunsConfiguredTalos(ctx, s) {
 				mu.Lock()
 				defer mu.Unlock()
 				if first := names[s.Assignment.ClusterID]; first == "" || s.Name < first {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -168,7 +169,7 @@ func TestAClusterThatRunsGetsNoNewSecrets(t *testing.T) {
 	other.RentServers(t, "cp-1", "db-1")
 	other.assertRefused("an export without its secrets", files(l.export()), "refused: the secrets of cluster prod are in none of the files", "lock its nodes out")
 
-	other.RunsConfiguredTalos = func(_ context.Context, s fleet.Server) bool { return s.Name == "db-1" }
+	other.Hooks = runningNode{other.Hooks, "db-1"}
 	other.assertRefused("a file that does not mention secrets", files(prodFile), "f.yaml:9 refused", "server db-1 runs as a node")
 
 	withSecrets := prodAnd(fmt.Sprintf("secrets: %q", l.prod().Secrets))
@@ -309,9 +310,19 @@ func TestOnlyAnApplyThatCanSucceedReachesOut(t *testing.T) {
 		t.Errorf("got %v and %d messages, want the folder and one", err, l.messages)
 	}
 
-	l.SendTestMessage = func(context.Context, fleet.Notifier) error { return fleet.Errorf(fleet.Unavailable, "no answer") }
+	l.OnTestMessage(func(context.Context, fleet.Notifier) error { return fleet.Errorf(fleet.Unavailable, "no answer") })
 	_, err := l.ApplyFiles(t.Context(), "test", files(strings.NewReplacer("hooks/1", "hooks/2", "9000", "9001").Replace(text)))
 	if fmt.Sprint(err) != "f.yaml:19: no answer" || strings.Contains(l.export(), "9001") {
 		t.Errorf("got %v, or the rest was saved", err)
 	}
+}
+
+// runningNode makes one server answer as a node.
+type runningNode struct {
+	manage.Hooks
+	name string
+}
+
+func (h runningNode) RunsConfiguredTalos(_ context.Context, s fleet.Server) bool {
+	return s.Name == h.name
 }

@@ -13,13 +13,7 @@ var errNeedsApproval = errors.New("needs a second person's yes")
 
 // withApproval calls do unless the change lacks a second person's yes; see Manager.WithApproval.
 func (m *Manager) withApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error {
-	if m.WithApproval != nil {
-		return m.WithApproval(ctx, actor, clusterID, action, what, loss, do)
-	}
-	if err := m.checkNoApprovalRequired(ctx, clusterID, what); err != nil {
-		return err
-	}
-	return do(ctx)
+	return m.WithApproval(ctx, actor, clusterID, action, what, loss, do)
 }
 
 func (m *Manager) checkNoApprovalRequired(ctx context.Context, clusterID, what string) error {

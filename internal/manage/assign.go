@@ -81,8 +81,8 @@ func (m *Manager) assign(ctx context.Context, actor, ref string, change client.A
 			return err
 		}}, nil
 	})
-	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.OnAssigned != nil {
-		assigned = m.OnAssigned(ctx, assigned)
+	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.Hooks != nil {
+		assigned = m.ProbeNewlyAssigned(ctx, assigned)
 	}
 	if err == nil && assigned.IsNode() {
 		m.recordImageDrift(ctx, store.ServerFilter{IDs: []string{assigned.ID}})

@@ -68,6 +68,8 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 		out.Stopped = slices.DeleteFunc(out.Stopped, func(op fleet.Operation) bool { return op.ClusterID != clusterID })
 	} else if out.Accounts, err = s.FailingAccounts(ctx); err != nil {
 		return out, err
+	} else if out.Panic, err = loadLastPanic(ctx, s); err != nil {
+		return out, err
 	} else if out.Unknown, err = loadUnknownServers(ctx, s); err != nil {
 		return out, err
 	}

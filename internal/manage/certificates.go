@@ -58,7 +58,7 @@ func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.N
 	if err := m.certificateLimits.take(caller.Person, m.Now()); err != nil {
 		return cert, err
 	}
-	if api == fleet.KubernetesAPI && m.PrepareRoles != nil {
+	if api == fleet.KubernetesAPI {
 		m.PrepareRoles(ctx, c)
 	}
 

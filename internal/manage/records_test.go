@@ -49,14 +49,21 @@ func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 
 func unknownCloudToken() string { return strings.Repeat("x", 64) }
 
+type failingSync struct {
+	manage.Hooks
+	accountID *string
+}
+
+func (h failingSync) SyncAccount(_ context.Context, id string) error {
+	*h.accountID = id
+	return fleet.Errorf(fleet.Unavailable, "no answer")
+}
+
 func TestANewAccountIsListedAtOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	var synced string
-	l.SyncAccount = func(_ context.Context, id string) error {
-		synced = id
-		return fleet.Errorf(fleet.Unavailable, "no answer")
-	}
+	l.Hooks = failingSync{l.Hooks, &synced}
 	a := ok(l.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}))(t)
 	if synced != a.ID { // and a failed sync does not remove the account
 		t.Errorf("account %q was listed, want %q", synced, a.ID)

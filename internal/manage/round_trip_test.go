@@ -74,7 +74,7 @@ func TestAnyFleetSurvivesExportAndApply(t *testing.T) {
 		scope := caseScope{t, rt}
 		lab := managetest.New(scope)
 		builder := func(l *managetest.Lab) *fleetBuilder {
-			l.SendTestMessage = sendNothing
+			l.OnTestMessage(sendNothing)
 			return &fleetBuilder{T: rt, Lab: l, bucket: storage.URL + "/" + bucket.Name + "/prod", folder: folder}
 		}
 		first, second, restored := builder(lab), builder(lab.Another(scope, storetest.SQLite(scope))), builder(lab.Another(scope, storetest.SQLite(scope)))

@@ -14,7 +14,7 @@ import (
 // FindNodes queries one node of an unmanaged cluster for all its nodes. It uses Talos discovery and falls back to the Kubernetes
 // API, which works only if address is a control plane.
 func (r *Runner) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
-	node, err := talos.Open(ctx, talosconfig, address, r.Dial)
+	node, err := talos.Open(ctx, talosconfig, address, r.ClientDialer())
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (r *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 	if err != nil {
 		return nil, err
 	}
-	k, err := kube.Open(config, r.Dial, net.JoinHostPort(address, APIPort))
+	k, err := kube.Open(config, r.ClientDialer(), net.JoinHostPort(address, APIPort))
 	if err != nil {
 		return nil, err
 	}

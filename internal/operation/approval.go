@@ -297,10 +297,7 @@ func approverLevel(kind string, input []byte) rights.Level {
 
 // approvers returns the people with a level in a cluster, except the requester.
 func (r *Runner) approvers(ctx context.Context, need rights.Level, clusterID, requester string) ([]string, error) {
-	if r.PeopleWith == nil {
-		return nil, nil
-	}
-	names, err := r.PeopleWith(ctx, need, clusterID)
+	names, err := r.Store.PeopleWith(ctx, need, clusterID)
 	return slices.DeleteFunc(names, func(name string) bool { return name == requester }), err
 }
 

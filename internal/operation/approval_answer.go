@@ -67,8 +67,8 @@ func (r *Runner) ContinueAlone(ctx context.Context, actor, id, reason string) er
 
 	name := personName(ctx, actor)
 	err = r.recordApproval(ctx, op, "alone: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " went on alone with " + pending.What + ": “" + reason + "”"})
-	if err == nil && r.OnAlone != nil {
-		r.OnAlone()
+	if err == nil {
+		r.NotifySoon()
 	}
 	return err
 }

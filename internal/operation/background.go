@@ -3,15 +3,19 @@ package operation
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // BackgroundCalls tracks calls that take longer than a step may. They continue while their operation waits but end with the
 // program, so callers must be able to repeat them or keep a record.
 type BackgroundCalls struct {
+	log *slog.Logger
+
 	mu    sync.Mutex
 	byKey map[string]*backgroundCall
 }
@@ -41,8 +45,12 @@ func (c *BackgroundCalls) StartOrPoll(ctx context.Context, key string, do func(c
 
 	call := &backgroundCall{}
 	c.byKey[key] = call
-	GoDetached(ctx, func(ctx context.Context) {
-		result, err := do(ctx)
+	c.Go(ctx, func(ctx context.Context) {
+		var result string
+		err := panics.Catch(c.log, "operation", func() (err error) {
+			result, err = do(ctx)
+			return err
+		})
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		call.result, call.err, call.done = result, err, true
@@ -56,11 +64,12 @@ func AttemptKey(run *workflow.Run) string {
 	return fmt.Sprintf("%s %d", run.ID(), run.StepStarted().UnixMilli())
 }
 
-// GoDetached runs do in a goroutine that outlives the calling step.
-func GoDetached(ctx context.Context, do func(context.Context)) {
+// Go runs do in a goroutine that outlives the calling step.
+func (c *BackgroundCalls) Go(ctx context.Context, do func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundCallTimeout)
 	go func() {
 		defer cancel()
+		defer panics.Recover(c.log, "operation")
 		do(ctx)
 	}()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -122,7 +123,7 @@ func (r *Runner) activeHolds(ctx context.Context, stored, added map[string]strin
 func (b *balancerRound) probe(ctx context.Context) {
 	b.answers = map[string]bool{}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for _, s := range b.planes {
 		if s.IsLost() || b.cluster.BootstrappedAt.IsZero() && b.cluster.BootstrapServerID == "" {
 			continue

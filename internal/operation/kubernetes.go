@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -41,8 +42,12 @@ func (r *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 	answers := make(chan answer, len(planes))
 	for _, s := range planes {
 		go func() {
-			config, err := r.fetchKubeconfigFrom(ctx, &cluster, s)
-			answers <- answer{config, err}
+			var a answer
+			a.err = panics.Catch(r.Log, "fetch kubeconfig", func() (err error) {
+				a.config, err = r.fetchKubeconfigFrom(ctx, &cluster, s)
+				return err
+			})
+			answers <- a
 		}()
 	}
 
@@ -93,7 +98,7 @@ func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 			fallbacks = append(fallbacks, net.JoinHostPort(s.Address(), APIPort))
 		}
 	}
-	return kube.Open(config, r.Dial, fallbacks...)
+	return kube.Open(config, r.ClientDialer(), fallbacks...)
 }
 
 func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
@@ -119,7 +124,7 @@ func (r *Runner) kubernetesAt(ctx context.Context, cluster fleet.Cluster, url st
 	if config, err = kube.WithServer(config, url); err != nil {
 		return nil, err
 	}
-	return kube.Open(config, r.Dial)
+	return kube.Open(config, r.ClientDialer())
 }
 
 // KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.

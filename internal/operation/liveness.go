@@ -16,15 +16,11 @@ const PoolActor = "talos-manager"
 
 // AnswersSSH reports whether the server accepts connections on its SSH port, which Talos never does.
 func (r *Runner) AnswersSSH(ctx context.Context, s fleet.Server) bool {
-	dial := r.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
 	port := strconv.Itoa(cmp.Or(s.SSHPort(), r.SSHPort, 22))
 	return slices.ContainsFunc(slices.Compact([]string{s.RescueAddress(), s.Address()}), func(address string) bool {
 		ctx, cancel := context.WithTimeout(ctx, max(r.Paced(ProbeTimeout), 300*time.Millisecond))
 		defer cancel()
-		conn, err := dial(ctx, "tcp", net.JoinHostPort(address, port))
+		conn, err := r.Dial(ctx, "tcp", net.JoinHostPort(address, port))
 		if err == nil {
 			_ = conn.Close() // nothing was sent
 		}

@@ -75,11 +75,7 @@ func oneServerPerPath(servers []fleet.Server) (chosen []fleet.Server) {
 
 // localAddress returns this host's source address towards a server. To connect a UDP socket sends nothing.
 func (r *Runner) localAddress(ctx context.Context, s fleet.Server) netip.Addr {
-	dial := r.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
-	conn, err := dial(ctx, "udp", net.JoinHostPort(s.Address(), strconv.Itoa(firewall.TalosPort)))
+	conn, err := r.Dial(ctx, "udp", net.JoinHostPort(s.Address(), strconv.Itoa(firewall.TalosPort)))
 	if err != nil {
 		return netip.Addr{}
 	}
@@ -127,8 +123,8 @@ func AddressSeenBy(ctx context.Context, node *talos.Node) (local, seen netip.Add
 // RecordManagerAddress records that this replica has the address local, and that a node sees it as seen, if that is valid.
 func (r *Runner) RecordManagerAddress(ctx context.Context, clusterID string, local, seen netip.Addr) error {
 	a := fleet.ManagerAddress{ClusterID: clusterID, Host: r.Host, Local: local, Seen: seen, LastAt: r.Now()}
-	if r.UnstableReason != nil {
-		a.Unstable = r.UnstableReason(local)
+	if r.HostNetwork {
+		a.Unstable = unstableAddressReason(local)
 	}
 	return r.Store.RecordManagerAddress(ctx, a, r.Now().Add(-firewall.AddressHistory))
 }

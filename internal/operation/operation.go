@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +27,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -45,22 +43,24 @@ type Env struct {
 	// Renderer makes machine configs. The whole program shares one.
 	Renderer *patches.Renderer
 	Key      ssh.Signer // SSH key for the rescue systems that we boot
-	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
-	SSHPort  int // of rescue systems; 0 means 22
+	// Dial opens connections to servers. It is never nil in a Runner: New defaults it to the host's network, and then
+	// sets HostNetwork.
+	Dial        func(ctx context.Context, network, addr string) (net.Conn, error)
+	HostNetwork bool
+	SSHPort     int // of rescue systems; 0 means 22
 	// UserSSHPort is the port at which users reach SSHPort; 0 means the same.
 	UserSSHPort int
 	// URL is this program's URL as machines reach it, without a trailing slash; /config is appended.
 	URL string
 	// Images are plain images to write instead of the factory's, by architecture.
 	Images map[fleet.Architecture]string
-	// ImageCache serves images to machines; if nil, they download from the source. ViaManager makes all installs use it.
+	// ImageCache serves images to machines. ViaManager makes all installs use it.
 	ImageCache ImageCache
 	ViaManager bool
 	// Installers builds installers with own extensions.
 	Installers *installer.Builder
-	// Host names the computer that runs this replica. UnstableReason, if set, returns why its address is known to change, or "".
-	Host           string
-	UnstableReason func(local netip.Addr) string
+	// Host names the computer that runs this replica.
+	Host string
 	// Pace divides every wait. It is 1 in production and higher for a simulator with a fast clock.
 	Pace float64
 	Log  *slog.Logger
@@ -73,10 +73,8 @@ type Runner struct {
 	Engine     *workflow.Engine
 	Etcd       *etcd.Client
 	Background BackgroundCalls
-	// PeopleWith, if set, returns the names of the people who have a level in a cluster.
-	PeopleWith func(ctx context.Context, need rights.Level, clusterID string) ([]string, error)
-	// OnAlone, if set, is called after somebody has gone on without a second person.
-	OnAlone func()
+	// AlertsDue wakes the loop that sends alerts; see NotifySoon.
+	AlertsDue chan struct{}
 
 	kubeconfigs  *configCache
 	talosconfigs *configCache // cached because each needs a newly issued certificate
@@ -91,6 +89,9 @@ func New(env Env) *Runner {
 	if env.Pace <= 0 {
 		env.Pace = 1
 	}
+	if env.Dial == nil {
+		env.Dial, env.HostNetwork = (&net.Dialer{}).DialContext, true
+	}
 	if env.Now == nil {
 		env.Now = time.Now
 	}
@@ -98,12 +99,30 @@ func New(env Env) *Runner {
 		env.Log = slog.New(slog.DiscardHandler)
 	}
 	o := &Runner{Env: env, kubeconfigs: &configCache{entries: map[string]configCacheEntry{}}, talosconfigs: &configCache{entries: map[string]configCacheEntry{}}}
+	o.Background.log, o.AlertsDue = env.Log, make(chan struct{}, 1)
 	o.Etcd = &etcd.Client{Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, WithApproval: o.WithApproval, Now: env.Now}
 	o.Register(o.requestDefinition())
 	if env.Renderer != nil {
 		env.Renderer.Observe = o.Observe
 	}
 	return o
+}
+
+// ClientDialer returns the dialer to pass to the Talos and Kubernetes clients. On the host's network it selects their
+// default, which honours HTTPS_PROXY.
+func (r *Runner) ClientDialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+	if r.HostNetwork {
+		return nil
+	}
+	return r.Dial
+}
+
+// NotifySoon brings the next round of alerts forward. It is only a hint: the round finds the same without it.
+func (r *Runner) NotifySoon() {
+	select {
+	case r.AlertsDue <- struct{}{}:
+	default:
+	}
 }
 
 func (r *Runner) SetEngine(engine *workflow.Engine) { r.Engine = engine }
@@ -166,7 +185,7 @@ func (r *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s flee
 	if err != nil {
 		return nil, err
 	}
-	node, err := talos.Open(ctx, config, s.Address(), r.Dial)
+	node, err := talos.Open(ctx, config, s.Address(), r.ClientDialer())
 	if err == nil {
 		node.Verify = func(ctx context.Context, identity talos.Identity) error { return r.verifyNode(ctx, s, identity) }
 	}

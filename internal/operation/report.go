@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -96,7 +96,7 @@ func (r *Runner) InspectCluster(ctx context.Context, ref string) (ClusterReport,
 	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Hostname(), b.Hostname()) })
 	queryCtx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	wg.Go(func() { report.Kubernetes = r.inspectKubernetes(queryCtx, cluster, servers) })
 	wg.Go(func() { report.Lost, err = r.LostServers(ctx, cluster) })
 	order := queryOrder(servers)
@@ -263,7 +263,7 @@ func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
 
 // ForEachParallel calls do for 0 to n-1, starting the calls in order, at most MaxParallelQueries at a time, and waits for all of them.
 func ForEachParallel(n int, do func(i int)) {
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	slots := make(chan struct{}, MaxParallelQueries)
 	for i := range n {
 		slots <- struct{}{}

@@ -3,9 +3,9 @@ package operation
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -147,7 +147,7 @@ func (r *Runner) runBulk(ctx context.Context, ids []string, do func(id string) e
 		return nil, fleet.Errorf(fleet.Invalid, "name an operation").WithHint("see which there are: %s", fleet.Command("operation list", ""))
 	}
 	results, slots := make([]BulkResult, len(all)), make(chan struct{}, maxParallelBulk)
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, id := range all {
 		slots <- struct{}{}
 		wg.Go(func() {

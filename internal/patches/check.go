@@ -5,11 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // CheckResult holds the problems of a server's machine config. It contains no secrets.
@@ -34,9 +33,6 @@ func (r *Renderer) CheckConfig(ctx context.Context, s fleet.Server) (CheckResult
 // refreshObserved queries a node whose config was rejected, because the records may lack an address that it has since received.
 // It reports whether the node answered; if not, the records stand.
 func (r *Renderer) refreshObserved(ctx context.Context, s *fleet.Server) bool {
-	if r.Observe == nil {
-		return false
-	}
 	observed, err := r.Observe(ctx, *s)
 	if err == nil {
 		s.Observed = &observed
@@ -122,7 +118,7 @@ const observeTimeout = 10 * time.Second
 func (t *Trial) refreshObserved(ctx context.Context, servers []trialServer) {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	var group errgroup.Group
+	var group panics.ErrGroup
 	group.SetLimit(maxConcurrentQueries)
 	for _, s := range servers {
 		group.Go(func() error {

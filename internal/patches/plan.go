@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/redact"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -267,7 +268,7 @@ func (t *Trial) fetchRunning(ctx context.Context, running RunningConfigFunc) map
 	}
 
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	slots := make(chan struct{}, maxConcurrentQueries)
 	for _, s := range t.servers {
 		if !s.before.IsNode() {

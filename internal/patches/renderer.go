@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -27,7 +28,8 @@ type Renderer struct {
 	Store   *store.Store
 	Factory *imagefactory.Client
 	Cache   *machineconfig.Cache
-	// Observe queries a node for the facts that configs are checked against, and records them. If it is nil, the records are trusted.
+	// Observe queries a node for the facts that configs are checked against, and records them.
+	// It fails until operation.New replaces it.
 	Observe func(ctx context.Context, s fleet.Server) (fleet.Observed, error)
 
 	// fingerprintKey is the key for the fingerprints of secrets in plans, which reveal only whether two secrets are equal.
@@ -46,7 +48,12 @@ const DefaultCacheBytes = 256 << 20
 func NewRenderer(st *store.Store, factory *imagefactory.Client, cacheBytes int64) *Renderer {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
-	return &Renderer{Store: st, Factory: factory, Cache: machineconfig.NewCache(cacheBytes), fingerprintKey: key}
+	return &Renderer{
+		Store: st, Factory: factory, Cache: machineconfig.NewCache(cacheBytes), fingerprintKey: key,
+		Observe: func(context.Context, fleet.Server) (fleet.Observed, error) {
+			return fleet.Observed{}, errors.ErrUnsupported
+		},
+	}
 }
 
 // ServerConfig is a server's machine config with its inputs.

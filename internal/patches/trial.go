@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/redact"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -171,7 +172,7 @@ func (r *Renderer) renderAll(ctx context.Context, snap *snapshot, servers []*fle
 // parallelFor calls f for 0 to n-1 on all cores.
 func parallelFor(n int, f func(i int)) {
 	var next atomic.Int64
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for range min(n, runtime.GOMAXPROCS(0)) {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // KeepBalancers keeps the targets of each cluster's load balancer to its healthy control planes.
@@ -16,7 +16,7 @@ func (r *Reconciler) KeepBalancers(ctx context.Context) error {
 		return err
 	}
 	errs := make([]error, len(clusters))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, c := range clusters {
 		if c.LoadBalancer == "" {
 			continue

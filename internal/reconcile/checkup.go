@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 const (
@@ -37,7 +37,7 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 		return err
 	}
 	errs := make([]error, len(clusters))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
 			wg.Go(func() { _, errs[i] = r.checkCluster(ctx, c, periodic) })

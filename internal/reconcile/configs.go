@@ -5,10 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -65,7 +65,7 @@ func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server,
 		return err
 	}
 
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
 		if work.isBusy(s.ID) || work.reconfiguring[s.Assignment.ClusterID] {

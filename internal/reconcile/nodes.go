@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/blang/semver/v4"
@@ -11,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -22,7 +22,7 @@ func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 		return err
 	}
 	errs := make([]error, len(clusters))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, c := range clusters {
 		if c.BootstrappedAt.IsZero() {
 			continue
@@ -70,10 +70,11 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	if len(servers) == 0 {
 		return r.markFirstNodesReady(ctx, c)
 	}
-	etcdResult := make(chan etcd.View, 1)
-	go func() { etcdResult <- r.inspectEtcd(ctx, c, servers) }()
+	var members etcd.View
+	var wg panics.WaitGroup
+	wg.Go(func() { members = r.inspectEtcd(ctx, c, servers) })
 	k, nodes, err := r.connectAndListNodes(ctx, c)
-	members := <-etcdResult
+	wg.Wait()
 	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, err, why), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))

@@ -187,6 +187,8 @@ func (r *Reconciler) noticeOf(ctx context.Context, c condition.Cause) (fleet.Not
 			n.Subject = s.Name
 			return n, err
 		}
+	case condition.KindPanic:
+		n.Subject, n.Text, n.Page = "Talos Manager", n.Text+" "+c.Meaning, "/"
 	case condition.KindAlone:
 		n.Page = "/operations/" + c.OperationID
 	case condition.KindAccount, condition.KindProviderAway:

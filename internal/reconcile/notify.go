@@ -35,16 +35,6 @@ func (r *Reconciler) Notify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// NotifySoon brings the next round of Notify forward. It is only a hint: the round finds the same without it.
-func (r *Reconciler) NotifySoon() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	select {
-	case r.wakeNotify <- struct{}{}:
-	default:
-	}
-}
-
 // sendNotices sends a notifier the changes that it has not received yet.
 func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
 	sent, err := r.Store.SentNotices(ctx, n.ID)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -57,7 +58,7 @@ func (r *Reconciler) silentServersWithoutAPI(ctx context.Context, servers []flee
 // probeAll probes servers concurrently. It returns the errors of the servers that used to answer, and the number that answer now.
 func (r *Reconciler) probeAll(ctx context.Context, servers []fleet.Server, silentSince func() time.Time) (silent map[string]error, answered int) {
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	silent = map[string]error{}
 	slots := make(chan struct{}, maxParallelProbes)
 	for _, s := range servers {

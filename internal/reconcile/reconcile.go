@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -47,18 +48,20 @@ type Reconciler struct {
 	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
 	tasks             sync.Map // by name; see runTask
 
-	wakeCheckup, wakeRefresh, wakeNotify chan struct{} // nil while the loops do not run
+	wakeCheckup, wakeRefresh chan struct{} // nil while the loops do not run
 }
 
 // Run runs all loops until ctx ends. The first rounds start immediately.
 func (r *Reconciler) Run(ctx context.Context) {
-	wakeCheckup, wakeRefresh, wakeNotify := make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	wakeCheckup, wakeRefresh := make(chan struct{}, 1), make(chan struct{}, 1)
 	r.mu.Lock()
-	r.wakeCheckup, r.wakeRefresh, r.wakeNotify = wakeCheckup, wakeRefresh, wakeNotify
+	r.wakeCheckup, r.wakeRefresh = wakeCheckup, wakeRefresh
 	r.mu.Unlock()
 
 	var wg sync.WaitGroup
-	wg.Go(func() { r.serveRefreshes(ctx, wakeRefresh) })
+	wg.Go(func() {
+		panics.Supervise(ctx, r.Log, "refresh", func(ctx context.Context) { r.serveRefreshes(ctx, wakeRefresh) })
+	})
 	wg.Go(func() { r.runLoop(ctx, r.SyncInterval, nil, "sync", r.SyncDue) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "look for nodes that run already", r.FindUnadoptedNodes) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "compare machine configs", r.CompareConfigs) })
@@ -69,7 +72,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "take up orders", r.Cloud.KeepOrders) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep groups of workers", r.KeepGroups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep load balancers", r.KeepBalancers) })
-	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeNotify, "tell people", r.Notify) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, r.Operations.AlertsDue, "tell people", r.Notify) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "compare servers and orders", r.CompareOrders) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
@@ -82,18 +85,20 @@ func (r *Reconciler) KeepGroups(ctx context.Context) error {
 	return r.Cloud.KeepGroups(ctx, r.CheckInterval)
 }
 
-// runLoop calls f once per interval, or earlier when woken. It logs failures and continues.
+// runLoop calls f once per interval, or earlier when woken. It survives errors and panics.
 func (r *Reconciler) runLoop(ctx context.Context, interval time.Duration, woken <-chan struct{}, name string, f func(context.Context) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for ctx.Err() == nil {
-		if err := f(ctx); err != nil && ctx.Err() == nil {
-			r.Log.Warn("reconcile", "loop", name, "error", err)
+	panics.Supervise(ctx, r.Log, name, func(ctx context.Context) {
+		for ctx.Err() == nil {
+			if err := f(ctx); err != nil && ctx.Err() == nil {
+				r.Log.Warn("reconcile", "loop", name, "error", err)
+			}
+			select {
+			case <-ctx.Done():
+			case <-tick.C:
+			case <-woken:
+			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		case <-woken:
-		}
-	}
+	})
 }

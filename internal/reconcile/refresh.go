@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
@@ -56,7 +56,7 @@ func (r *Reconciler) updateRefresh(clusterID string, update func(*refreshState))
 
 // serveRefreshes runs the requested refreshes until ctx ends. A cluster that does not answer delays no other.
 func (r *Reconciler) serveRefreshes(ctx context.Context, requests <-chan struct{}) {
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	defer wg.Wait()
 	for {
 		select {
@@ -66,7 +66,11 @@ func (r *Reconciler) serveRefreshes(ctx context.Context, requests <-chan struct{
 		}
 		for _, id := range r.claimRefreshes() {
 			wg.Go(func() {
-				nodes, err := r.refreshCluster(ctx, id)
+				var nodes int
+				err := panics.Catch(r.Log, "refresh", func() (err error) {
+					nodes, err = r.refreshCluster(ctx, id)
+					return err
+				})
 				if err != nil && ctx.Err() == nil {
 					r.Log.Debug("refresh", "cluster", id, "error", err) // the periodic loops warn of the same errors
 				}
@@ -76,7 +80,10 @@ func (r *Reconciler) serveRefreshes(ctx context.Context, requests <-chan struct{
 			})
 		}
 		if r.claimAccountRetry() {
-			wg.Go(func() { r.retryUnavailableAccounts(ctx) })
+			wg.Go(func() {
+				defer panics.Recover(r.Log, "sync")
+				r.retryUnavailableAccounts(ctx)
+			})
 		}
 	}
 }
@@ -127,7 +134,7 @@ func (r *Reconciler) refreshCluster(ctx context.Context, clusterID string) (node
 		return 0, r.compareDriftedConfigs(ctx, c.ID)
 	}
 	var nodesErr, configsErr error
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	wg.Go(func() { nodesErr = r.reconcileClusterNodes(ctx, c.ID, onRequest) })
 	wg.Go(func() { configsErr = r.compareDriftedConfigs(ctx, c.ID) })
 	report, err := r.checkWithPower(ctx, c)

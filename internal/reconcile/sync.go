@@ -6,9 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -43,7 +42,7 @@ type SyncOutcome struct {
 func (r *Reconciler) SyncAccounts(ctx context.Context, accounts []fleet.Account) []SyncOutcome {
 	out := make([]SyncOutcome, len(accounts))
 	round := &syncRound{r: r}
-	var group errgroup.Group
+	var group panics.ErrGroup
 	group.SetLimit(maxParallelSyncs)
 	for i, a := range accounts {
 		group.Go(func() error {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -42,7 +42,7 @@ func (r *Reconciler) FindUnadoptedNodes(ctx context.Context) error {
 
 	errs := make([]error, len(due))
 	slots := make(chan struct{}, maxParallelProbes)
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, s := range due {
 		wg.Go(func() {
 			slots <- struct{}{}

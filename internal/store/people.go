@@ -157,3 +157,21 @@ func hasAdministrator(ctx context.Context, q queryer) (bool, error) {
 		SELECT 1 FROM identities WHERE person_id = people.id AND confirmed_at = 0)`)
 	return slices.ContainsFunc(people, func(p Person) bool { return p.Rights().Covers(rights.All()) }), err
 }
+
+// PeopleWith returns the names of the users who have a level in a cluster, or everywhere.
+func (s *Store) PeopleWith(ctx context.Context, need rights.Level, clusterID string) (names []string, err error) {
+	people, err := s.People(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range people {
+		if p.Rights().Allows(need, clusterID) {
+			names = append(names, p.Name)
+		}
+	}
+	first, err := s.FirstAdministrator(ctx)
+	if err == nil && !first.Disabled() {
+		names = append(names, rights.FirstAdministrator)
+	}
+	return names, err
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // notifyChannel is the Postgres LISTEN/NOTIFY channel on which replicas announce changes.
@@ -81,11 +82,14 @@ func (s *Store) startNotifications() {
 	s.hub.outbox = o
 	s.hub.mu.Unlock()
 	var running sync.WaitGroup
-	running.Go(func() { s.runOutboxSender(ctx, o, self) })
+	start := func(loop func(context.Context)) {
+		running.Go(func() { panics.Supervise(ctx, s.log, "replica notifications", loop) })
+	}
+	start(func(ctx context.Context) { s.runOutboxSender(ctx, o, self) })
 	if s.pooled {
-		running.Go(func() { s.pollForWrites(ctx) })
+		start(s.pollForWrites)
 	} else {
-		running.Go(func() { s.runListener(ctx, self) })
+		start(func(ctx context.Context) { s.runListener(ctx, self) })
 	}
 	s.stop = func() {
 		cancel()

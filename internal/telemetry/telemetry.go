@@ -23,6 +23,8 @@ const namespace = "talos_manager"
 // Telemetry counts finished operations and serves the metrics.
 type Telemetry struct {
 	http.Handler
+	Panics prometheus.Counter
+
 	ended *prometheus.CounterVec
 	steps *prometheus.HistogramVec
 	trace func(fleet.Operation) // nil if tracing is off
@@ -31,6 +33,9 @@ type Telemetry struct {
 // New returns a Telemetry. If OTEL_EXPORTER_OTLP_ENDPOINT is set, it also exports traces; closeTraces flushes and stops them.
 func New(ctx context.Context, version string, m *manage.Manager, forwarder *audit.Forwarder) (t *Telemetry, closeTraces func(context.Context) error, err error) {
 	t = &Telemetry{
+		Panics: prometheus.NewCounter(prometheus.CounterOpts{
+			Namespace: namespace, Name: "panics_total", Help: "Panics that this replica has recovered from.",
+		}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: namespace, Name: "operations_ended_total", Help: "Operations that ended since the start of the program, by kind and by how they ended.",
 		}, []string{"kind", "state"}),
@@ -50,7 +55,7 @@ func New(ctx context.Context, version string, m *manage.Manager, forwarder *audi
 	build.Set(1)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(auditCollector{forwarder})
+	registry.MustRegister(auditCollector{forwarder}, t.Panics)
 	t.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
 	t.trace, closeTraces, err = startTracing(ctx, version)
 	return t, closeTraces, err

@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -326,7 +327,7 @@ func TestTheAccessPageHandsOutKubeconfigsAndListsWhatStaysOpen(t *testing.T) {
 	}
 
 	var bound fleet.KubernetesRights
-	l.app.Manager.BindRights = func(_ context.Context, _ string, r fleet.KubernetesRights) error { bound = r; return nil } // this cluster does not run
+	l.app.Manager.Hooks = recordedBinding{l.app.Manager.Hooks, &bound}
 	text := download("/kubeconfig", url.Values{"user": {`Anna "B"`}, "rights": {"edit"}, "namespace": {"shop"}}, "big-anna-b.yaml")
 	if bound != (fleet.KubernetesRights{Role: "edit", Namespace: "shop"}) || !strings.Contains(text, "namespace: shop") {
 		t.Errorf("it bound %+v for:\n%s", bound, text)
@@ -387,4 +388,15 @@ func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)
 	p.assertText(t, "without a quorum, etcd cannot change its members")
+}
+
+// recordedBinding stands in for a cluster that does not run.
+type recordedBinding struct {
+	manage.Hooks
+	bound *fleet.KubernetesRights
+}
+
+func (h recordedBinding) BindRights(_ context.Context, _ string, r fleet.KubernetesRights) error {
+	*h.bound = r
+	return nil
 }

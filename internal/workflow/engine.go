@@ -13,6 +13,7 @@ import (
 	"github.com/riverqueue/river/riverdriver"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Kind defines a type of operation.
@@ -206,14 +207,19 @@ func (e *Engine) scanLoop() {
 	tick := time.NewTicker(e.opts.ScanInterval)
 	defer tick.Stop()
 	for {
-		e.enqueueDueJobs()
-		e.stopQueueIfIdle()
+		e.scan()
 		select {
 		case <-tick.C:
 		case <-e.stopping:
 			return
 		}
 	}
+}
+
+func (e *Engine) scan() {
+	defer panics.Recover(e.opts.Log, "schedule operations")
+	e.enqueueDueJobs()
+	e.stopQueueIfIdle()
 }
 
 // stopQueueIfIdle stops River while there is no work. enqueueDueJobs restarts it when an operation becomes due.

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // waitingForCleanup is the WaitingFor text of an operation between its last step and the cancelled or failed state.
@@ -252,8 +252,7 @@ func (r *Run) recoverPanic(name string, do func() error) (err error) {
 		if p == nil {
 			return
 		}
-		r.engine.opts.Log.Error("panic in an operation", "operation", r.op.ID, "kind", r.op.Kind, "step", name,
-			"panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+		panics.Report(r.engine.opts.Log.With("operation", r.op.ID, "kind", r.op.Kind, "step", name), "operation", p)
 		err = Permanent(fleet.Errorf(fleet.Internal, "a bug of the manager in %q", name).
 			WithCause(fleet.Cause{Code: fleet.CodeBug}).WithHint("its log has the details; please report it"))
 	}()

@@ -4,16 +4,17 @@ package managetest
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/app/core"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
@@ -64,15 +65,15 @@ func New(t testing.TB) *Lab {
 // Another returns a second manager on the same simulator.
 func (l *Lab) Another(t testing.TB, d storetest.Database) *Lab {
 	t.Helper()
-	factory, err := imagefactory.New(l.Sim.FactoryURL(), l.http)
+	other := &Lab{Sim: l.Sim, http: l.http}
+	o := CoreOptions(t, d.Open(t), l.Sim.FactoryURL(), l.http)
+	o.Drivers, o.QuickSecrets = other, true
+	o.Env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+	c, err := core.New(o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &Lab{Sim: l.Sim, http: l.http}
-	other.Manager = &manage.Manager{
-		Layers: patches.New(patches.NewRenderer(d.Open(t), factory, 1<<24)), Drivers: other, Factory: factory,
-		Log: slog.New(slog.DiscardHandler), Now: time.Now, QuickSecrets: true,
-	}
+	other.Manager = c.Manager
 	return other
 }
 

@@ -28,8 +28,15 @@ func New(runner *operation.Runner, m *manage.Manager) *Operations {
 	o := &Operations{Runner: runner, Manager: m, startedAt: runner.Now()}
 	runner.Register(o.orderDefinition())
 	runner.Register(o.replaceWorkerDefinition())
-	m.LocalVolumes, m.KeepGroup = o.localVolumes, o.keepGroupNow
 	return o
+}
+
+// KeepGroup implements manage.Hooks.
+func (o *Operations) KeepGroup(ctx context.Context, id string) error { return o.keepGroupNow(ctx, id) }
+
+// LocalVolumes implements manage.Hooks.
+func (o *Operations) LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
+	return o.localVolumes(ctx, clusterID)
 }
 
 // Account returns the Cloud project with this name or ID. For "" it returns the only one.

@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
@@ -130,23 +129,25 @@ func describeDecision(d groupDecision) string {
 
 func TestReplicasThatCountAtOnceOrderOnce(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, db storetest.Database) {
-		ctx, l := t.Context(), managetest.New(t).Another(t, db)
+		ctx, s := t.Context(), db.Open(t)
 		check := func(_ any, err error) {
 			t.Helper()
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		check(l.AddAccount(ctx, "ada", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: managetest.Token}))
-		l.AddCluster(t, "prod")
-		check(l.SetWorkerGroup(ctx, "ada", "prod", "", client.WorkerGroupChange{
-			Type: "cpx32", Locations: []string{"fsn1"}, Count: new(2), GroupConsent: client.GroupConsent{Monthly: "100"},
-		}))
-		groups, err := l.Store.WorkerGroups(ctx, "")
+		account, err := s.CreateAccount(ctx, fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud})
 		check(nil, err)
+		cluster, err := s.CreateCluster(ctx, fleet.Cluster{Name: "prod"})
+		check(nil, err)
+		g := fleet.WorkerGroup{
+			ID: fleet.NewID(), ClusterID: cluster.ID, AccountID: account.ID, Name: "web", CreatedAt: time.Now(),
+			GroupSpec: fleet.GroupSpec{Type: "cpx32", Locations: []string{"fsn1"}, Count: 2},
+		}
+		check(nil, s.Edit(ctx, "create a pool", nil, func(e *store.Edit) error { return e.CreateWorkerGroup(ctx, g) }))
 
-		o := &Operations{Runner: operation.New(operation.Env{Store: l.Store})}
-		f, err := o.loadGroup(ctx, groups[0].ID)
+		o := &Operations{Runner: operation.New(operation.Env{Store: s})}
+		f, err := o.loadGroup(ctx, g.ID)
 		check(nil, err)
 		var wg sync.WaitGroup
 		for range 6 {
@@ -157,7 +158,7 @@ func TestReplicasThatCountAtOnceOrderOnce(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if orders, err := l.Store.Orders(ctx, store.OrderFilter{}); len(orders) != 2 {
+		if orders, err := s.Orders(ctx, store.OrderFilter{}); len(orders) != 2 {
 			t.Errorf("%d orders, want 2: %v", len(orders), err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -29,7 +30,7 @@ type groupLab struct {
 // newGroupLab returns a lab without an engine. Its installs only mark their servers as Ready, and no node runs.
 func newGroupLab(t *testing.T) *groupLab {
 	l := &groupLab{Lab: operationtest.New(t), t: t}
-	l.Manager.QuickSecrets, l.Manager.LocalVolumes = true, nil
+	l.Manager.QuickSecrets, l.Manager.Hooks = true, managetest.WithoutVolumes{Hooks: l.Manager.Hooks}
 	l.InstallSteps = []workflow.Step{{Name: "check the records", Do: func(ctx context.Context, run *workflow.Run) error {
 		s, err := l.Store.Server(ctx, run.Operation().ServerID)
 		if err != nil {

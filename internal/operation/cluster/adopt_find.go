@@ -166,7 +166,7 @@ func matchesHostname(s fleet.Server, hostname string) bool {
 }
 
 func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nodeInfo) {
-	node, err := talos.Open(ctx, f.config, address, f.o.Dial)
+	node, err := talos.Open(ctx, f.config, address, f.o.ClientDialer())
 	if err != nil {
 		info.err = err
 		return info

@@ -155,7 +155,7 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	if err != nil {
 		return nil, facts, err
 	}
-	node, err := talos.Open(ctx, talosconfig, server.Address(), o.Dial)
+	node, err := talos.Open(ctx, talosconfig, server.Address(), o.ClientDialer())
 	if err != nil {
 		return nil, facts, err
 	}

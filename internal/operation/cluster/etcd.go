@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -25,7 +25,7 @@ func isAwaitingBootstrap(s talos.Service) bool {
 // queryEtcdServices queries the control planes in parallel. In sequence, five that are off would exceed the step's timeout.
 func (o *Operations) queryEtcdServices(ctx context.Context, cluster *fleet.Cluster, planes []fleet.Server) []etcdReport {
 	reports := make([]etcdReport, len(planes))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, s := range planes {
 		wg.Go(func() {
 			reports[i].server = s

@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -106,7 +104,7 @@ func (o *Operations) runCheck(ctx context.Context, cluster fleet.Cluster) (clien
 		}
 		defer n.conn.Close()
 	}
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	var paths []*checkedPath
 	wg.Go(func() { c.tryPorts(ctx) })
 	wg.Go(func() {
@@ -146,7 +144,7 @@ func checkableNodes(plan operation.FirewallPlan) (nodes []*checkedNode) {
 // started gets its full time, so that silence always means the same.
 func probeAll[T any](ctx context.Context, items []T, parallel int, probe func(context.Context, T)) {
 	lastStart := time.Now().Add(checkStageTimeout - 2*operation.ProbeTimeout)
-	var g errgroup.Group
+	var g panics.ErrGroup
 	g.SetLimit(parallel)
 	for _, item := range items {
 		g.Go(func() error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -83,13 +82,9 @@ func (c *firewallCheck) tryPorts(ctx context.Context) {
 
 // tryPort opens a connection, and sends nothing.
 func (c *firewallCheck) tryPort(ctx context.Context, target netip.AddrPort) string {
-	dial := c.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
 	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
 	defer cancel()
-	conn, err := dial(ctx, "tcp", target.String())
+	conn, err := c.Dial(ctx, "tcp", target.String())
 	switch {
 	case err == nil:
 		conn.Close()

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -101,7 +101,7 @@ func (o *Operations) surveyMembers(ctx context.Context, cluster fleet.Cluster) (
 		return survey, err
 	}
 	var reports []etcdReport
-	var wg sync.WaitGroup // in parallel: a server that is off takes seconds to time out
+	var wg panics.WaitGroup // in parallel: a server that is off takes seconds to time out
 	wg.Go(func() { reports = o.queryEtcdServices(ctx, &cluster, planes) })
 	survey.Status, err = o.Etcd.Status(ctx, cluster.ID)
 	wg.Wait()

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -110,7 +110,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 
 func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, planes []fleet.Server) []wipeObservation {
 	all := make([]wipeObservation, len(planes))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, s := range planes {
 		wg.Go(func() { all[i].bootID, _ = o.BootID(ctx, s) })
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -149,6 +150,8 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	if err != nil {
 		return "", err
 	}
+	var queries panics.WaitGroup
+	defer queries.Wait()
 	// Query all in parallel with a short timeout, because a lost control plane never answers.
 	queryCtx, cancel := context.WithTimeout(ctx, memberListTimeout)
 	defer cancel()
@@ -159,10 +162,11 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	}
 	replies := make(chan reply, len(planes))
 	for _, plane := range planes {
-		go func() {
-			members, err := c.fetchMembers(queryCtx, &cluster, plane)
-			replies <- reply{plane.ID == s.ID, members, err}
-		}()
+		queries.Go(func() {
+			r := reply{own: plane.ID == s.ID, err: panics.ErrRecovered}
+			defer func() { replies <- r }()
+			r.members, r.err = c.fetchMembers(queryCtx, &cluster, plane)
+		})
 	}
 
 	alone, isLearner := false, false

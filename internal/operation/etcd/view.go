@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -114,7 +114,7 @@ func (view View) Records() []fleet.EtcdMember {
 // Inspect queries the given control planes in parallel for the state of the cluster's etcd.
 func (c *Client) Inspect(ctx context.Context, cluster fleet.Cluster, planes []fleet.Server) View {
 	answers := make([]Answer, len(planes))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, s := range planes {
 		wg.Go(func() { answers[i] = c.queryServer(ctx, &cluster, s) })
 	}
@@ -197,7 +197,7 @@ func (c *Client) Merge(ctx context.Context, cluster fleet.Cluster, answers []Ans
 		}
 	}
 
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i := range members {
 		m := &members[i]
 		m.Leader = leader != 0 && m.ID == leader

@@ -69,7 +69,7 @@ func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressC
 	}
 
 	found := []string{u.Hostname()}
-	if _, err := netip.ParseAddr(u.Hostname()); err != nil && o.Dial == nil { // a simulator's dialer resolves names itself
+	if _, err := netip.ParseAddr(u.Hostname()); err != nil && o.HostNetwork { // a simulator's dialer resolves names itself
 		if found, err = net.DefaultResolver.LookupHost(ctx, u.Hostname()); err != nil {
 			c.Problem, c.Hint = explainUnreachable(u, err)
 			return c
@@ -125,7 +125,7 @@ func (o *Operations) httpRequest(ctx context.Context, method, address string) (s
 		return 0, "", err
 	}
 	t := &http.Transport{DialContext: o.Dial, DisableKeepAlives: true}
-	if o.Dial == nil {
+	if o.HostNetwork {
 		t.Proxy = http.ProxyFromEnvironment
 	}
 	defer t.CloseIdleConnections()

@@ -89,7 +89,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 
 // usesImageCache reports whether the machine downloads its files from the manager. With push delivery it does so only on explicit request.
 func (o *Operations) usesImageCache(options Options) bool {
-	return o.ImageCache != nil && o.URL != "" && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push)
+	return o.URL != "" && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push)
 }
 
 // prepareDownload checks that a file is available and returns the URL from which the machine downloads it.

@@ -44,10 +44,7 @@ func startImageCache(t *testing.T, l *operationtest.Lab) (requests func() int) {
 	running.Go(func() { server.Serve(listener) })
 	running.Go(func() { cache.Run(ctx) })
 	t.Cleanup(func() { cancel(); server.Close(); running.Wait() })
-	env := l.Ops.Env
-	env.ImageCache = cache
-	l.Ops = operationtest.NewOperations(env)
-	l.Reconciler.Operations = l.Ops.Runner
+	l.Ops.ImageCache = cache
 
 	return func() int {
 		mu.Lock()

@@ -92,9 +92,7 @@ func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
 		const window = 12 * time.Second
-		env := l.Ops.Env
-		env.Drivers = lowBudgetDrivers{l, provider.Limit{Calls: 2, Window: window}}
-		l.Ops = operationtest.NewOperations(env)
+		l.Ops.Drivers = lowBudgetDrivers{l, provider.Limit{Calls: 2, Window: window}}
 		servers := []string{"control-plane-1", "worker-1", "worker-2", "worker-3"}
 		l.CreateCluster(t, servers, nil)
 		l.StartEngine(t, workflow.Options{})

@@ -175,7 +175,7 @@ func wrongTalosError(s fleet.Server, running, installed string) error {
 
 // queryMaintenance reads the version and facts of the machine in maintenance mode with the given certificate.
 func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, fingerprint string) (version talos.Version, facts fleet.Facts, err error) {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, o.Dial)
+	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, o.ClientDialer())
 	if err != nil {
 		return version, facts, err
 	}
@@ -227,7 +227,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	if err := run.Set(ctx, pushKey, p); err != nil {
 		return err
 	}
-	node, err := talos.OpenMaintenance(ctx, s.Address(), p.Fingerprint, o.Dial)
+	node, err := talos.OpenMaintenance(ctx, s.Address(), p.Fingerprint, o.ClientDialer())
 	if err != nil {
 		return err
 	}

@@ -22,10 +22,7 @@ import (
 
 // clearPublicURL removes the manager's public address.
 func clearPublicURL(l *operationtest.Lab) {
-	env := l.Ops.Env
-	env.URL = ""
-	l.Ops = operationtest.NewOperations(env)
-	l.Reconciler.Operations = l.Ops.Runner
+	l.Ops.URL = ""
 }
 
 // Machines that cannot reach the manager get their configs through the maintenance API; the worker gets it before it has a certificate.

@@ -27,16 +27,13 @@ import (
 // blockKubernetes makes the Kubernetes API unreachable while off is true.
 func blockKubernetes(t *testing.T, l *operationtest.Lab, off *atomic.Bool) {
 	t.Helper()
-	env := l.Ops.Env
-	dial := env.Dial
-	env.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	dial := l.Ops.Dial
+	l.Ops.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if off.Load() && strings.HasSuffix(addr, ":6443") {
 			return nil, errors.New("connection refused")
 		}
 		return dial(ctx, network, addr)
 	}
-	l.Ops = operationtest.NewOperations(env)
-	l.Reconciler.Operations = l.Ops.Runner
 	if _, err := l.Manager.AddRule(t.Context(), "test", fleet.Rule{Match: "control", Labels: map[string]string{"example.com/zone": "a"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -193,7 +193,7 @@ const (
 
 // pushConfigInMaintenance sends the server's config to the machine in maintenance mode, after verifying that it is that server.
 func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.Run, req operation.Request, fingerprint string) error {
-	node, err := talos.OpenMaintenance(ctx, req.Server.Address(), fingerprint, o.Dial)
+	node, err := talos.OpenMaintenance(ctx, req.Server.Address(), fingerprint, o.ClientDialer())
 	if err != nil {
 		return err
 	}

@@ -118,7 +118,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	if err := o.saveInstallerRun(ctx, req.Server, installer); err != nil {
 		return err
 	}
-	operation.GoDetached(ctx, func(ctx context.Context) {
+	o.Background.Go(ctx, func(ctx context.Context) {
 		if err := o.runInstaller(ctx, req.Server, installer); err != nil {
 			o.Log.Warn("the result of an installer is unknown", "server", req.Server.ID, "error", err)
 		}

@@ -135,7 +135,7 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 				// then fails and says how to retry.
 				synctest.Wait()
 				a.CloseConnections("")
-				a.Ops = operationtest.NewOperations(a.Ops.Env) // the crashed manager's memory is gone
+				a.Rebuild(t, a.Ops.Env) // the crashed manager's memory is gone
 				return a.NewEngine(o)
 			},
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {

@@ -50,7 +50,7 @@ func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, 
 }
 
 func (o *Operations) withMaintenanceNode(ctx context.Context, s fleet.Server, probe operation.TalosProbe, do func(context.Context, *talos.Node) error) error {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), probe.Fingerprint, o.Dial)
+	node, err := talos.OpenMaintenance(ctx, s.Address(), probe.Fingerprint, o.ClientDialer())
 	if err != nil {
 		return err
 	}

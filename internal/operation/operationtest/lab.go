@@ -7,10 +7,7 @@ package operationtest
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -21,20 +18,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/riverqueue/river/riverdriver/riversqlite"
-	"golang.org/x/crypto/ssh"
-
+	"github.com/talos-manager/talos-manager/internal/app/core"
 	"github.com/talos-manager/talos-manager/internal/bootconfig"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/installer"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
-	"github.com/talos-manager/talos-manager/internal/operation/node"
-	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/provider/hcloud"
 	"github.com/talos-manager/talos-manager/internal/provider/manual"
@@ -84,6 +76,9 @@ type Lab struct {
 	FailDial      atomic.Value                          // a func(addr string) bool that makes single dials fail
 	WrapDriver    func(provider.Driver) provider.Driver // may be nil
 	InstallSteps  []workflow.Step                       // if not nil, these replace the steps of an install
+	options       core.Options
+	core          *core.Core
+	configs       http.Handler
 	exactPolling  bool
 	conns         sync.Map // the address of each connection that Dial has opened
 }
@@ -116,36 +111,33 @@ func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue 
 	l := &Lab{Sim: sim, Store: db.Open(t), Speed: speed}
 	l.HTTP = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: sim.Dial}}
 	t.Cleanup(l.HTTP.CloseIdleConnections)
-	factory, err := imagefactory.New(sim.FactoryURL(), l.HTTP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.serveNodes(t)
 
-	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	renderer := patches.NewRenderer(l.Store, factory, 1<<24)
-	l.serveNodes(t, &bootconfig.Handler{Store: l.Store, Renderer: renderer, Log: log, Now: l.Now})
-	l.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: l, Factory: factory, Log: log, Now: time.Now}
-	_, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	key, err := ssh.NewSignerFromKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now, Installers: l.NewInstallers(t)})
-	l.Cloud = cloud.New(l.Ops.Runner, l.Manager)
-	l.Manager.WithApproval = l.Ops.WithApproval
-	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Cloud: l.Cloud, Log: log, Now: time.Now}
+	l.options = managetest.CoreOptions(t, l.Store, sim.FactoryURL(), l.HTTP)
+	l.options.Drivers = l
+	env := l.options.Env
+	env.Dial, env.URL, env.Pace, env.Now = l.Dial, l.ConfigServer.URL, speed, l.Now
+	l.Rebuild(t, env)
+	l.configs = &bootconfig.Handler{Store: l.Store, Renderer: l.Ops.Renderer, Log: env.Log, Now: l.Now}
 	return l
 }
 
+// Rebuild replaces the manager's components, and so drops all that they hold in memory.
+func (l *Lab) Rebuild(t testing.TB, env operation.Env) {
+	t.Helper()
+	l.options.Env = env
+	c, err := core.New(l.options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.core, l.Manager, l.Ops, l.Cloud, l.Reconciler = c, c.Manager, c.Operations, c.Cloud, c.Reconciler
+}
+
 // serveNodes starts the manager's listener, with the routes that nodes use.
-func (l *Lab) serveNodes(t testing.TB, config http.Handler) {
+func (l *Lab) serveNodes(t testing.TB) {
 	t.Helper()
 	mux := http.NewServeMux()
-	mux.Handle("/", config)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { l.configs.ServeHTTP(w, r) })
 	mux.HandleFunc(operation.InstallerRoute, func(w http.ResponseWriter, r *http.Request) { l.Ops.ServeInstaller(w, r) })
 	l.ConfigServer = httptest.NewUnstartedServer(mux)
 	l.ConfigServer.Listener.Close()
@@ -160,13 +152,6 @@ func (l *Lab) serveNodes(t testing.TB, config http.Handler) {
 // NewInstallers returns a builder with an empty cache, as each replica has one.
 func (l *Lab) NewInstallers(t testing.TB) *installer.Builder {
 	return installer.New(installer.Options{Dir: t.TempDir(), Transport: l.HTTP.Transport, FactoryURL: l.Sim.FactoryURL(), OpenExtension: l.Store.OpenExtension})
-}
-
-// NewOperations registers all operations but those of package cloud on a new runner, as the manager does at startup.
-func NewOperations(env operation.Env) *install.Operations {
-	runner := operation.New(env)
-	node.New(runner)
-	return install.New(cluster.New(runner))
 }
 
 // isOldBoard reports whether a machine has only the buttons of older boards: Ctrl-Alt-Del and reset, and no power state.
@@ -208,11 +193,8 @@ func (l *Lab) CloseConnections(name string) {
 
 // UsePlainImage makes installs write the image at url instead of the factory's.
 func (l *Lab) UsePlainImage(url string) {
-	env := l.Ops.Env
-	env.Images = map[fleet.Architecture]string{fleet.AMD64: url}
-	l.Ops = NewOperations(env)
-	l.Cloud = cloud.New(l.Ops.Runner, l.Manager)
-	l.Reconciler.Operations, l.Reconciler.Cloud = l.Ops.Runner, l.Cloud
+	l.Ops.Images = map[fleet.Architecture]string{fleet.AMD64: url}
+	l.Manager.Images = l.Ops.Images
 }
 
 // Driver implements manage.Drivers.
@@ -264,7 +246,6 @@ func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 
 // NewEngine returns an engine for all operations, which is not started yet.
 func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
-	o.SingleReplica = true
 	o.PollInterval = cmp.Or(o.PollInterval, time.Second) // jobs wake the engine, and a test spans many simulated seconds
 	if !l.exactPolling {
 		o.WaitInterval = backoffInterval
@@ -275,11 +256,8 @@ func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 			kinds[i].Steps = l.replacedInstallSteps
 		}
 	}
-	e, err := workflow.NewEngine(riversqlite.New(l.Store.SQLite()), l.Store, kinds, o)
-	if err == nil {
-		l.Ops.SetEngine(e)
-	}
-	return e, err
+	err := l.core.SetEngine(kinds, o)
+	return l.core.Engine, err
 }
 
 // WithExactPolling makes steps poll as often as in production, for tests that count calls or measure times. It returns l.

@@ -3,11 +3,11 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/expression"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // GateResult is the result of checking a gate once.
@@ -27,7 +27,7 @@ const maxGateErrorLen = 160
 // it is -1, and the pods gate passes and reports the number.
 func (c *Controller) CheckGates(ctx context.Context, cluster fleet.Cluster, gates []fleet.Gate, unreadyBefore int) []GateResult {
 	all := make([]GateResult, len(gates))
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, g := range gates {
 		wg.Go(func() {
 			all[i].Gate = g

@@ -70,18 +70,14 @@ func (c *Controller) dialPublic(ctx context.Context, network, addr string, nodeA
 	} else if found, err = net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
 		return nil, err
 	}
-	dial := c.ops.Dial
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
 	err = fleet.Errorf(fleet.Refused, "%s is in a private network: a gate calls only public addresses and the cluster's nodes", host)
 	for _, ip := range found {
 		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(nodeAddrs, ip.String())) {
 			continue
 		}
-		var c net.Conn
-		if c, err = dial(ctx, network, net.JoinHostPort(ip.String(), port)); err == nil {
-			return c, nil
+		var conn net.Conn
+		if conn, err = c.ops.Dial(ctx, network, net.JoinHostPort(ip.String(), port)); err == nil {
+			return conn, nil
 		}
 	}
 	return nil, err

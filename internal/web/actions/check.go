@@ -2,12 +2,14 @@ package actions
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -38,7 +40,7 @@ type check[T any] struct {
 // check returns the dry runs for a page, and when its stream should reload.
 func (s *Site) check(r *http.Request, kind string, targets []string, options []byte) (dryRuns, time.Duration) {
 	key := page.HashKey([]any{kind, targets, string(options)})
-	return s.checks.get(r, key, func(ctx context.Context) dryRuns { return s.dryRun(ctx, kind, targets, options) })
+	return s.checks.get(r, s.Log, key, func(ctx context.Context) dryRuns { return s.dryRun(ctx, kind, targets, options) })
 }
 
 // lintPatches is like check for the patches of a cluster whose Talos req upgrades. The dry run reports only what prevents the
@@ -49,16 +51,16 @@ func (s *Site) lintPatches(r *http.Request, req request) (records.PatchLint, tim
 	if !ok || req.Target() != verb.Cluster || machineconfig.CheckTalosVersion(talos) != nil { // the dry run rejects an invalid version
 		return records.PatchLint{}, 0
 	}
-	return s.lints.get(r, req.cluster.ID+" "+talos, func(ctx context.Context) records.PatchLint { return s.LintPatches(ctx, req.cluster.ID, talos) })
+	return s.lints.get(r, s.Log, req.cluster.ID+" "+talos, func(ctx context.Context) records.PatchLint { return s.LintPatches(ctx, req.cluster.ID, talos) })
 }
 
 // get returns the results of run, and when the page's stream should reload. Only a stream starts run, so that the page itself
 // never waits for it. A browser without JavaScript asks for the results with a button.
-func (c *checkCache[T]) get(r *http.Request, key string, run func(context.Context) T) (results T, refresh time.Duration) {
+func (c *checkCache[T]) get(r *http.Request, log *slog.Logger, key string, run func(context.Context) T) (results T, refresh time.Duration) {
 	key += page.ViewerKey(r.Context()) // a dry run also checks rights
 	switch {
 	case page.IsStream(r):
-		return c.poll(r.Context(), key, run)
+		return c.poll(r.Context(), log, key, run)
 	case page.WantsFreshQuery(r):
 		results = run(r.Context())
 		c.mu.Lock()
@@ -92,7 +94,7 @@ func (s *Site) dryRun(ctx context.Context, kind string, targets []string, option
 
 // poll returns the latest results for key, and when to poll again. If they are missing or old, it starts run in the background.
 // That run ends with ctx, which is when the page's last reader leaves.
-func (c *checkCache[T]) poll(ctx context.Context, key string, run func(context.Context) T) (T, time.Duration) {
+func (c *checkCache[T]) poll(ctx context.Context, log *slog.Logger, key string, run func(context.Context) T) (T, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	entry := c.entryLocked(key)
@@ -103,6 +105,7 @@ func (c *checkCache[T]) poll(ctx context.Context, key string, run func(context.C
 	if !entry.running {
 		entry.running = true
 		go func() {
+			defer panics.Recover(log, "live page")
 			results := run(ctx)
 			c.mu.Lock()
 			defer c.mu.Unlock()

@@ -83,7 +83,7 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 }
 
 func (s *Site) loadNoRolePage(ctx context.Context) (page.View, error) {
-	administrators, err := s.Access.PeopleWith(ctx, rights.Level{Role: rights.Administrator}, rights.Everywhere)
+	administrators, err := s.Store.PeopleWith(ctx, rights.Level{Role: rights.Administrator}, rights.Everywhere)
 	body := noRolePage(access.Actor(ctx), administrators)
 	return page.View{Title: "Overview", Section: "/", Address: "/", Body: func([]fleet.LogLine) templ.Component { return body }}, err
 }

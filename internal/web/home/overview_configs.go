@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -47,6 +48,7 @@ func (s *Site) loadConfigCauses(r *http.Request, assigned int) (causes []conditi
 		err = s.checkConfigs(ctx, check, version)
 	case page.IsStream(r) && check.claimBackgroundCheck():
 		go func() { // ends with the stream
+			defer panics.Recover(s.Log, "live page")
 			if err := s.checkConfigs(ctx, check, version); err != nil && ctx.Err() == nil {
 				s.Log.Error("check the machine configs", "error", err)
 			}

@@ -185,7 +185,7 @@ func (m *memo) describe(ctx context.Context, result verdict) string {
 	}
 	return remember(m, fmt.Sprint("ask ", need.Level, need.ClusterID), func() string {
 		text := "This needs the role " + need.Level.String() + "."
-		if people, err := m.site.Access.PeopleWith(ctx, need.Level, need.ClusterID); err == nil && len(people) > 0 {
+		if people, err := m.site.Store.PeopleWith(ctx, need.Level, need.ClusterID); err == nil && len(people) > 0 {
 			text += " Ask " + joinAlternatives(people[:min(len(people), maxPeopleToAsk)]) + "."
 		}
 		return text

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -70,7 +71,10 @@ func (ws *watchRegistry) join(s *Site, r *http.Request, load Loader) *watch {
 	}
 	ws.all[key] = w
 	changes := s.Store.Changes(ctx) // subscribe before the first load, to miss no change
-	go w.run(ctx, changes)
+	go func() {
+		defer close(w.done)
+		panics.Supervise(ctx, s.Log, "live page", func(ctx context.Context) { w.run(ctx, changes) })
+	}()
 	return w
 }
 
@@ -112,7 +116,6 @@ func watchKey(r *http.Request) string {
 
 // run reloads the page until ctx ends, the store closes or a load fails.
 func (w *watch) run(ctx context.Context, changes <-chan store.Change) {
-	defer close(w.done)
 	for {
 		snap := w.loadSnapshot(ctx)
 		if snap.err != nil {

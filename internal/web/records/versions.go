@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -125,6 +126,7 @@ func (s *Site) KnownVersions() manage.VersionChoices {
 
 // refreshReleases outlives the request that started it. ListVersions limits how long it takes.
 func (s *Site) refreshReleases() {
+	defer panics.Recover(s.Log, "list versions")
 	versions := s.Manager.ListVersions(context.Background())
 	s.releases.mu.Lock()
 	defer s.releases.mu.Unlock()

@@ -38,7 +38,7 @@ func (s *Site) LoadTokensPage(r *http.Request) (_ page.View, err error) {
 	}
 	d.Covered = coveredTokens(ctx, d.All, d.Clusters)
 	if page.May(ctx, "update-token", rights.Everywhere) {
-		names, err := s.Access.PeopleWith(ctx, rights.Level{}, rights.Everywhere)
+		names, err := s.Store.PeopleWith(ctx, rights.Level{}, rights.Everywhere)
 		if err != nil {
 			return page.View{}, err
 		}

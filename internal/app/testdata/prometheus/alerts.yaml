@@ -126,3 +126,16 @@ tests:
             exp_annotations:
               summary: Prometheus gets no figures from Talos Manager
               description: Nothing watches the clusters. Look at the log of the manager, and at its /readyz.
+  - interval: 1m
+    input_series:
+      - {series: talos_manager_panics_total, values: '1x100 2x100'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TalosManagerPanic
+        exp_alerts: &panic
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Talos Manager recovered from a panic
+              description: Search its log for "recovered a panic", and report the stack trace.
+      - {eval_time: 90m, alertname: TalosManagerPanic, exp_alerts: []}
+      - {eval_time: 110m, alertname: TalosManagerPanic, exp_alerts: *panic}

@@ -1,0 +1,28 @@
+package manage
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// Hooks is what a Manager needs from the packages that import it. core.New provides it.
+type Hooks interface {
+	// SyncAccount lists the servers of an account immediately.
+	SyncAccount(ctx context.Context, accountID string) error
+	// ProbeNewlyAssigned finds out whether a server already runs as a node of its cluster, and returns its new record.
+	ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Server
+	// RunsConfiguredTalos probes whether a server runs as a node of any cluster.
+	RunsConfiguredTalos(ctx context.Context, s fleet.Server) bool
+	SendTestMessage(ctx context.Context, n fleet.Notifier) error
+	// BindRights grants permissions to their group in a cluster's Kubernetes.
+	BindRights(ctx context.Context, clusterID string, r fleet.KubernetesRights) error
+	// PrepareRoles binds the groups of the manager's roles in a new cluster.
+	PrepareRoles(ctx context.Context, c fleet.Cluster)
+	// WithApproval calls do unless the change lacks an approval; see operation.Runner.WithApproval.
+	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
+	// LocalVolumes returns the PersistentVolumes on the disks of a cluster's nodes, by node.
+	LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error)
+	// KeepGroup starts the work that a changed node pool needs.
+	KeepGroup(ctx context.Context, groupID string) error
+}
