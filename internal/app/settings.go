@@ -86,7 +86,7 @@ var List = []Setting{
 	{"sync-every", "SYNC_EVERY", "10m", "how often to read the servers of the accounts", false},
 	{"look-every", "LOOK_EVERY", "30s", "how often to check the nodes", false},
 	{"rescue-ssh-port", "RESCUE_SSH_PORT", "22", "port of SSH in the rescue system; only a simulator needs another one", false},
-	{"pace", "PACE", "1", "divides every waiting time; only a simulator with a faster clock needs more than 1", false},
+	{"pace", "PACE", "1", "divides waiting times, but leaves timeouts at least 30s; only a simulator with a faster clock needs more than 1", false},
 	{"history-keep", "HISTORY_KEEP", "8760h", "how long to keep events and finished operations with their logs; each server's last operation is always kept", false},
 	{"history-most", "HISTORY_MOST", "100000", "how many events and how many operations to keep at most", false},
 	{"audit-webhook", "AUDIT_WEBHOOK", "", "address that gets each entry of the audit log as JSON, like https://USER:PASSWORD@HOST/PATH; empty: none", true},

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,6 +19,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
+
+// minPacedTimeout is how far PACE may shorten a timeout. It leaves room for two calls of a step on a busy machine.
+const minPacedTimeout = 30 * time.Second
 
 func (p *program) serveCommand() *cobra.Command {
 	var file string
@@ -88,7 +92,11 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting listen (LISTEN): %w", err).WithHint("choose another address: --listen :8081")
 	}
-	a, err := app.New(ctx, s, app.Options{Version: p.build.Version, Log: newLogger(p.err, s)})
+	options := app.Options{Version: p.build.Version, Log: newLogger(p.err, s)}
+	if s.Pace > 1 {
+		options.Engine.MinTimeout = minPacedTimeout
+	}
+	a, err := app.New(ctx, s, options)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}

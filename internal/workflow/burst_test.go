@@ -63,8 +63,9 @@ func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 	t.Cleanup(func() { _ = server.Remove() })
 	l := newStoreLab(storetest.PostgresOn(t, server).Open(t))
 	var calls, late atomic.Int64
-	o := fastOptions("a")
-	o.Backoff = 100 * time.Millisecond
+	// The lease is the default. A quarter of it limits each write, and with fastOptions a busy machine completes few.
+	const quickly = 100 * time.Millisecond
+	o := workflow.Options{Backoff: quickly, ScanInterval: quickly, PollInterval: quickly}
 	e := l.start(t, o, burstKind(6, 2, 50*time.Millisecond, &calls, &late))
 	ids := enqueueBurst(t, e, 20)
 	awaitCalls(t, &calls, 100)

@@ -65,6 +65,10 @@ type Options struct {
 	OnEnd         func(op fleet.Operation) // called for each operation that ends on this replica, with its steps
 	OnAsk         func(op fleet.Operation) // called for each operation that begins to ask on this replica
 
+	// MinTimeout is the lower limit of the timeouts of waits. A simulator's fast clock shortens them, but not the CPU time
+	// and the network calls that they also cover.
+	MinTimeout time.Duration
+
 	// WaitInterval returns when a waiting step runs again, given the interval that it requested and for how long its reason has
 	// been the same. By default the interval grows slowly. Tests let it grow faster, since most of their work is polling.
 	WaitInterval func(requested, unchanged time.Duration) time.Duration
@@ -134,7 +138,7 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 		journal:  journal,
 		kinds:    map[string]Kind{},
 		opts:     o,
-		policy:   retryPolicy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff, interval: o.WaitInterval},
+		policy:   retryPolicy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff, minTimeout: o.MinTimeout, interval: o.WaitInterval},
 		slots:    make(chan struct{}, o.Workers),
 		stopping: make(chan struct{}),
 		held:     map[string]*heldOperation{},
@@ -188,6 +192,9 @@ func (e *Engine) Stop(ctx context.Context) error {
 
 // Concurrency returns the maximum number of slices that run at once. Waiting operations do not count.
 func (e *Engine) Concurrency() int { return e.opts.Workers }
+
+// MinTimeout returns Options.MinTimeout.
+func (e *Engine) MinTimeout() time.Duration { return e.opts.MinTimeout }
 
 func (e *Engine) isStopping() bool {
 	select {

@@ -166,6 +166,7 @@ type retryPolicy struct {
 	maxAttempts int
 	backoff     time.Duration // initial delay; doubles
 	maxBackoff  time.Duration
+	minTimeout  time.Duration
 	interval    func(requested, unchanged time.Duration) time.Duration // may be nil
 }
 
@@ -185,6 +186,9 @@ func (p retryPolicy) classify(err error, state stepState, now time.Time) outcome
 		return outcome{state: fleet.Succeeded}
 	}
 	if pause, ok := errors.AsType[*Pause](err); ok {
+		if pause.timeout > 0 {
+			pause = pause.WithTimeout(max(pause.timeout, p.minTimeout))
+		}
 		return pause.toOutcome(state, now, p.interval)
 	}
 

@@ -19,6 +19,15 @@ type temporaryError struct {
 func (e temporaryError) RetryAt() time.Time { return e.until }
 func (e temporaryError) WaitsFor() string   { return "the address to be let in" }
 
+func TestAWaitLastsAtLeastTheMinimumTimeout(t *testing.T) {
+	p, start, pause := retryPolicy{minTimeout: time.Minute}, time.Now(), Wait("SSH", time.Second).WithTimeout(time.Second)
+	for after, want := range map[time.Duration]fleet.OperationState{59 * time.Second: fleet.Waiting, time.Minute: fleet.Failed} {
+		if got := p.decide(pause, stepState{TimeoutSince: start}, start.Add(after)).state; got != want {
+			t.Errorf("after %s: %s, want %s", after, got, want)
+		}
+	}
+}
+
 func TestDecide(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	p := retryPolicy{maxAttempts: 3, backoff: time.Second, maxBackoff: 4 * time.Second}

@@ -381,7 +381,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 		if err != nil {
 			return err
 		}
-		if !lost && o.Now().Sub(run.StepStarted()) < o.Paced(endpointGracePeriod) { // the endpoint may be a control plane that joins later
+		if !lost && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(endpointGracePeriod) { // the endpoint may be a control plane that joins later
 			return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", o.Paced(bootstrapPollInterval))
 		}
 		run.Warn(ctx, "%s", why)

@@ -244,7 +244,7 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 	}
 	slices.SortFunc(names, fleet.CompareNames)
 	list := strings.Join(names, ", ")
-	if o.Now().Sub(run.StepStarted()) < o.Paced(unreachableNodeTimeout) {
+	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(unreachableNodeTimeout) {
 		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointPollInterval))
 	}
 	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)

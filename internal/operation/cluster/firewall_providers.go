@@ -226,7 +226,7 @@ func (o *Operations) sendChange(ctx context.Context, g operation.FirewallGroup) 
 // rules and a second try.
 func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []operation.ProviderFirewall) error {
 	g, change := groupOf(silent, c.ID), silent[0].Record.Change
-	if o.Now().Sub(change.InEffectAt) < o.Paced(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
+	if o.Now().Sub(change.InEffectAt) < o.PacedTimeout(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
 		return workflow.Wait(g.Names()+" to answer a new connection", o.Paced(answerPollInterval))
 	}
 

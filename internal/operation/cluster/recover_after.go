@@ -59,7 +59,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 
 	manual, err := o.restartNamespacePods(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
-	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(controlPlaneTimeout):
+	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(controlPlaneTimeout):
 		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverPollInterval))
 	case err != nil:
 		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))

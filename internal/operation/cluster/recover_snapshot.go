@@ -144,7 +144,7 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 		switch {
 		case isLocalError:
 			return newest, nil, err
-		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataFetchTimeout):
+		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(dataFetchTimeout):
 			return newest, nil, wait(report)
 		case err != nil && (etcd.HasData(report.etcd) || talos.IsTransportError(err)): // an etcd that has just started may have data too
 			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", report.server.Name, err)

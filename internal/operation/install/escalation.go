@@ -130,7 +130,7 @@ func (o *Operations) nextResetTime(s fleet.Server, esc escalation) time.Time {
 	if esc.history.predictNext() == "" {
 		timeout = max(timeout, lastResetTimeout)
 	}
-	at := last.At.Add(o.Paced(timeout))
+	at := last.At.Add(o.PacedTimeout(timeout))
 	if esc.history.NotBefore.After(at) {
 		return esc.history.NotBefore
 	}
@@ -220,7 +220,7 @@ func (o *Operations) postponeReset(ctx context.Context, run *workflow.Run, s fle
 // pauseTimeoutAfter returns the pause timeout that expires d after start. Use it only in steps whose pauses all have a timeout,
 // because the engine counts from the first pause.
 func (o *Operations) pauseTimeoutAfter(run *workflow.Run, start time.Time, d time.Duration) time.Duration {
-	return o.Paced(d) + max(0, start.Sub(run.StepStarted()))
+	return o.PacedTimeout(d) + max(0, start.Sub(run.StepStarted()))
 }
 
 // noBootError returns the final error, which lists the resets that were tried.

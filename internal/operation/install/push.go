@@ -203,7 +203,7 @@ func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen 
 // waitIfDiscovering returns the mismatch error err only after the machine has had time to discover all its hardware, and a pause
 // until then.
 func (o *Operations) waitIfDiscovering(err error, firstSeen time.Time) error {
-	if o.Now().Sub(firstSeen) < o.Paced(diskDiscoveryTimeout) {
+	if o.Now().Sub(firstSeen) < o.PacedTimeout(diskDiscoveryTimeout) {
 		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(pushPollInterval))
 	}
 	return err
@@ -275,7 +275,7 @@ func (o *Operations) readMaintenanceFacts(ctx context.Context, run *workflow.Run
 	doubt := fmt.Sprintf("nothing is known of server %s to compare it with", s.Name)
 	if !s.Facts.At.IsZero() {
 		if err := operation.CheckSameMachine(s, facts); err != nil {
-			if o.Now().Sub(run.StepStarted()) < o.Paced(diskDiscoveryTimeout) {
+			if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(diskDiscoveryTimeout) {
 				return o.waitIfDiscovering(err, run.StepStarted())
 			}
 			doubt = err.Error()

@@ -363,7 +363,7 @@ func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run
 }
 
 func (o *Operations) isSSHListening(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.ProbeTimeout), 100*time.Millisecond))
+	ctx, cancel := context.WithTimeout(ctx, max(o.PacedTimeout(operation.ProbeTimeout), 100*time.Millisecond))
 	defer cancel()
 	return rescue.IsListening(ctx, o.rescueOptions(s, nil))
 }

@@ -47,7 +47,7 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 	switch {
 	case o.ProbeTalos(ctx, s).Err == nil:
 		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
-	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.BootReportedAt) > o.Paced(sshdStartTimeout): // only once, because a firewall looks the same
+	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.BootReportedAt) > o.PacedTimeout(sshdStartTimeout): // only once, because a firewall looks the same
 		run.Warn(ctx, "the rescue system of %s has booted and does not answer: somebody may have restarted the server", s.Name)
 	default:
 		return boot, nil

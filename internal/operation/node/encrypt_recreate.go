@@ -165,7 +165,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	if bootErr != nil {
 		what = "to ask for its machine config"
 		if probe := o.ProbeTalos(ctx, s); probe.Err == nil && !probe.Configured {
-			if o.Now().Sub(progress.PushedAt) > o.Paced(leaveMaintenanceTimeout) {
+			if o.Now().Sub(progress.PushedAt) > o.PacedTimeout(leaveMaintenanceTimeout) {
 				if err := o.pushConfigInMaintenance(ctx, run, req, probe.Fingerprint); err != nil {
 					return err
 				}
@@ -206,7 +206,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		return o.waitIfUnavailable(req, err)
 	}
 	if err := operation.CheckSameMachine(req.Server, facts); err != nil {
-		if o.Now().Sub(run.StepStarted()) > o.Paced(wipeTimeout) {
+		if o.Now().Sub(run.StepStarted()) > o.PacedTimeout(wipeTimeout) {
 			return err
 		}
 		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))

@@ -62,7 +62,7 @@ func (sc *scheduler) pollGates(ctx context.Context, active []int) (open bool, er
 		return true, sc.save(ctx)
 	}
 	for _, result := range blocking {
-		if !result.Passed && sc.c.ops.Now().Sub(g.WaitingSince) >= sc.c.ops.Paced(result.Gate.Timeout) {
+		if !result.Passed && sc.c.ops.Now().Sub(g.WaitingSince) >= sc.c.ops.PacedTimeout(result.Gate.Timeout) {
 			return false, sc.handleGateTimeout(ctx, result)
 		}
 	}
