@@ -15,7 +15,7 @@ const (
 // Leftover is something in a Cloud project that costs money and belongs to nobody.
 type Leftover struct {
 	Account  Ref    `json:"account"`
-	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster"`
+	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster; server: an unassigned former node that the manager has not created"`
 	ID       string `json:"id" doc:"its ID at Hetzner"`
 	Name     string `json:"name"`
 	Detail   string `json:"detail,omitempty" doc:"its type, size or address"`

@@ -249,7 +249,7 @@ func (p *program) clusterDelete() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "delete CLUSTER", Aliases: []string{"rm", "remove"}, Short: "Forget a cluster and its secrets",
-		Long:    "Forget a cluster and its secrets: the manager can then issue no talosconfig or kubeconfig for it. Take its servers out of it first.\nAt a terminal, you confirm it by its name, or with --yes.",
+		Long:    "Forget a cluster and its secrets: the manager can then issue no talosconfig or kubeconfig for it. It must have no servers:\n\"down\" removes a cluster with its servers. At a terminal, you confirm it by its name, or with --yes.",
 		Example: "  talos-manager cluster delete test --yes", Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

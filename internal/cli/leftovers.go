@@ -22,9 +22,10 @@ func (p *program) accountLeftovers() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "leftovers [ACCOUNT]", Short: "List what costs money in Cloud projects and belongs to nobody",
 		Long: `List what costs money in Cloud projects and belongs to nobody, at today's prices: servers that the manager has created and that
-are in no cluster or have no order, as after a database was restored; and volumes and addresses that no server uses.
+are in no cluster or have no order, as after a database was restored; unassigned former nodes; and the load balancers, volumes,
+addresses and snapshots that no cluster uses any more.
 
-The manager takes over and deletes only servers with its own label. It never deletes a volume or an address.`,
+The manager takes over and deletes only servers with its own label. Delete everything else at Hetzner.`,
 		Example: `  talos-manager account leftovers
   talos-manager account leftovers cloud --take-over prod-worker-4
   talos-manager account leftovers cloud --delete prod-worker-4 --wait`,

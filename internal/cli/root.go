@@ -66,7 +66,7 @@ Exit codes:
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.demoCommand(), p.loginCommand()}},
+		{"start", "Get started:", []*cobra.Command{p.upCommand(), p.downCommand(), p.demoCommand(), p.loginCommand()}},
 		{"look", "Look around:", []*cobra.Command{p.statusCommand(), p.logsCommand(), getCommand(), describeCommand()}},
 		{"servers", "Servers:", []*cobra.Command{p.accountCommand(), p.serverCommand(), p.vswitchCommand(), p.sshKeyCommand()}},
 		{"clusters", "Clusters:", []*cobra.Command{p.clusterCommand(), p.nodeCommand(), p.talosctlCommand(), p.etcdCommand(), p.gateCommand(), p.configCommand(), p.layerCommand(), p.patchCommand(), p.variableCommand(), p.planCommand(), p.machineConfigCommand(), p.secretsCommand(), p.recipeCommand(), p.schematicCommand(), p.extensionCommand(), p.ruleCommand()}},

@@ -30,6 +30,9 @@ func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (
 	}
 
 	if err = u.followInstalls(ctx, installs); err == nil {
+		err = u.finishFailedOrder(ctx)
+	}
+	if err == nil {
 		h, err = u.awaitHealth(ctx)
 	}
 	select {

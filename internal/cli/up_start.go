@@ -22,6 +22,8 @@ type upWork struct {
 	stopped     []client.Operation // installs to retry
 	running     []string           // IDs of installs
 	unavailable []client.Server    // members that up never installs
+
+	wasDestroyed bool
 }
 
 // startInstalls asks for what is missing, starts the orders and installs that are left, and returns them with the running ones. It
@@ -29,6 +31,9 @@ type upWork struct {
 func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation, err error) {
 	w, err := u.findWork(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if w.wasDestroyed, err = u.checkDestroyed(ctx); err != nil {
 		return nil, err
 	}
 	isNew := u.cluster.BootstrappedAt.IsZero() && len(w.unstarted) == w.size()
@@ -80,6 +85,7 @@ func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool
 }
 
 func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []watchedOperation, err error) {
+	lacksEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint
 	if err := u.checkControlPlanes(*w); err != nil {
 		return nil, err
 	}
@@ -88,6 +94,16 @@ func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []w
 	}
 	if err := u.confirm(ctx, *w); err != nil {
 		return nil, err
+	}
+	if w.wasDestroyed {
+		if err := u.removeDeadContexts(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if lacksEndpoint && u.cluster.Endpoint != fleet.PendingEndpoint {
+		if err := u.saveEndpoint(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := u.assign(ctx, *w); err != nil {
 		return nil, err
@@ -112,6 +128,10 @@ func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 		return w, err
 	}
 	w.members = l.Items
+	destruction, err := u.findDestruction(ctx, client.Succeeded)
+	if err != nil {
+		return w, err
+	}
 
 	for _, s := range w.members {
 		state := fleet.State(s.State)
@@ -135,7 +155,7 @@ func (u *upRun) findWork(ctx context.Context) (w upWork, err error) {
 		switch {
 		case err != nil:
 			return w, err
-		case len(last.Items) > 0 && u.isStoppedInstall(last.Items[0]):
+		case len(last.Items) > 0 && u.isStoppedInstall(last.Items[0]) && last.Items[0].CreatedAt.After(destruction.FinishedAt):
 			w.stopped = append(w.stopped, last.Items[0])
 		case state != fleet.Configured:
 			w.unstarted = append(w.unstarted, s)
@@ -199,7 +219,7 @@ func (w upWork) toInstall() []client.Server {
 	return slices.Concat(w.withRole(client.ControlPlane, w.unstarted, w.added), w.withRole(client.Worker, w.unstarted, w.added))
 }
 
-// checkControlPlanes refuses a new cluster that could not work, and sets the endpoint of one that does not exist yet.
+// checkControlPlanes refuses a new cluster that could not work, and chooses the endpoint of one that has none.
 func (u *upRun) checkControlPlanes(w upWork) error {
 	if !u.cluster.BootstrappedAt.IsZero() {
 		return nil
@@ -212,12 +232,8 @@ func (u *upRun) checkControlPlanes(w upWork) error {
 		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("name a free server with --control-planes")
 	}
 	endpoint := "https://" + net.JoinHostPort(planes[0].Address(), "6443")
-	if u.cluster.ID == "" {
+	if u.cluster.ID == "" || u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0 {
 		u.cluster.Endpoint = endpoint
-	}
-	if u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0 {
-		return fleet.Errorf(fleet.Conflict, "cluster %s has no endpoint, because no control plane was created for it", u.cluster.Name).
-			WithHint("set it first: talos-manager cluster endpoint %s %s", u.cluster.Name, endpoint)
 	}
 
 	current, err := url.Parse(u.cluster.Endpoint)

@@ -53,6 +53,7 @@ type progressView struct {
 	subjectWidth int // of the column of subjects
 	// summarize, if set, replaces the log and the steps. It returns the line for a change of an operation, or "".
 	summarize func(client.Operation) string
+	hiddenStep string // if set, the log of this step is not shown
 
 	mu        sync.Mutex
 	lastState map[string]client.Operation
@@ -93,7 +94,9 @@ func (v *progressView) follow(ctx context.Context, c *client.Client, ops []watch
 				if e.Line != nil {
 					ops[i].afterSeq = e.Line.Seq
 				}
-				v.handleEvent(id, subject, e)
+				if isHidden := e.Line != nil && v.hiddenStep != "" && e.Line.Step == v.hiddenStep; !isHidden {
+ v.handleEvent(id, subject, e)
+}
 				onEvent(e)
 			})
 		})

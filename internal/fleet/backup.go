@@ -83,6 +83,7 @@ type Backup struct {
 	Size        int64     `json:"size"`                // of the file
 	Sum         string    `json:"sum"`                 // SHA-256 of the file, hex
 	Recipient   string    `json:"recipient,omitempty"` // public key that the file is encrypted to; "" if an earlier release made it
+	Final bool `json:"final,omitempty"` // the last backup before the cluster was destroyed
 }
 
 // HasEarlierKey reports whether b is known to be encrypted to another key than the plan's.
@@ -137,7 +138,7 @@ func MoveFutureDatedLast(all []Backup, now time.Time) []Backup {
 }
 
 // BackupsToDelete returns the backups that the plan no longer keeps. Both lists must be sorted newest first. The newest backup
-// is always kept, and so is the last backup that passed a drill if a later drill failed.
+// is always kept, and so is the last backup that passed a drill if a later drill failed. A final backup is kept too.
 func (p BackupPlan) BackupsToDelete(all []Backup, drills []Drill, now time.Time) (old []Backup) {
 	all = MoveFutureDatedLast(all, now)
 	lastPassedID := ""
@@ -150,7 +151,7 @@ func (p BackupPlan) BackupsToDelete(all []Backup, drills []Drill, now time.Time)
 		}
 	}
 	for i, b := range all {
-		if i > 0 && b.ID != lastPassedID && (p.KeepFor > 0 && now.Sub(b.At) > p.KeepFor || p.Keep > 0 && i >= p.Keep) {
+		if i > 0 && !b.Final && b.ID != lastPassedID && (p.KeepFor > 0 && now.Sub(b.At) > p.KeepFor || p.Keep > 0 && i >= p.Keep) {
 			old = append(old, b)
 		}
 	}

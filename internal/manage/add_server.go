@@ -164,6 +164,14 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 	if err != nil {
 		return err
 	}
+	order, err := OrderOfServer(ctx, m.Store, s)
+	if err != nil {
+		return err
+	}
+	if order.ID != "" && s.Assignment.Assigned() {
+		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and removing its record would not end its bill", s.Name).
+			WithHint("to delete it: %s. To remove the whole cluster: %s", fleet.Command("server destroy", s.Ref()), fleet.Command("down", "CLUSTER"))
+	}
 	if s.IsNode() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and runs as its node", s.Name).
 			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Command("server leave", s.Ref()))

@@ -67,7 +67,11 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 	if err != nil {
 		return nil, err
 	}
-	resources, err := p.Driver.Resources(ctx)
+	resources, err := p.OrphanedResources(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	former, err := p.formerNodes(ctx, catalog, c)
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +84,8 @@ func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []cli
 			items = append(items, serverLeftover(a, s.Server, s.order, priceOfServer(catalog, s.Server)))
 		}
 	}
-	for _, r := range resources {
-		if r.ServerID == "" && r.Kind != provider.Snapshot { // people keep snapshots on purpose
-			items = append(items, resourceLeftover(a, r))
-		}
+	for _, r := range slices.Concat(former, resources) {
+		items = append(items, resourceLeftover(a, r))
 	}
 	return items, nil
 }
@@ -133,7 +135,12 @@ func resourceLeftover(a fleet.Account, r provider.Resource) client.Leftover {
 		Net: r.Monthly.Net, Gross: r.Monthly.Gross, Currency: r.Monthly.Currency,
 		Next: fmt.Sprintf("if nobody needs it: hcloud %s delete %s", r.Kind, r.ID),
 	}
-	if r.Kind == provider.Volume {
+	switch r.Kind {
+	case provider.Snapshot:
+		l.Next = "if nobody needs it: hcloud image delete " + r.ID
+	case provider.WholeServer:
+		l.Next = "it was a node, and the manager has not created it; " + l.Next
+	case provider.Volume:
 		l.Next = "a pod that does not run now may still claim it; " + l.Next
 	}
 	return l

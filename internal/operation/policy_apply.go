@@ -152,7 +152,7 @@ func (r *Runner) unfinishedChange(ctx context.Context, c fleet.Cluster) (string,
 			return "", nil
 		case op.State == fleet.Succeeded:
 			repeated[key] = true
-		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != confirmationStepName && op.Step != CheckEndpointStep:
+		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != verb.ConfirmationStep && op.Step != CheckEndpointStep:
 			return fmt.Sprintf("somebody to retry or repeat operation %s (%s, %s)", op.ID, verb.ByKind(op.Kind).Noun, op.State), nil
 		}
 	}

@@ -232,11 +232,9 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 	return req, err
 }
 
-const confirmationStepName = "ask before it begins"
-
 // confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
 func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (fleet.Question, error)) workflow.Step {
-	return workflow.Step{Name: confirmationStepName, Do: func(ctx context.Context, run *workflow.Run) error {
+	return workflow.Step{Name: verb.ConfirmationStep, Do: func(ctx context.Context, run *workflow.Run) error {
 		if approved, err := run.Get(approvalKey, new(approval)); approved || err != nil { // the approval was about this question
 			return err
 		}

@@ -29,6 +29,9 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 	if err != nil {
 		return err
 	}
+	if err := r.checkNotDestroyedSince(ctx, op); err != nil {
+		return err
+	}
 	step, values, err := r.retryPoint(ctx, op)
 	if err != nil {
 		return err

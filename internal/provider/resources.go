@@ -13,6 +13,9 @@ type ResourceDriver interface {
 	Resources(ctx context.Context) ([]Resource, error)
 	// DeleteEmptySpreadGroups deletes the placement groups that the manager has created and that hold no server.
 	DeleteEmptySpreadGroups(ctx context.Context, manager string) error
+	// DeleteUnusedFirewalls deletes the firewalls of an owner (see FirewallDriver) that protect no server. It returns
+	// ErrFirewallPending while the provider is still detaching one from a deleted server.
+	DeleteUnusedFirewalls(ctx context.Context, owner string) error
 }
 
 // ResourceKind is the kind of a Resource.
@@ -23,6 +26,9 @@ const (
 	FloatingIP ResourceKind = "floating-ip"
 	PrimaryIP  ResourceKind = "primary-ip"
 	Snapshot   ResourceKind = "snapshot"
+	Balancer ResourceKind = "load-balancer"
+	// WholeServer is a server that outlives its cluster. Resources does not list it.
+	WholeServer ResourceKind = "server"
 )
 
 // Resource is something that stays and costs money when its server is deleted.
@@ -32,5 +38,6 @@ type Resource struct {
 	Detail   string // "100 GB", or an address
 	Location string
 	ServerID string      // of the server that uses it, or that a snapshot was taken of; "" if none
+	Targets []string // of a load balancer: server IDs and IP addresses
 	Monthly  fleet.Price // zero if the provider names none
 }

@@ -35,6 +35,9 @@ func (r *Reconciler) KeepFirewalls(ctx context.Context) error {
 }
 
 func (r *Reconciler) keepFirewall(ctx context.Context, c fleet.Cluster, record fleet.Firewall) error {
+	if err := r.Store.CheckNotBeingDestroyed(ctx, c.ID); fleet.KindOf(err) == fleet.Conflict {
+		return nil
+	}
 	measureErr := r.Operations.MeasureManager(ctx, c)
 	if record.Settings.On {
 		if network, err := r.Operations.ObserveClusterNetwork(ctx, c, record); err == nil { // the health check reports a silent API

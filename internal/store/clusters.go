@@ -124,7 +124,15 @@ func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 }
 
 // RemoveCluster is like Store.RemoveCluster, within the edit.
-func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
+func (e *Edit) RemoveCluster(ctx context.Context, id string) error { return e.removeCluster(ctx, id, "") }
+
+// RemoveDestroyedCluster is RemoveCluster for the operation that has destroyed the cluster. That operation has listed the
+// servers that stay, so their orders do not prevent the removal.
+func (e *Edit) RemoveDestroyedCluster(ctx context.Context, id, operationID string) error {
+	return e.removeCluster(ctx, id, operationID)
+}
+
+func (e *Edit) removeCluster(ctx context.Context, id, destroyedBy string) error {
 	name := displayName(ctx, e.t, "clusters", id)
 	names, err := queryAll(ctx, e.t, scanText, `SELECT name FROM servers WHERE cluster_id = $1 ORDER BY `+e.s.sortKeySQL("name"), id)
 	if err != nil {
@@ -134,16 +142,19 @@ func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
 		return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", name, joinFewNames(names)).WithHint("take them out of it first")
 	}
 	busy, err := queryAll(ctx, e.t, scanText, `
-			SELECT kind || ' (' || id || ')' FROM operations WHERE cluster_id = $1 AND state NOT IN ('succeeded', 'failed', 'cancelled')`, id)
+			SELECT kind || ' (' || id || ')' FROM operations
+			WHERE cluster_id = $1 AND id <> $2 AND state NOT IN ('succeeded', 'failed', 'cancelled')`, id, destroyedBy)
 	if err != nil {
 		return err
 	}
 	if len(busy) > 0 {
 		return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", name, joinFewNames(busy)).WithHint("wait for it, or cancel it")
 	}
+	if destroyedBy == "" {
 	if err := e.checkNoOpenOrders(ctx, "cluster", id); err != nil {
 		return err
 	}
+}
 	if _, err := e.t.storeRuleNames(ctx); err != nil {
 		return err
 	}

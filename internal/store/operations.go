@@ -218,7 +218,7 @@ const isLatestSQL = `operations.id = CASE WHEN operations.server_id <> ''
 type OperationFilter struct {
 	States        []fleet.OperationState
 	Active        bool // only operations that are not final
-	Latest        bool // only the newest on its server, or of its kind on its cluster
+	Latest        bool // only the newest on its server, or of its kind on its cluster; see also endedByDestroySQL
 	StillRelevant bool // skip operations that succeeded, except boots into the rescue system
 	TopLevel      bool // skip operations that are part of another
 	WholeCluster  bool // skip operations on a single server
@@ -245,6 +245,7 @@ func (s *Store) Operations(ctx context.Context, o OperationFilter) ([]fleet.Oper
 	}
 	if o.Latest {
 		f.and(isLatestSQL)
+		f.and("NOT (" + endedByDestroySQL + ")")
 	}
 	if o.TopLevel {
 		f.and("parent_id = ''")

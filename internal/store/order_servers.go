@@ -85,6 +85,11 @@ func (e *Edit) checkNoOpenOrders(ctx context.Context, noun, id string) error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s %s has orders of Cloud servers that cost money, or will: %s", noun, displayName(ctx, e.t, noun+"s", id), joinFewNames(names)).
-		WithHint("destroy the servers that exist. To give up an order, and keep its server if it has one: %s", fleet.Command("server orders", "", "--drop", names[0]))
+	name := displayName(ctx, e.t, noun+"s", id)
+	refusal := fleet.Errorf(fleet.Refused, "%s %s has orders of Cloud servers that cost money, or will: %s", noun, name, joinFewNames(names))
+	if noun == "cluster" {
+		return refusal.WithHint("to remove the cluster with its orders: %s. To drop one order: %s",
+			fleet.Command("down", name), fleet.Command("server orders", "", "--drop", names[0]))
+	}
+	return refusal.WithHint("destroy the servers that exist. To give up an order, and keep its server if it has one: %s", fleet.Command("server orders", "", "--drop", names[0]))
 }

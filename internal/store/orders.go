@@ -61,6 +61,11 @@ func selectOrders(ctx context.Context, q queryer, f OrderFilter) ([]fleet.Order,
 
 // CreateOrder inserts an order, filling in ID and CreatedAt. The error is fleet.Conflict if an open order has its name.
 func (e *Edit) CreateOrder(ctx context.Context, o fleet.Order) (fleet.Order, error) {
+	if o.State == fleet.OrderWanted {
+		if err := checkNotBeingDestroyed(ctx, e.t, o.ClusterID); err != nil {
+			return o, err
+		}
+	}
 	e.s.fillIDAndTime(&o.ID, &o.CreatedAt)
 	e.t.markChangedForReaders("orders", o.ID)
 	return o, wrapNameTaken(e.t.insert(ctx, "orders", orderColumns(&o)), "server", o.Name)

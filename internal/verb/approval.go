@@ -47,3 +47,6 @@ func (v Verb) optionsLose(options any) bool {
 func MayHoldClusterData(s fleet.Server) bool {
 	return s.Assignment.Assigned() && (s.IsNode() || s.IsUnadopted() || s.WasNode() || s.State == fleet.Broken)
 }
+
+// ConfirmationStep is the step in which an operation asks for confirmation, or logs the confirmation of its request.
+const ConfirmationStep = "ask before it begins"

@@ -57,28 +57,35 @@ func (o DestroyOptions) IsLost() bool { return o.Lost }
 // LeavesEtcd returns true: the node's etcd member does not come back.
 func (o DestroyOptions) LeavesEtcd() bool { return true }
 
-// DestroyCluster deletes all servers of a cluster that consists of Cloud servers that the manager has created.
+// DeleteRecordStep is the last step of DestroyCluster if DeleteRecord is set.
+const DeleteRecordStep = "delete the cluster record"
+
+// DestroyCluster deletes the servers that the manager has created for a cluster, and wipes the others on request.
 var DestroyCluster = Verb{
 	Kind: "cluster.destroy", Title: "Destroy", ProgressTitle: "Destroying", Noun: "destruction", Wipes: true,
-	Short:   "End clusters of Cloud servers that the manager has created: delete all their servers",
+	Short:   "Destroy clusters: delete the Cloud servers that the manager has created, and their firewalls",
 	Options: DestroyClusterOptions{},
 	Does: []string{
-		"The groups of workers end. Then all servers of the cluster are deleted at Hetzner, the control planes too. No pod is moved.",
-		"It lists what stays and costs money. The cluster's record stays with its secrets and backups, until you delete it.",
+		"It removes the node pools, cancels installs and auto-repair, and drops unfilled orders.",
+		"It deletes the servers that the manager has created, and their firewalls. No node is drained.",
+		"It lists what remains and is billed. By default the cluster record is kept, so that you can create the cluster again.",
 	},
 	Loses: "the cluster: etcd, all pods, and the disks of all servers. Cloud volumes, floating IPs, snapshots and load balancers stay.",
 	Guards: []string{
-		"A cluster with a server that the manager has not created, or that is protected at Hetzner, is refused.",
-		"It does not begin while another operation works on the cluster.",
+		"A server that the manager has not created is never deleted, and is wiped only on request.",
+		"It refuses if a server is protected at Hetzner, or while a user's operation such as an upgrade is active.",
+		"The cluster record is deleted last, and never while a node runs.",
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"end the groups"}, "a cluster without groups, and without the servers that are deleted by now. The others still cost money."}},
 	RetryHelp:     "It continues with the servers that are left.",
 	Page: Page{
 		Label: "Destroy all servers", Heading: "Destroy all servers of %s", Keywords: "delete end cloud hetzner terminate tear down cost",
-		Summary: "All its servers are deleted at Hetzner, with all their data. Only for a cluster whose servers the manager has created.",
+		Summary: "The servers that the manager has created are deleted at Hetzner, with all their data.",
 	},
 }
 
 type DestroyClusterOptions struct {
 	Confirmation
+	Wipe         bool `json:"wipe,omitempty" doc:"reset and unassign the servers that the manager has not created; they are still billed" label:"Wipe the other servers" hint:"Servers that the manager has not created are reset and unassigned. They are still billed." page:"main" loses:"The Talos volumes of the servers that the manager has not created."`
+	DeleteRecord bool `json:"deleteRecord,omitempty" doc:"finally delete the cluster record, with its secrets and patches" label:"Delete the cluster record" hint:"Backup files are kept." page:"main" loses:"The cluster's secrets, patches and stored etcd snapshots."`
 }

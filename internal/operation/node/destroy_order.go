@@ -85,13 +85,23 @@ func describeStaying(all []provider.Resource) string {
 	var names []string
 	var sum fleet.Price
 	for _, r := range all {
-		names, sum = append(names, describeResource(r)), sum.Add(r.Monthly)
+		names, sum = append(names, describeResource(r)+" "+describePrice(r)), sum.Add(r.Monthly)
+	}
+	if sum.Currency == "" {
+		return "These stay, and are still billed: " + fleet.JoinTruncated(names, maxNamesInPlan) + "."
 	}
 	return fmt.Sprintf("These stay, and cost %s a month at today's prices: %s.", sum, fleet.JoinTruncated(names, maxNamesInPlan))
 }
 
+func describePrice(r provider.Resource) string {
+	if r.Monthly.Net == "" {
+		return "at a price that its provider does not report"
+	}
+	return "at " + r.Monthly.Rounded().Net + " " + r.Monthly.Currency
+}
+
 func describeResource(r provider.Resource) string {
-	return fmt.Sprintf("%s %s (%s)", strings.Replace(string(r.Kind), "-ip", " IP", 1), r.Name, r.Detail)
+	return fmt.Sprintf("%s %s (%s)", strings.NewReplacer("-ip", " IP", "-", " ").Replace(string(r.Kind)), r.Name, r.Detail)
 }
 
 // describePayer returns a sentence about who pays for a server that is let go of.
@@ -195,6 +205,10 @@ func (o *Operations) forgetServer(ctx context.Context, run *workflow.Run, id, na
 // tidyUp lists what has outlived the servers of some orders, and deletes the placement groups that are now empty.
 func (o *Operations) tidyUp(ctx context.Context, run *workflow.Run, orderIDs []string, stays []provider.Resource) error {
 	for _, r := range stays {
+		if r.Monthly.Net == "" {
+			run.Warn(ctx, "%s stays, %s", describeResource(r), describePrice(r))
+			continue
+		}
 		run.Warn(ctx, "%s stays, and costs %s a month", describeResource(r), r.Monthly)
 	}
 	done := map[string]bool{} // by account

@@ -176,14 +176,7 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 
 		l.wantRefusal(verb.Destroy, "control-plane-2", "the last control plane", "cluster destroy prod")
 		l.wantQuestion(verb.DestroyCluster, "prod", "control-plane-2", "worker-last", "lost for good")
-		unanswered := fleet.Order{ID: "order-sent", Name: "sent", ClusterID: l.ClusterRecord(t).ID, State: fleet.OrderSent}
-		l.must(l.Store.Edit(t.Context(), "order", nil, func(e *store.Edit) error { return e.ReplaceOrder(t.Context(), unanswered) }))
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", agreed).ID)
-		if unanswered = l.order("sent"); !unanswered.Cancelled {
-			t.Error("an order without an answer would be sent again")
-		}
-		unanswered.State = fleet.OrderDropped
-		l.must(l.Store.UpdateOrder(t.Context(), fleet.OrderSent, unanswered))
 		l.wantForgotten("control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-dead", "worker-last")
 		l.wantServers("worker-by-hand")
 		l.must(l.Manager.DeleteCluster(t.Context(), "test", "prod"))
@@ -207,7 +200,7 @@ func checkWorkerIsDeleted(l cloudLab, name string) {
 	l.Sim.Cloud.Inject(hetzner.Fault{Method: http.MethodDelete, Path: "/servers/*", Status: http.StatusGatewayTimeout, Applied: true})
 	l.WantLog(t, l.destroy(name, agreed), "volume data (100 GB) stays, and costs 5.72 EUR net")
 	operationtest.Eventually(t, "the volume to be left over", func() error {
-		if all := l.leftovers(); len(all) != 3 || all[0] != "volume data 5.72" {
+		if all := l.leftovers(); !slices.Contains(all, "volume data 5.72") || !slices.Contains(all, "snapshot friday 0.14") {
 			return errors.New(strings.Join(all, ", "))
 		}
 		return nil

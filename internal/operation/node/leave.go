@@ -116,8 +116,7 @@ func (o *Operations) otherControlPlanes(ctx context.Context, req operation.Reque
 func lastControlPlaneError(req operation.Request) error {
 	return fleet.Errorf(fleet.Refused, "server %s is the last control plane of cluster %s: without it, the cluster and all its data are lost", req.Server.Name, req.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-		WithHint("install another control plane first. To delete the cluster: %s, then %s, then %s",
-			fleet.Command("server reset", req.Server.Ref(), "--lose-quorum"), fleet.UnassignCommand(req.Server.Ref()), fleet.Command("cluster delete", req.Cluster.Name))
+		WithHint("install another control plane first. To remove the whole cluster: %s", fleet.Command("down", req.Cluster.Name, "--wipe"))
 }
 
 // leaveQuestion also says if the server is one that the manager has created, which people may expect to end with its node.

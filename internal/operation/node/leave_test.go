@@ -30,7 +30,7 @@ func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
 		checkLostNodeLeaves(t, l, "control-plane-3")
 		l.LeaveAndVerify(t, operationtest.CrashActor, "control-plane-2", `{"yes": true}`)
 		_, err := l.Ops.Start(t.Context(), "test", verb.Leave.Kind, "control-plane-1", nil)
-		operationtest.WantError(t, "the last control plane", err, "the last control plane", "talos-manager server reset control-plane-1 --lose-quorum")
+		operationtest.WantError(t, "the last control plane", err, "the last control plane", "talos-manager down prod --wipe")
 		checkResetLastControlPlane(t, l, "control-plane-1")
 		checkJoinAnotherCluster(t, l, "worker-1")
 	})

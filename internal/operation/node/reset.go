@@ -33,6 +33,14 @@ func (o *Operations) resetDefinition() operation.Definition {
 	}
 }
 
+// finalResetRequest returns the reset of a node whose cluster is being destroyed, so pods and quorum no longer matter.
+func finalResetRequest(s fleet.Server) workflow.Request {
+	return workflow.Request{
+		Kind: verb.Reset.Kind, Key: s.ID, ServerID: s.ID, ClusterID: s.Assignment.ClusterID,
+		Input: verb.ResetOptions{Confirmation: verb.Confirmation{Yes: true}, Pods: "stop", LoseQuorum: true},
+	}
+}
+
 // checkReset refuses a server that cannot be wiped or that the cluster cannot do without.
 func (o *Operations) checkReset(ctx context.Context, req operation.Request) error {
 	s, options := req.Server, req.Options.(verb.ResetOptions)

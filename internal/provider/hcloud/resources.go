@@ -19,7 +19,7 @@ func (d *Driver) Resources(ctx context.Context) (all []provider.Resource, err er
 	if err != nil {
 		return nil, d.wrapError(ctx, err, "read the prices")
 	}
-	for _, list := range []func(context.Context, hcloud.Pricing) ([]provider.Resource, error){d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots} {
+	for _, list := range []func(context.Context, hcloud.Pricing) ([]provider.Resource, error){d.volumes, d.floatingIPs, d.primaryIPs, d.snapshots, d.balancers} {
 		found, err := list(ctx, prices)
 		if err != nil {
 			return nil, err
@@ -94,6 +94,36 @@ func (d *Driver) snapshots(ctx context.Context, prices hcloud.Pricing) (all []pr
 	return all, d.wrapError(ctx, err, "list snapshots")
 }
 
+func (d *Driver) balancers(ctx context.Context, prices hcloud.Pricing) (all []provider.Resource, err error) {
+	balancers, err := d.api.LoadBalancer.All(ctx)
+	for _, b := range balancers {
+		r := provider.Resource{
+			Kind: provider.Balancer, ID: strconv.FormatInt(b.ID, 10), Name: b.Name, Detail: b.LoadBalancerType.Name,
+			Location: nameOfLocation(b.Location), Targets: resolveTargets(b.Targets),
+		}
+		for _, ofType := range prices.LoadBalancerTypes {
+			for _, p := range ofType.Pricings {
+				if ofType.LoadBalancerType.Name == r.Detail && nameOfLocation(p.Location) == r.Location {
+					r.Monthly = fleet.Price{Net: p.Monthly.Net, Gross: p.Monthly.Gross, Currency: prices.Currency}
+				}
+			}
+		}
+		all = append(all, r)
+	}
+	return all, d.wrapError(ctx, err, "list load balancers")
+}
+
+// resolveTargets returns server IDs and IP addresses, including the servers that label selectors match.
+func resolveTargets(targets []hcloud.LoadBalancerTarget) (all []string) {
+	for _, t := range targets {
+		if target := convertTarget(t); target.Selector == "" {
+			all = append(all, cmp.Or(target.ProviderID, target.IP))
+		}
+		all = append(all, resolveTargets(t.Targets)...)
+	}
+	return all
+}
+
 // priceOfGB multiplies a price by a decimal size. It returns no price if the API has named none.
 func priceOfGB(perGB hcloud.Price, currency, size string) fleet.Price {
 	gb, _ := new(big.Rat).SetString(size)
@@ -137,4 +167,38 @@ func (d *Driver) DeleteEmptySpreadGroups(ctx context.Context, manager string) er
 		}
 	}
 	return nil
+}
+
+// DeleteUnusedFirewalls implements provider.ResourceDriver.
+func (d *Driver) DeleteUnusedFirewalls(ctx context.Context, owner string) error {
+	v, err := d.viewFirewalls(ctx, owner, nil)
+	if err != nil {
+		return err
+	}
+	for _, f := range v.own {
+		inUse, err := d.isFirewallInUse(ctx, f)
+		if err != nil {
+			return err
+		}
+		if inUse {
+			continue
+		}
+		if _, err := d.api.Firewall.Delete(ctx, f); err != nil && !hcloud.IsError(err, hcloud.ErrorCodeNotFound) {
+			return d.pendingUnless(ctx, err, "delete firewall "+f.Name)
+		}
+	}
+	return nil
+}
+
+// isFirewallInUse looks up each server, because a firewall still names a deleted server for some seconds.
+func (d *Driver) isFirewallInUse(ctx context.Context, f *hcloud.Firewall) (bool, error) {
+	for _, r := range f.AppliedTo {
+		if r.Server == nil { // a user has added a label selector
+			return true, nil
+		}
+		if _, err := d.getServer(ctx, strconv.FormatInt(r.Server.ID, 10)); fleet.KindOf(err) != fleet.NotFound {
+			return true, err
+		}
+	}
+	return false, nil
 }

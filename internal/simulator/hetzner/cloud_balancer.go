@@ -11,7 +11,7 @@ import (
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 )
 
-// lb11 is the only type of load balancer. It has no price here.
+// lb11 is the only type of load balancer. Only GET /pricing has its price.
 var lb11 = schema.LoadBalancerType{
 	ID: 1, Name: "lb11", Description: "LB11", MaxConnections: 10000, MaxServices: 5, MaxTargets: 25, MaxAssignedCertificates: 10,
 	Prices: []schema.PricingLoadBalancerTypePrice{},

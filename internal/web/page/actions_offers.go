@@ -129,7 +129,7 @@ func clusterOffers(subject Subject) (all []offer) {
 	for _, v := range verb.GeneratedFor(verb.Cluster) {
 		applies := runs && !subject.lacksArgumentOf(v)
 		if v.Kind == verb.DestroyCluster.Kind {
-			applies = subject.HasOrder
+			applies = runs || subject.HasOrder
 		}
 		all = append(all, offer{verbAction(v, c.ID, c.Name), applies})
 	}

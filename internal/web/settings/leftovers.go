@@ -45,7 +45,7 @@ func describeLeftover(l client.Leftover) string {
 }
 
 func leftoverFacts(l client.Leftover) string {
-	kind, price := strings.NewReplacer("-ip", " IP").Replace(l.Kind), ""
+	kind, price := strings.NewReplacer("-ip", " IP", "-", " ").Replace(l.Kind), ""
 	if l.IsServer() {
 		kind = "server"
 	}

@@ -1,0 +1,217 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// doomedCluster lists what the destruction of a cluster deletes. A server that joins later was not agreed to, and stays.
+type doomedCluster struct {
+	Servers []doomedServer      `json:"servers"`        // workers first
+	Wipe    []doomedServer      `json:"wipe,omitempty"` // members that the manager has not created
+	Stays   []provider.Resource `json:"stays,omitempty"`
+	Deleted int                 `json:"deleted,omitempty"` // how many of Servers are done
+}
+
+type doomedServer struct {
+	ID      string `json:"id"` // "" if its order has no server yet
+	Name    string `json:"name"`
+	OrderID string `json:"order"`
+}
+
+func loadDoomed(run *workflow.Run) (d doomedCluster, err error) {
+	_, err = run.Get(destroyPlanKey, &d)
+	return d, err
+}
+
+func (o *Operations) checkDestroyCluster(ctx context.Context, req operation.Request) error {
+	_, err := o.findAndCheckDoomed(ctx, req)
+	return err
+}
+
+func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	d, err := o.findAndCheckDoomed(ctx, req)
+	if err != nil {
+		return o.WaitIfBusy(err, "another operation to end")
+	}
+	if d.Stays, err = o.findStaying(ctx, req.Cluster, d); err != nil {
+		return err
+	}
+	return run.Set(ctx, destroyPlanKey, d)
+}
+
+func (o *Operations) findAndCheckDoomed(ctx context.Context, req operation.Request) (d doomedCluster, err error) {
+	if d, err = o.findDoomed(ctx, req); err != nil {
+		return d, err
+	}
+	if err := o.checkNoUserOperation(ctx, req.Cluster); err != nil {
+		return d, err
+	}
+	if err := o.checkWipeable(ctx, req.Cluster, d); err != nil {
+		return d, err
+	}
+	onlyTheRecord := len(d.Servers)+len(d.Wipe) == 0
+	if onlyTheRecord || req.Options.(verb.DestroyClusterOptions).DeleteRecord {
+		return d, o.checkNoStrayNodes(ctx, req.Cluster)
+	}
+	return d, nil
+}
+
+func (o *Operations) members(ctx context.Context, clusterID string) ([]fleet.Server, error) {
+	return o.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, IncludeMissing: true})
+}
+
+// findDoomed refuses a cluster unless all its servers can be deleted or wiped, because the rest would be left without etcd.
+func (o *Operations) findDoomed(ctx context.Context, req operation.Request) (d doomedCluster, err error) {
+	c := req.Cluster
+	members, err := o.members(ctx, c.ID)
+	if err != nil {
+		return d, err
+	}
+	for _, s := range members {
+		own, err := o.ownershipOf(ctx, s)
+		if err := cmp.Or(err, own.checkUnprotected()); err != nil {
+			return d, err
+		}
+		doomed := doomedServer{ID: s.ID, Name: s.Name, OrderID: own.order.ID}
+		switch {
+		case own.ours && s.Assignment.Role == fleet.ControlPlane:
+			d.Servers = append(d.Servers, doomed)
+		case own.ours:
+			d.Servers = slices.Insert(d.Servers, 0, doomed)
+		case req.Options.(verb.DestroyClusterOptions).Wipe:
+			d.Wipe = append(d.Wipe, doomed)
+		default:
+			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s", c.Name, s.Name, own.whyNot).
+				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or let them leave first")
+		}
+	}
+	return d, o.addUnassignedOrders(ctx, c, &d)
+}
+
+// addUnassignedOrders adds the orders that have no server yet, or whose server never became a member.
+func (o *Operations) addUnassignedOrders(ctx context.Context, c fleet.Cluster, d *doomedCluster) error {
+	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID, Open: true})
+	if err != nil {
+		return err
+	}
+	for _, order := range orders {
+		if slices.ContainsFunc(d.Servers, func(s doomedServer) bool { return s.OrderID == order.ID }) {
+			continue
+		}
+		if order.ProviderID != "" {
+			s, err := o.Store.Server(rights.Unscoped(ctx), order.ServerID)
+			if err != nil && fleet.KindOf(err) != fleet.NotFound {
+				return err
+			}
+			if !belongsTo(c.ID, order, s) {
+				continue
+			}
+			own, err := o.ownershipByOrder(ctx, order)
+			if err := cmp.Or(err, own.checkUnprotected()); err != nil {
+				return err
+			}
+			if !own.ours {
+				continue
+			}
+		}
+		d.Servers = slices.Insert(d.Servers, 0, doomedServer{ID: order.ServerID, Name: order.Name, OrderID: order.ID})
+	}
+	return nil
+}
+
+// belongsTo reports whether an order's server is deleted with a cluster. A server that joined and then left was kept on
+// purpose.
+func belongsTo(clusterID string, order fleet.Order, s fleet.Server) bool {
+	if s.Assignment.Assigned() {
+		return s.Assignment.ClusterID == clusterID
+	}
+	return order.State != fleet.OrderJoined
+}
+
+// projectsOf returns the Cloud projects of a cluster's orders, of its load balancer, and of these servers.
+func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []fleet.Server) ([]*manage.Project, error) {
+	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID})
+	if err != nil {
+		return nil, err
+	}
+	used := map[string]bool{c.Cloud.Balancer.AccountID: true}
+	for _, order := range orders {
+		used[order.AccountID] = true
+	}
+	for _, s := range servers {
+		used[s.AccountID] = true
+	}
+
+	var projects []*manage.Project
+	accounts, err := o.Store.Accounts(rights.Unscoped(ctx))
+	for _, a := range accounts {
+		if !used[a.ID] || a.Provider != fleet.HetznerCloud {
+			continue
+		}
+		p, err := manage.OpenProject(ctx, o.Store, o.Drivers, a.ID)
+		if err != nil {
+			return nil, err
+		}
+		projects = append(projects, p)
+	}
+	return projects, err
+}
+
+// findStaying lists what is still billed after the destruction.
+func (o *Operations) findStaying(ctx context.Context, c fleet.Cluster, d doomedCluster) (stays []provider.Resource, err error) {
+	servers, err := o.Store.Servers(rights.Unscoped(ctx), store.ServerFilter{WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID})
+	if err != nil {
+		return nil, err
+	}
+	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool {
+		if s.Assignment.Assigned() {
+			return s.Assignment.ClusterID != c.ID
+		}
+		return !slices.ContainsFunc(orders, func(order fleet.Order) bool { return order.ServerID == s.ID })
+	})
+	projects, err := o.projectsOf(ctx, c, servers)
+	if err != nil {
+		return nil, err
+	}
+
+	catalogs := map[string]provider.Catalog{}
+	for _, p := range projects {
+		orphaned, err := p.OrphanedResources(ctx, c.ID)
+		if err != nil {
+			return nil, err
+		}
+		stays = append(stays, orphaned...)
+		if catalogs[p.Account.ID], err = p.Driver.Catalog(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, s := range servers {
+		if !containsDoomed(d.Servers, s) {
+			stays = append(stays, manage.ServerResource(catalogs[s.AccountID], s))
+		}
+	}
+	return stays, nil
+}
+
+func containsDoomed(all []doomedServer, s fleet.Server) bool {
+	return slices.ContainsFunc(all, func(d doomedServer) bool { return d.ID == s.ID })
+}

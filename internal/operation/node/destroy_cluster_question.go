@@ -1,0 +1,73 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+func (o *Operations) destroyClusterQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	c := req.Cluster
+	q := fleet.Question{Title: "Destroy cluster " + c.Name + "?", Answers: []string{c.Name}}
+	d, err := o.findDoomed(ctx, req)
+	if err != nil {
+		return q, err
+	}
+	stays, err := o.findStaying(ctx, c, d)
+	if err != nil {
+		return q, err
+	}
+	backups, err := o.Store.Backups(ctx, c.ID)
+	if err != nil {
+		return q, err
+	}
+
+	record := "The cluster record is kept, with its secrets and patches."
+	if req.Options.(verb.DestroyClusterOptions).DeleteRecord {
+		record = "The cluster record is deleted, with its secrets, patches and stored etcd snapshots."
+	}
+	lines := slices.Concat([]string{q.Title}, d.describe(), []string{record, describeBackupFiles(backups)})
+	if len(stays) > 0 {
+		lines = append(lines, strings.TrimSpace(req.Warn(describeStaying(stays))))
+	}
+	q.Text = strings.Join(lines, "\n")
+	return q, nil
+}
+
+func (d doomedCluster) describe() (lines []string) {
+	list := func(format string, servers []doomedServer, exist bool) {
+		var names []string
+		for _, s := range servers {
+			if (s.ID != "") == exist {
+				names = append(names, s.Name)
+			}
+		}
+		if slices.SortFunc(names, fleet.CompareNames); len(names) > 0 {
+			lines = append(lines, fmt.Sprintf(format, fleet.JoinTruncated(names, maxNamesInPlan)))
+		}
+	}
+	list("These servers are deleted at Hetzner, with their disks and firewalls: %s.", d.Servers, true)
+	list("These unfilled orders are dropped: %s.", d.Servers, false)
+	list("These servers are reset and unassigned: %s. An unreachable node is restarted first. User volumes are kept.", d.Wipe, true)
+	if len(lines) == 0 {
+		return []string{"It has no servers."}
+	}
+	return append(lines, "etcd and all pods are lost for good. Node pools are removed, and installs are cancelled.")
+}
+
+func describeBackupFiles(backups []fleet.Backup) string {
+	if len(backups) == 0 {
+		return "It has no backup files."
+	}
+	var destinations []string
+	for _, b := range backups {
+		destinations = append(destinations, b.Destination)
+	}
+	slices.Sort(destinations)
+	return "Its backup files stay in " + strings.Join(slices.Compact(destinations), " and ") + "."
+}
