@@ -30,8 +30,9 @@ type checkupState struct {
 }
 
 // CheckClusters runs the checks of "cluster health" on each running cluster that is due, and records which faults began and
-// ended. It changes nothing else.
+// ended. It first resets the records of destroyed clusters, which have nothing to check.
 func (r *Reconciler) CheckClusters(ctx context.Context) error {
+	resetErr := r.Store.ResetDestroyedClusters(ctx)
 	clusters, err := r.Store.Clusters(ctx)
 	if err != nil {
 		return err
@@ -44,7 +45,7 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 		}
 	}
 	wg.Wait()
-	return errors.Join(errs...)
+	return errors.Join(append(errs, resetErr)...)
 }
 
 // LastCheckupAt returns when this replica's last complete check of a cluster began, or the zero time.

@@ -33,6 +33,7 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 				{Name: "wipe the nodes", Do: o.wipeNodes},
 				{Name: "delete the servers", Do: o.deleteServers},
 				{Name: "clean up the network", Do: o.cleanUpNetwork},
+				{Name: "reset the cluster record", Do: o.resetClusterRecord},
 				{Name: "see what stays", Do: o.finishDestroyCluster},
 			}
 			var options verb.DestroyClusterOptions
