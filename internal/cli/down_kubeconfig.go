@@ -32,7 +32,9 @@ func findOwnContexts(c client.Cluster) (all []ownContexts) {
 		paths = append(paths, filepath.Join(home, ".kube", "config"))
 	}
 	ownName := regexp.MustCompile(`^admin@` + regexp.QuoteMeta(c.Name) + `(-\d+)?$`)
-	isOwnCA := func(ca string) bool { return slices.Contains(c.Authorities, ca) || slices.Contains(c.FormerAuthorities, ca) }
+	isOwnCA := func(ca string) bool {
+		return slices.Contains(c.Authorities, ca) || slices.Contains(c.FormerAuthorities, ca)
+	}
 
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {

@@ -268,6 +268,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		if u.cluster.Firewall {
 			fmt.Fprintf(t.w, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
 		}
+		fmt.Fprintf(t.w, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
 			fmt.Fprintf(t.w, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
 			fmt.Fprintf(t.w, "Until then, only this computer has the cluster's keys: back up the data folder.\n")

@@ -52,7 +52,7 @@ type progressView struct {
 	isTerminal   bool
 	subjectWidth int // of the column of subjects
 	// summarize, if set, replaces the log and the steps. It returns the line for a change of an operation, or "".
-	summarize func(client.Operation) string
+	summarize  func(client.Operation) string
 	hiddenStep string // if set, the log of this step is not shown
 
 	mu        sync.Mutex
@@ -95,8 +95,8 @@ func (v *progressView) follow(ctx context.Context, c *client.Client, ops []watch
 					ops[i].afterSeq = e.Line.Seq
 				}
 				if isHidden := e.Line != nil && v.hiddenStep != "" && e.Line.Step == v.hiddenStep; !isHidden {
- v.handleEvent(id, subject, e)
-}
+					v.handleEvent(id, subject, e)
+				}
 				onEvent(e)
 			})
 		})

@@ -83,7 +83,7 @@ type Backup struct {
 	Size        int64     `json:"size"`                // of the file
 	Sum         string    `json:"sum"`                 // SHA-256 of the file, hex
 	Recipient   string    `json:"recipient,omitempty"` // public key that the file is encrypted to; "" if an earlier release made it
-	Final bool `json:"final,omitempty"` // the last backup before the cluster was destroyed
+	Final       bool      `json:"final,omitempty"`     // the last backup before the cluster was destroyed
 }
 
 // HasEarlierKey reports whether b is known to be encrypted to another key than the plan's.

@@ -102,7 +102,7 @@ func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 }
 
 func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
-	return r.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), r.Now(), func() ([]byte, error) {
+	return r.kubeconfigs.get(cluster.ID+" "+cluster.Endpoint+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), r.Now(), func() ([]byte, error) {
 		config, err := r.FetchKubeconfig(ctx, cluster.ID)
 		if fleet.CauseOf(err).Code != fleet.CodeTalosUnreachable || cluster.BootstrappedAt.IsZero() {
 			return config, err

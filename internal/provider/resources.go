@@ -26,7 +26,7 @@ const (
 	FloatingIP ResourceKind = "floating-ip"
 	PrimaryIP  ResourceKind = "primary-ip"
 	Snapshot   ResourceKind = "snapshot"
-	Balancer ResourceKind = "load-balancer"
+	Balancer   ResourceKind = "load-balancer"
 	// WholeServer is a server that outlives its cluster. Resources does not list it.
 	WholeServer ResourceKind = "server"
 )
@@ -38,6 +38,6 @@ type Resource struct {
 	Detail   string // "100 GB", or an address
 	Location string
 	ServerID string      // of the server that uses it, or that a snapshot was taken of; "" if none
-	Targets []string // of a load balancer: server IDs and IP addresses
+	Targets  []string    // of a load balancer: server IDs and IP addresses
 	Monthly  fleet.Price // zero if the provider names none
 }

@@ -124,7 +124,9 @@ func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 }
 
 // RemoveCluster is like Store.RemoveCluster, within the edit.
-func (e *Edit) RemoveCluster(ctx context.Context, id string) error { return e.removeCluster(ctx, id, "") }
+func (e *Edit) RemoveCluster(ctx context.Context, id string) error {
+	return e.removeCluster(ctx, id, "")
+}
 
 // RemoveDestroyedCluster is RemoveCluster for the operation that has destroyed the cluster. That operation has listed the
 // servers that stay, so their orders do not prevent the removal.
@@ -151,10 +153,10 @@ func (e *Edit) removeCluster(ctx context.Context, id, destroyedBy string) error 
 		return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s", name, joinFewNames(busy)).WithHint("wait for it, or cancel it")
 	}
 	if destroyedBy == "" {
-	if err := e.checkNoOpenOrders(ctx, "cluster", id); err != nil {
-		return err
+		if err := e.checkNoOpenOrders(ctx, "cluster", id); err != nil {
+			return err
+		}
 	}
-}
 	if _, err := e.t.storeRuleNames(ctx); err != nil {
 		return err
 	}

@@ -2,8 +2,10 @@ package cloud_test
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
@@ -14,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 const down = `{"yes": true, "deleteRecord": true}`
@@ -149,5 +152,51 @@ func TestADestroyedClusterIsNewAndKeepsItsLastBackup(t *testing.T) {
 		markRunning(s.Now().Add(time.Second)) // a new cluster whose running nodes were unassigned
 		s.check(s.Reconciler.CheckClusters(ctx))
 		wantNew(false)
+	})
+}
+
+func TestAClusterWithABalancerAndAPoolUnderRepairIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, ctx := newNetworkLab(t), t.Context()
+		pool := &groupLab{Lab: l.Lab, t: t, hasNodes: true}
+		l.must(l.Manager.AddAccount(ctx, "test", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: operationtest.CloudToken}))
+		l.create(client.NewServers{NewCluster: &client.NewCluster{Name: "prod", LoadBalancer: "api", Firewall: true}, ControlPlanes: 1})
+		pool.set(groupOf(1))
+		pool.passUntil("the worker", func() bool {
+			s, _ := l.Store.Server(ctx, "prod-worker-1")
+			return s.State == fleet.Ready
+		})
+		pool.hang("prod-worker-1", true)
+		pool.passUntil("auto-repair", func() bool { return len(pool.operationsOf(verb.ReplaceWorker.Kind)) > 0 })
+
+		op := l.WaitSuccess(t, l.Start(t, verb.DestroyCluster, "prod", `{"yes": true}`).ID)
+		l.WantLog(t, op, "load balancer api (lb11) stays")
+		if firewalls, err := l.api.Firewall.All(ctx); len(firewalls) > 0 || err != nil {
+			t.Errorf("firewalls: %+v, %v", firewalls, err)
+		}
+
+		l.create(client.NewServers{ControlPlanes: 1})
+		pool.pass(10 * time.Minute)
+		pool.wantLedger("-1 -prod-control-plane-1")
+		l.WantMembers(t, "prod-control-plane-2")
+		l.wantTargets("prod-control-plane-2")
+		if endpoint := l.ClusterRecord(t).Endpoint; endpoint != l.endpoint {
+			t.Errorf("the endpoint is %s", endpoint)
+		}
+	})
+}
+
+func TestAFailedOrderEndsWithItsLastInstall(t *testing.T) {
+	inShop(t, func(t *testing.T, s *shop) {
+		install := s.InstallSteps[0].Do
+		s.InstallSteps[0].Do = func(context.Context, *workflow.Run) error { return fleet.Errorf(fleet.Refused, "no disk") }
+		s.WantFailure(t, s.buy(controlPlanes(1)).Operation.ID, "0 of 1", "")
+		s.InstallSteps[0].Do = install
+		s.Retry(t, s.orders()[0].InstallID)
+		s.pass(6 * time.Minute)
+		if causes, err := manage.LoadCauses(t.Context(), s.Store, ""); len(causes) > 0 || err != nil {
+			t.Errorf("status still reports %+v, %v", causes, err)
+		}
 	})
 }

@@ -43,7 +43,7 @@ func (o *Operations) KeepOrders(ctx context.Context) error {
 		stopped := order.Problem != ""
 		switch {
 		case stopped && order.State == fleet.OrderCreated && o.isReadyNode(ctx, order): // a person has finished its install
-			errs = append(errs, o.markJoined(ctx, &order))
+			errs = append(errs, o.markJoined(ctx, &order), o.supersedeFailure(ctx, order.ClusterID))
 		case stopped && order.State == fleet.OrderWanted && order.GroupID == "" && o.Now().Sub(order.CreatedAt) > o.Paced(orderLifetime):
 			order.ClosedAt = o.Now()
 			errs = append(errs, o.saveOrder(ctx, &order, fleet.OrderDropped, "dropped the order of "+order.Name+" after a day: "+order.Problem))
@@ -56,6 +56,16 @@ func (o *Operations) KeepOrders(ctx context.Context) error {
 		errs = append(errs, o.restartOrders(ctx, clusterID))
 	}
 	return errors.Join(errs...)
+}
+
+// supersedeFailure runs a cluster's order operation once more after its last server has joined. That run has nothing to do
+// and succeeds, so the earlier failure is no longer reported.
+func (o *Operations) supersedeFailure(ctx context.Context, clusterID string) error {
+	unfinished, err := o.unfinishedOrders(ctx, clusterID)
+	if err == nil && len(unfinished) == 0 {
+		_, err = o.StartOrders(ctx, OrderActor, clusterID)
+	}
+	return err
 }
 
 // restartOrders starts a cluster's operation, unless one runs or has just failed.

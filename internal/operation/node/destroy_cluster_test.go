@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -35,6 +36,7 @@ func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
 			l.Machine(t, name).CutPower()
 		}
 		l.Sim.Cloud.DeleteServer(l.Machine(t, "worker-gone"))
+		time.Sleep(10 * l.WorldSecond()) // until they are off
 		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", options).ID)
 		l.WantLog(t, op, "server worker-off (cx33) stays, and costs 8.99 EUR")
 		l.wantServers(wiped...)
