@@ -80,7 +80,12 @@ const maxResponseBytes = 256 << 20
 
 // call sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
-	resp, err := c.send(ctx, method, path, query, in, http.Header{"Accept": {"application/json"}})
+	return c.callWithHeader(ctx, method, path, query, http.Header{}, in, out)
+}
+
+func (c *Client) callWithHeader(ctx context.Context, method, path string, query url.Values, header http.Header, in, out any) error {
+	header.Set("Accept", "application/json")
+	resp, err := c.send(ctx, method, path, query, in, header)
 	if err != nil {
 		return err
 	}

@@ -51,6 +51,10 @@ type NewServers struct {
 	Workers          int         `json:"workers,omitempty" doc:"how many workers to create; at most 100 servers in one request"`
 	Name             string      `json:"name,omitempty" doc:"the servers are named NAME-1, NAME-2 and so on; only for one role; default: CLUSTER-control-plane and CLUSTER-worker"`
 	Agreed           Price       `json:"agreed,omitzero" doc:"the monthly sum of the quote; nothing is ordered without it, or if today's net sum is higher"`
+
+	// IdempotencyKey is sent as the Idempotency-Key header. Repeating a request with the same key returns its orders
+	// instead of ordering again, so set it if you retry CreateServers.
+	IdempotencyKey string `json:"-"`
 }
 
 // Quote is what CreateServers would order.
@@ -110,7 +114,11 @@ func (c *Client) QuoteServers(ctx context.Context, n NewServers) (q Quote, err e
 
 // CreateServers orders Cloud servers, which cost money, and installs them as nodes. n.Agreed must be the Monthly of a quote.
 func (c *Client) CreateServers(ctx context.Context, n NewServers) (o PlacedOrders, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/orders"), nil, n, &o)
+	header := http.Header{}
+	if n.IdempotencyKey != "" {
+		header.Set("Idempotency-Key", n.IdempotencyKey)
+	}
+	return o, c.callWithHeader(ctx, http.MethodPost, apiPath("/orders"), nil, header, n, &o)
 }
 
 // Orders lists the open orders of a cluster, or of all clusters for "", oldest first.

@@ -21,6 +21,7 @@ type WorkerGroup struct {
 	Summary     string        `json:"summary" doc:"like: 3 of 5, limit reached"`
 	NextTry     time.Time     `json:"nextTry,omitzero" doc:"when it tries again to order what is missing"`
 	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it does not go on by itself"`
+	Paused      bool          `json:"paused,omitempty" doc:"its records may be stale, so it orders, repairs and deletes nothing; a change with count resumes it"`
 	Hint        string        `json:"hint,omitempty"`
 	Busy        bool          `json:"busy,omitempty" doc:"members are joining or leaving, and nothing holds that up"`
 	Operation   string        `json:"operation,omitempty" doc:"id of an operation that now orders, replaces or removes a member"`

@@ -33,7 +33,13 @@ func (a *api) quoteServers(ctx context.Context, in *newServersRequest) (*body[cl
 	return respond(a.Cloud.Quote(ctx, in.Body))
 }
 
-func (a *api) createServers(ctx context.Context, in *newServersRequest) (*body[client.PlacedOrders], error) {
+type createServersRequest struct {
+	IdempotencyKey string `header:"Idempotency-Key" maxLength:"255" doc:"a unique value, like a UUID; repeating the request with it returns the same orders"`
+	Body           client.NewServers
+}
+
+func (a *api) createServers(ctx context.Context, in *createServersRequest) (*body[client.PlacedOrders], error) {
+	in.Body.IdempotencyKey = in.IdempotencyKey
 	ordered, err := a.Cloud.Create(ctx, access.Actor(ctx), in.Body)
 	op, err := a.operationResponse(ctx, ordered.Operation, err)
 	if err != nil {

@@ -351,6 +351,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
+	a.Operations.SyncRevisions(ctx) // before the operations of a stale database can resume
 	if err := a.Engine.Start(ctx); err != nil {
 		return err
 	}
@@ -369,7 +370,9 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	running.Wait()
 	stopCtx, cancelStop := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancelStop()
-	return errors.Join(err, a.Engine.Stop(stopCtx), a.shutdownTracing(stopCtx))
+	err = errors.Join(err, a.Engine.Stop(stopCtx), a.shutdownTracing(stopCtx))
+	a.Operations.SyncRevisions(stopCtx)
+	return err
 }
 
 // withDrainDelay returns a context that ends Settings.DrainDelay after ctx does. In between, /readyz fails.

@@ -27,6 +27,8 @@ type Backup struct {
 	// People and Tokens have access after a restore. Some may have been removed since the backup was made.
 	People []string `json:"people,omitempty"`
 	Tokens []string `json:"tokens,omitempty"`
+	// PausedPools names the node pools that a restore has paused, as CLUSTER/POOL.
+	PausedPools []string `json:"pausedPools,omitempty"`
 }
 
 // backupNameLayout is a time layout, so backup names sort by age.
@@ -181,6 +183,9 @@ func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error)
 		if b.People, b.Tokens, err = listAccess(ctx, from); err != nil {
 			return err
 		}
+		if b.PausedPools, err = listPools(ctx, from); err != nil {
+			return err
+		}
 		box, err := requireSealKey(s)
 		if err != nil {
 			return err
@@ -192,6 +197,18 @@ func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error)
 		return errors.Join(restoreStore(ctx, s, to, from), to.Close())
 	})
 	return b, err
+}
+
+func listPools(ctx context.Context, s *store.Store) (names []string, err error) {
+	groups, err := s.WorkerGroups(ctx, "")
+	for _, g := range groups {
+		c, err := s.Cluster(ctx, g.ClusterID)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, c.Name+"/"+g.Name)
+	}
+	return names, err
 }
 
 func restoreStore(ctx context.Context, s Settings, to, from *store.Store) error {

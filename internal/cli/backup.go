@@ -34,7 +34,8 @@ With --backup-recipient, the whole file is encrypted to an age or SSH public key
 		Use: "restore FILE", Short: "Restore a backup into an empty database",
 		Long: `Restore a backup into an empty database. Stop the manager first, and copy seal.key into the data folder, or set SEAL_KEY. A
 backup of SQLite can go into Postgres, and the other way round. Operations that ran during the backup are stopped: check
-their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
+their servers, then retry them. Node pools are paused, and unsent orders are dropped.
+FILE "-" is stdin, as it is for backup check.`,
 		Example: "  mkdir -m 700 new && cp seal.key new/\n  talos-manager backup restore talos-manager-20260131-040000.db --data-dir new",
 		Args:    expectArgs("FILE"),
 	}
@@ -115,6 +116,10 @@ func (t *table) writeBackupSummary(b app.Backup, command string) {
 		t.field("tokens", strings.Join(b.Tokens, ", "))
 		t.field("access", "as when the backup was made: take away again what was taken since")
 		t.field("ended", "all sessions, logins and invitations")
+	}
+	if len(b.PausedPools) > 0 {
+		t.field("paused pools", strings.Join(b.PausedPools, ", "))
+		t.field("to resume", "talos-manager cluster workers CLUSTER --group POOL --count N")
 	}
 	switch {
 	case command == "create":

@@ -35,7 +35,9 @@ func (p *program) clusterWorkers() *cobra.Command {
 		Long: `Keep a number of like Cloud workers in a cluster. Without flags, show its groups.
 
 The command names the sum a month and the nodes that go, and asks. Nodes go one at a time, as with "server destroy". A new type
-or location applies to new servers only. A node that stays dead is reset once, and then replaced; if a second one is down, none is.`,
+or location applies to new servers only. A node that stays dead is reset once, and then replaced; if a second one is down, none is.
+
+After a restore, or on a new manager, a pool is paused. Repeat --count to review what it would order and delete, and resume it.`,
 		Example: `  talos-manager cluster workers prod --type cpx32 --location fsn1,nbg1 --count 5 --wait
   talos-manager cluster workers prod --count 3 --dry-run
   talos-manager cluster workers prod --remove prod-worker-2
@@ -189,7 +191,7 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 				return g, err
 			}
 			stopped = ops[0].Err()
-		case !g.Busy && g.Ready < g.Count, !g.Busy && len(g.Members) > g.Ready:
+		case g.Paused, !g.Busy && g.Ready < g.Count, !g.Busy && len(g.Members) > g.Ready:
 			return g, fleet.Errorf(fleet.Refused, "group %s has %s", g.Name, g.Summary)
 		case !g.Busy:
 			return g, nil

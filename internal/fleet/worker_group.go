@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -37,6 +38,14 @@ type GroupProgress struct {
 	FailedAt time.Time      `json:"failedAt,omitzero"`  // when it last gave up a new server that had not joined
 	Silence  GroupSilence   `json:"silence,omitzero"`
 	Hold     GroupHold      `json:"hold,omitzero"`
+	// Detached lists the members that left without being deleted since the cost was last confirmed.
+	Detached []DetachedMember `json:"detached,omitempty"`
+}
+
+// DetachedMember is a former member. It counts against its pool's agreed cost while its server exists.
+type DetachedMember struct {
+	OrderID  string `json:"order"`
+	Replaced bool   `json:"replaced,omitempty"` // by auto-repair, which may order one successor
 }
 
 // GroupRemoval is a member that may be destroyed. The group no longer counts it.
@@ -59,6 +68,30 @@ type GroupHold struct {
 	RetryAt     time.Time `json:"retryAt,omitzero"`
 	NeedsPerson bool      `json:"needsPerson,omitempty"`
 	Hint        Advice    `json:"hint,omitzero"`
+
+	// Paused is set if the pool's records may be stale. It then does nothing until a user repeats its count.
+	Paused bool `json:"paused,omitempty"`
+	// Imported is set if a paused pool came from files. NonMembers names the ordinary servers in these files.
+	Imported   bool     `json:"imported,omitempty"`
+	NonMembers []string `json:"nonMembers,omitempty"`
+}
+
+// Command returns the command that shows or changes the pool.
+func (g WorkerGroup) Command(cluster string, args ...string) Remedy {
+	if g.Name != DefaultGroup {
+		args = append([]string{"--group", g.Name}, args...)
+	}
+	return Command("cluster workers", cluster, args...)
+}
+
+// PausedHold returns the hold that pauses the pool. cause completes "paused because".
+func (g WorkerGroup) PausedHold(cluster, cause string) GroupHold {
+	return GroupHold{Reason: "paused because " + cause, Paused: true, NeedsPerson: true, Hint: g.ResumeHint(cluster)}
+}
+
+// ResumeHint explains how to resume a paused pool.
+func (g WorkerGroup) ResumeHint(cluster string) Advice {
+	return Advicef("to review what it would order and delete, and resume it: %s", g.Command(cluster, "--count", strconv.Itoa(g.Count)))
 }
 
 // IsRemoving reports whether a member is among the removals.

@@ -100,8 +100,9 @@ type applier struct {
 
 	needsSecrets bool // it sets the secrets of a cluster, or the key with which its backups can be read
 
-	groupPlans []*groupPlan
-	monthly    fleet.Price // of the groups whose price needs a yes
+	importedClusters []string // names of the new clusters that come with their secrets
+	groupPlans       []*groupPlan
+	monthly          fleet.Price // of the groups whose price needs a yes
 
 	writes []fileWrite
 	tests  []fileTest

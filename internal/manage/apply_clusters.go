@@ -119,6 +119,9 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 	if err := checkClusterFields(checked); err != nil {
 		return err
 	}
+	if doc.Secrets != (fleetfile.Value{}) {
+		a.importedClusters = append(a.importedClusters, c.Name)
+	}
 	if c.Secrets, err = a.newClusterSecrets(c, doc.Secrets); err != nil {
 		return atField("secrets", err)
 	}

@@ -65,7 +65,12 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	if exists && r.Count == nil && r.Type == old.Type && slices.Equal(r.Locations, old.Locations) && r.ReplaceAfter == replaceAfterText(old.ReplaceAfter) {
 		return old.ID, a.claim(kindWorkerGroup, doc.Name, old.ID)
 	}
-	p, err := a.m.planGroup(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r)
+	if !exists && doc.Count > 0 {
+		if old.Hold, err = a.importHold(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID]); err != nil {
+			return "", err
+		}
+	}
+	p, err := a.m.planGroup(ctx, a.after.Clusters[clusterID], old, a.after.accounts[accountID], r, false)
 	if err != nil {
 		return "", err
 	}
@@ -79,6 +84,35 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	return p.group.ID, a.claim(kindWorkerGroup, doc.Name, p.group.ID)
 }
 
+// importHold pauses a new pool if its cluster may already run with its members, which files do not list.
+func (a *applier) importHold(ctx context.Context, c fleet.Cluster, g fleet.WorkerGroup, account fleet.Account) (hold fleet.GroupHold, err error) {
+	hold = g.PausedHold(c.Name, "it was applied for an existing cluster")
+	hold.Imported = true
+	for _, s := range a.after.servers {
+		// An export has a document for a pool member only if it has patches or variables.
+		if _, hasDocument := a.sources[s.ID]; hasDocument && s.Assignment.ClusterID == c.ID && a.after.Layer(fleet.ScopeServer, s.ID).Empty() {
+			hold.NonMembers = append(hold.NonMembers, s.Name)
+		}
+	}
+	slices.Sort(hold.NonMembers)
+	if slices.Contains(a.importedClusters, c.Name) {
+		return hold, nil
+	}
+
+	if _, exists := a.before.Clusters[c.ID]; !exists { // it has new secrets, and so no nodes
+		return fleet.GroupHold{}, nil
+	}
+	driver, err := a.m.Drivers.New(account)
+	if err != nil {
+		return hold, err
+	}
+	g.AccountID, g.Hold = account.ID, hold
+	if former, err := a.m.findFormerMembers(ctx, driver, c, g); err != nil || len(former) > 0 {
+		return hold, err
+	}
+	return fleet.GroupHold{}, nil
+}
+
 // groupChange returns the change that makes a group match its document. Members named in the request are removed first.
 func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fleetfile.WorkerGroup) (client.WorkerGroupChange, error) {
 	r := client.WorkerGroupChange{Type: doc.Type, Locations: doc.Locations}
@@ -89,7 +123,7 @@ func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fl
 	if r.ReplaceAfter = replaceAfterText(after); err != nil || old.ID != "" && doc.Count == old.Count {
 		return r, atField("replaceAfter", err)
 	}
-	if r.Count = &doc.Count; old.ID == "" {
+	if r.Count = &doc.Count; old.ID == "" || old.Hold.Paused {
 		return r, nil
 	}
 
@@ -106,7 +140,7 @@ func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fl
 // pruneGroup ends a group. It deletes no server: a file that was left out by mistake must not take workers away.
 func (a *applier) pruneGroup(ctx context.Context, id string) error {
 	g := a.before.groups[id]
-	p, err := a.m.planGroup(ctx, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true})
+	p, err := a.m.planGroup(ctx, a.before.Clusters[g.ClusterID], g, fleet.Account{}, client.WorkerGroupChange{End: true}, false)
 	if err == nil {
 		delete(a.after.groups, id)
 		a.addGroupPlan(p)

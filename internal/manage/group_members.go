@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -56,6 +57,26 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 		all = append(all, m)
 	}
 	slices.SortFunc(all, func(a, b GroupMember) int { return fleet.CompareNames(a.Name, b.Name) })
+	return all, nil
+}
+
+// DetachedMember is a former member whose server is still billed.
+type DetachedMember struct {
+	fleet.DetachedMember
+	Name string
+}
+
+// LoadDetachedMembers returns the former members that count against a pool's agreed cost.
+func LoadDetachedMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) (all []DetachedMember, err error) {
+	for _, d := range g.Detached {
+		open, err := s.Orders(rights.Unscoped(ctx), store.OrderFilter{ID: d.OrderID, Open: true})
+		if err != nil {
+			return nil, err
+		}
+		if len(open) > 0 {
+			all = append(all, DetachedMember{d, open[0].Name})
+		}
+	}
 	return all, nil
 }
 
@@ -111,7 +132,7 @@ func (m *Manager) WorkerGroups(ctx context.Context, clusterRef string) ([]client
 func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.WorkerGroup) (out client.WorkerGroup, err error) {
 	out = client.WorkerGroup{
 		Cluster: c.Name, Name: g.Name, Type: g.Type, Locations: g.Locations, Count: g.Count, ReplaceAfter: replaceAfterText(g.ReplaceAfter),
-		Members: []client.GroupMember{},
+		Members: []client.GroupMember{}, Paused: g.Hold.Paused,
 	}
 	if g.Agreed != (fleet.Price{}) {
 		out.Agreed = g.Agreed.String()
@@ -180,8 +201,14 @@ func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) 
 		return "", err
 	}
 	c, err := st.Cluster(ctx, g.ClusterID)
-	return fmt.Sprintf("Its group %s is kept at %d, and orders another server in its place. For one worker less: `%s`.",
-		g.Name, g.Count, GroupCommand(c, g, "--remove", s.Ref())), err
+	when := "in its place"
+	if g.Hold.Paused {
+		when = "once it is resumed"
+	} else if o.ID != "" {
+		when = "in its place once this one is deleted, or an administrator agrees to pay for both"
+	}
+	return fmt.Sprintf("Its group %s is kept at %d, and orders another server %s. For one worker less: `%s`.",
+		g.Name, g.Count, when, GroupCommand(c, g, "--remove", s.Ref())), err
 }
 
 // groupOperation returns the ID of an active operation that orders, replaces or removes a member, or "".

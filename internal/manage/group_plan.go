@@ -33,11 +33,13 @@ type groupPlan struct {
 	monthly        fleet.Price         // of the whole group; zero if no price needs a yes
 	volumes        map[string][]string // by node
 	volumesErr     error
+	detached       []DetachedMember
+	resume         resumePlan // zero unless the change resumes a paused pool
 }
 
 // planGroup validates a change of a group. If the request names too few members to remove, it chooses the rest.
-// For a new group, old has only a name, and account is required.
-func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account, r client.WorkerGroupChange) (*groupPlan, error) {
+// For a new group, old has only a name, and account is required. A paused pool stays paused unless resume is set.
+func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.WorkerGroup, account fleet.Account, r client.WorkerGroupChange, resume bool) (*groupPlan, error) {
 	p := &groupPlan{cluster: c, old: old, group: old, request: r}
 	if old.ID == "" {
 		p.old = fleet.WorkerGroup{}
@@ -45,6 +47,9 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 	} else {
 		members, err := LoadGroupMembers(ctx, m.Store, old)
 		if err != nil {
+			return nil, err
+		}
+		if p.detached, err = LoadDetachedMembers(ctx, m.Store, old); err != nil {
 			return nil, err
 		}
 		for _, member := range members {
@@ -59,11 +64,21 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 		return p, p.checkEnd()
 	}
 
+	if old.Hold.Paused && !resume {
+		return p, m.planPaused(ctx, p, account)
+	}
+
+	p.group.Hold = fleet.GroupHold{}
 	if err := m.planAdditions(ctx, p); err != nil {
 		return nil, err
 	}
 	if err := p.planSettings(); err != nil {
 		return nil, err
+	}
+	if old.Hold.Paused {
+		if err := m.planResume(ctx, p); err != nil {
+			return nil, err
+		}
 	}
 	if err := m.planRemovals(ctx, p); err != nil {
 		return nil, err
@@ -73,10 +88,7 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 
 // GroupCommand returns the command that shows or changes a group.
 func GroupCommand(c fleet.Cluster, g fleet.WorkerGroup, args ...string) fleet.Remedy {
-	if g.Name != fleet.DefaultGroup {
-		args = append([]string{"--group", g.Name}, args...)
-	}
-	return fleet.Command("cluster workers", c.Name, args...)
+	return g.Command(c.Name, args...)
 }
 
 func (p *groupPlan) title() string { return "group " + p.group.Name + " of " + p.cluster.Name }
@@ -154,6 +166,7 @@ func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
 		if member := newGroupMember(p.group, order, s); !slices.ContainsFunc(p.added, func(m GroupMember) bool { return m.ID == member.ID }) {
 			p.added, p.staying = append(p.added, member), append(p.staying, member)
 		}
+		p.detached = slices.DeleteFunc(p.detached, func(d DetachedMember) bool { return d.OrderID == order.ID })
 	}
 	return nil
 }
@@ -199,7 +212,7 @@ func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
 	if p.request.Count != nil { // a cancelled removal may have left one too many, which other changes leave alone
 		surplus = max(0, len(p.staying)-p.group.Count)
 	}
-	if surplus+len(p.removed) > 0 && m.LocalVolumes != nil {
+	if surplus+len(p.removed) > 0 {
 		p.volumes, p.volumesErr = m.LocalVolumes(ctx, p.cluster.ID)
 	}
 	for _, member := range chooseRemovals(p.staying, surplus, p.group.Type, p.volumes) {
@@ -214,13 +227,18 @@ func (p *groupPlan) remove(member GroupMember) {
 }
 
 // toOrder returns the number of servers that the group lacks afterwards.
-func (p *groupPlan) toOrder() int { return max(0, p.group.Count-len(p.staying)) }
+func (p *groupPlan) toOrder() int {
+	if p.group.Hold.Paused {
+		return 0
+	}
+	return max(0, p.group.Count-len(p.staying))
+}
 
 // planPrice reads today's price, unless the group only shrinks or keeps what it has. That works while the provider does not answer.
 func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Account) error {
 	g := &p.group
 	isOtherOffer := g.Type != p.old.Type || !slices.Equal(g.Locations, p.old.Locations)
-	grows := g.Count > p.old.Count || p.toOrder() > 0
+	grows := g.Count > p.old.Count || p.toOrder() > 0 || p.resumes() && g.Count > 0
 	isRepeated := p.request.Count != nil && g.Count == p.old.Count && g.Count > 0
 	if !isOtherOffer && !grows && !isRepeated {
 		return nil
@@ -240,7 +258,8 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 	if err := checkGroupFitsNetwork(ctx, driver, p.cluster, *g); err != nil {
 		return err
 	}
-	if g.Count > 0 && (isOtherOffer || grows || each.Exceeds(g.Agreed)) {
+	needsConsent := isOtherOffer || grows || each.Exceeds(g.Agreed) || len(p.detached) > 0
+	if g.Count > 0 && needsConsent && !g.Hold.Paused {
 		g.Agreed, p.monthly = each, each.Times(g.Count)
 	}
 	return nil
@@ -294,7 +313,8 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 	if p.group.Count != p.old.Count && len(p.staying) <= p.group.Count {
 		out.Change.Count = new(p.group.Count)
 	}
-	out.Does = slices.Concat(p.describeSettings(), p.describeMembers(), p.describeCost())
+	out.Change.Add = slices.Concat(p.request.Add, p.resume.proposed)
+	out.Does = slices.Concat(p.describeSettings(), p.describePause(), p.describeMembers(), p.describeCost())
 	return out
 }
 
@@ -322,7 +342,7 @@ func (p *groupPlan) describeSettings() []string {
 		all = append(all, "Type and locations apply to new servers only: the servers that it has stay as they are.")
 	}
 	switch {
-	case old.ID != "" && g.ReplaceAfter == old.ReplaceAfter:
+	case old.ID != "" && g.ReplaceAfter == old.ReplaceAfter && !p.resumes():
 	case g.ReplaceAfter == 0:
 		all = append(all, "A dead node is never replaced.")
 	default:
@@ -337,9 +357,12 @@ func describeGroupSpec(g fleet.GroupSpec) string {
 
 func (p *groupPlan) describeMembers() (all []string) {
 	for _, m := range p.added {
-		if m.Order.ID == "" {
+		switch {
+		case p.readopts(m):
+			all = append(all, m.Name+" is re-adopted: this manager now owns it, and may delete it to scale down or repair the pool.")
+		case m.Order.ID == "":
 			all = append(all, m.Name+" joins the group. The manager has not created it, and never deletes it.")
-		} else {
+		default:
 			all = append(all, m.Name+" joins the group.")
 		}
 	}
@@ -368,6 +391,10 @@ func (p *groupPlan) describeCost() (all []string) {
 	}
 	if p.monthly != (fleet.Price{}) {
 		all = append(all, fmt.Sprintf("At today's prices, the whole group costs up to %s a month.", p.monthly))
+		all = append(all, fmt.Sprintf("During a replacement, it runs one extra server, for up to %s a month.", p.group.Agreed))
+		for _, d := range p.detached {
+			all = append(all, d.Name+" has left the pool, and is billed in addition until you delete it.")
+		}
 	}
 	return all
 }

@@ -34,11 +34,18 @@ func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name st
 		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s would have too many workers, and the request does not name all that go", p.title()).
 			WithHint("name them; these would be missed least: %s", strings.Join(chosen, ", "))
 	}
+	if names := p.resume.proposed; len(names) > 0 {
+		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s has existing members that the request does not re-adopt", p.title()).
+			WithHint("add them, as the preview does: %s", strings.Join(names, ", "))
+	}
 	if err := checkAgreedSum(p.title(), p.monthly, r.Monthly); err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
 
 	save := func(ctx context.Context) error {
+		if err := m.prepareResume(ctx, actor, p); err != nil {
+			return err
+		}
 		return m.Store.Edit(ctx, "set the "+p.title(), nil, func(e *store.Edit) error { return p.write(ctx, e, actor, m.Now()) })
 	}
 	if p.removesServers() {
@@ -49,6 +56,7 @@ func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name st
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
+	m.finishResume(ctx, p)
 	m.keepGroup(ctx, p)
 	return p.describe(), nil
 }
@@ -76,8 +84,8 @@ func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r
 			return nil, err
 		}
 	}
-	p, err := m.planGroup(ctx, c, g, account, r)
-	if err == nil && p.monthly != (fleet.Price{}) {
+	p, err := m.planGroup(ctx, c, g, account, r, r.Count != nil)
+	if err == nil && (p.monthly != (fleet.Price{}) || len(p.resume.readopted) > 0) {
 		err = checkMaySpend(ctx)
 	}
 	return p, err
@@ -164,8 +172,22 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 	}
 
 	g.Revision++
-	g.GroupProgress = fleet.GroupProgress{Added: slices.Clone(g.Added), Removals: slices.Clone(g.Removals), SetAt: now}
+	g.GroupProgress = fleet.GroupProgress{Added: slices.Clone(g.Added), Removals: slices.Clone(g.Removals), SetAt: now, Hold: g.Hold}
+	if p.monthly == (fleet.Price{}) { // only confirming the cost releases them
+		for _, d := range p.detached {
+			g.Detached = append(g.Detached, d.DetachedMember)
+		}
+	}
+	for _, order := range p.resume.readopted {
+		if err := e.ReplaceOrder(ctx, order); err != nil {
+			return err
+		}
+	}
+
 	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", replaced after " + replaceAfterText(g.ReplaceAfter)
+	if p.resumes() {
+		text += "; resumed"
+	}
 	for _, m := range p.added {
 		if text += "; added " + m.Name; m.Order.ID == "" {
 			g.Added = append(g.Added, m.ID)
@@ -219,9 +241,6 @@ func WithdrawOrder(ctx context.Context, e *store.Edit, o fleet.Order, now time.T
 
 // keepGroup only logs an error: the change is saved, and the next periodic check does the same.
 func (m *Manager) keepGroup(ctx context.Context, p *groupPlan) {
-	if m.KeepGroup == nil || p.request.End {
-		return
-	}
 	if err := m.KeepGroup(ctx, p.group.ID); err != nil {
 		m.Log.Warn("cannot start the work of a group", "group", p.group.ID, "error", err)
 	}

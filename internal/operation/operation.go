@@ -80,6 +80,7 @@ type Runner struct {
 	talosconfigs *configCache // cached because each needs a newly issued certificate
 	closedPorts  closedPorts
 
+	revisionChecks sync.Map     // the last revisionCheck, by account
 	rolesAppliedAt sync.Map     // by cluster
 	definitions    []Definition // registered by the subpackages
 }
@@ -210,4 +211,17 @@ type ImageCache interface {
 	Prepare(ctx context.Context, source, sha256 string) error
 	// URL returns where machines download the image from the manager.
 	URL(source, sha256 string) string
+}
+
+// CloudDriver returns the driver of a Cloud project.
+func (r *Runner) CloudDriver(ctx context.Context, accountID string) (provider.CloudDriver, error) {
+	d, err := r.Drivers.Driver(ctx, accountID)
+	if err != nil {
+		return nil, err
+	}
+	driver, ok := d.(provider.CloudDriver)
+	if !ok {
+		return nil, fleet.Errorf(fleet.Invalid, "the provider of account %s creates no servers", accountID)
+	}
+	return driver, nil
 }

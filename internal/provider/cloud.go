@@ -30,6 +30,12 @@ type CloudDriver interface {
 	Creation(ctx context.Context, id string) error
 	// DeleteServer orders a deletion. It returns nil if there is no such server, and Refused if the server is protected.
 	DeleteServer(ctx context.Context, id string) error
+	// SetManager changes a server's ManagerLabel, and keeps its other labels.
+	SetManager(ctx context.Context, id, manager string) error
+	// Revision returns the number that SetRevision stored for an account, or 0.
+	Revision(ctx context.Context, accountID string) (int64, error)
+	// SetRevision stores a number as a label of the manager's SSH key, which is free and outlives all servers.
+	SetRevision(ctx context.Context, accountID string, key ssh.PublicKey, revision int64) error
 }
 
 // NewServer describes a server to create.

@@ -75,15 +75,15 @@ func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
 }
 
 // Restore copies the records of a backup into this database, which must be empty. Operations that were active in the backup are
-// marked failed: the servers may have changed since, and a person must decide whether to retry them. All sessions and
-// invitations end.
+// marked failed: the servers may have changed since, and a person must decide whether to retry them. Node pools are
+// paused, and all sessions and invitations end.
 func (s *Store) Restore(ctx context.Context, from *Store) error {
 	return from.readTx(ctx, func(q queryer) error {
 		return s.replaceAllRecords(ctx, q, s.requireEmptyTx, func(ctx context.Context, t *tx) error {
 			if err := endAllLogins(ctx, t); err != nil {
 				return err
 			}
-			if err := s.failActiveOperations(ctx, t); err != nil {
+			if err := (&Edit{s: s, t: t}).stopStaleWork(ctx, "a backup was restored"); err != nil {
 				return err
 			}
 			return s.auditRestore(ctx, q, t)
@@ -149,9 +149,16 @@ func (s *Store) requireEmptyTx(ctx context.Context, t *tx) error {
 }
 
 // failActiveOperations marks every active operation failed, and revokes its config code.
-func (s *Store) failActiveOperations(ctx context.Context, t *tx) error {
+func (s *Store) failActiveOperations(ctx context.Context, t *tx, reason string) error {
 	const active = `state NOT IN ('succeeded', 'failed', 'cancelled')`
-	const reason = "a backup was restored that was made while this was under way"
+	ids, err := queryAll(ctx, t, scanText, `SELECT id FROM operations WHERE `+active)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		t.markChanged("operations", id)
+	}
+
 	now := toMicros(s.now())
 	for _, statement := range []string{
 		`DELETE FROM arms WHERE operation_id IN (SELECT id FROM operations WHERE ` + active + `)`,

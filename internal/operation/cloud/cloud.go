@@ -12,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
 // Operations extends the shared Runner with the operations of this package.
@@ -66,17 +65,4 @@ func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, er
 	}
 	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are several Cloud projects: %s", fleet.JoinTruncated(names, 5)).
 		WithHint("name one: --account %s", names[0]).WithSuggestedField("account")
-}
-
-// CloudDriver returns the driver of a Cloud project.
-func (o *Operations) CloudDriver(ctx context.Context, accountID string) (provider.CloudDriver, error) {
-	d, err := o.Drivers.Driver(ctx, accountID)
-	if err != nil {
-		return nil, err
-	}
-	driver, ok := d.(provider.CloudDriver)
-	if !ok {
-		return nil, fleet.Errorf(fleet.Invalid, "the provider of account %s creates no servers", accountID)
-	}
-	return driver, nil
 }

@@ -22,11 +22,22 @@ type Ordered struct {
 }
 
 // Create stores the orders of a request, with its new cluster if it has one, and starts the operation that works them off. It
-// refuses a request that has not agreed to today's sum.
+// refuses a request that has not agreed to today's sum. A repeated idempotency key returns the first result.
 func (o *Operations) Create(ctx context.Context, actor string, n client.NewServers) (out Ordered, err error) {
 	if err := checkMayOrder(ctx); err != nil {
 		return out, err
 	}
+	if n.IdempotencyKey != "" {
+		return o.createOnce(ctx, actor, n)
+	}
+	if out, err = o.storeOrders(ctx, actor, n, store.OrderRequest{}); err != nil {
+		return out, err
+	}
+	return o.startOrdered(ctx, actor, out)
+}
+
+// storeOrders also stores request in the same transaction, unless it is zero.
+func (o *Operations) storeOrders(ctx context.Context, actor string, n client.NewServers, request store.OrderRequest) (out Ordered, err error) {
 	q, err := o.quote(ctx, n)
 	if err != nil {
 		return out, err
@@ -46,7 +57,7 @@ func (o *Operations) Create(ctx context.Context, actor string, n client.NewServe
 			}
 			out.Orders = append(out.Orders, added...)
 		}
-		return nil
+		return recordRequest(ctx, e, request, c.ID, out)
 	}
 	if n.NewCluster != nil {
 		newCluster := *n.NewCluster
@@ -58,7 +69,10 @@ func (o *Operations) Create(ctx context.Context, actor string, n client.NewServe
 	if err != nil {
 		return Ordered{}, err
 	}
+	return out, nil
+}
 
+func (o *Operations) startOrdered(ctx context.Context, actor string, out Ordered) (_ Ordered, err error) {
 	if out.Operation, err = o.StartOrders(context.WithoutCancel(ctx), actor, out.Cluster.ID); err != nil {
 		return out, fleet.Errorf(fleet.KindOf(err), "the servers are ordered, but their operation has not started: %w", err).
 			WithHint("do not order them again: it starts by itself. To see the orders: %s", fleet.Command("server orders", ""))

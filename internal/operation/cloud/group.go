@@ -27,6 +27,7 @@ const (
 
 // KeepGroups checks each group of workers once. interval is the time between two calls.
 func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) error {
+	o.SyncRevisions(ctx)
 	groups, err := o.Store.WorkerGroups(ctx, "")
 	errs := []error{err}
 	for _, g := range groups {
@@ -42,6 +43,7 @@ func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) err
 func (o *Operations) keepGroupNow(_ context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	o.SyncRevisions(ctx)
 	return o.keepGroup(ctx, id, 0)
 }
 
@@ -60,7 +62,7 @@ func (o *Operations) keepGroup(ctx context.Context, id string, maxGap time.Durat
 
 func (o *Operations) checkGroup(ctx context.Context, id string, maxGap time.Duration) error {
 	f, err := o.loadTidyGroup(ctx, id)
-	if err != nil {
+	if err != nil || f.group.Hold.Paused {
 		return err
 	}
 	f.maxGap = maxGap
@@ -123,6 +125,9 @@ func (o *Operations) providerHold(ctx context.Context, f groupFacts) fleet.Group
 func (o *Operations) checkProject(ctx context.Context, g fleet.WorkerGroup) (fleet.Price, error) {
 	project, err := manage.OpenProject(ctx, o.Store, o.Drivers, g.AccountID)
 	if err != nil {
+		return fleet.Price{}, err
+	}
+	if err := o.SyncRevision(ctx, g.AccountID); err != nil {
 		return fleet.Price{}, err
 	}
 	if err := project.CheckAllKnown(ctx, o.Now()); err != nil {

@@ -22,10 +22,11 @@ const (
 
 // groupFacts is all that a group decides on.
 type groupFacts struct {
-	cluster fleet.Cluster
-	group   fleet.WorkerGroup
-	orders  []fleet.Order // the closed ones, too
-	members []memberFacts
+	cluster  fleet.Cluster
+	group    fleet.WorkerGroup
+	orders   []fleet.Order // the closed ones, too
+	members  []memberFacts
+	detached []manage.DetachedMember
 
 	now, startedAt time.Time
 	maxGap         time.Duration // between two checks that count as one watch
@@ -89,8 +90,32 @@ func decide(f groupFacts) groupDecision {
 	if hold := orderHold(f); hold.Reason != "" {
 		return groupDecision{silence: d.silence, hold: hold}
 	}
-	if missing > 0 {
-		d.order, d.replace = missing, ""
+	return limitToAgreedCount(f, d, missing)
+}
+
+// limitToAgreedCount orders what is missing, but keeps the pool's billed servers within its count, plus one successor
+// while a member is replaced.
+func limitToAgreedCount(f groupFacts, d groupDecision, missing int) groupDecision {
+	extra, successors := len(f.detached), 0
+	if slices.ContainsFunc(f.detached, func(m manage.DetachedMember) bool { return m.Replaced }) {
+		successors = 1
+	}
+	for _, o := range f.orders {
+		if m, _ := f.member(o.ID); o.State.IsOpen() && f.group.IsRemoving(o.ID) && !m.isDeleted {
+			extra, successors = extra+1, 1
+		}
+	}
+	if missing <= 0 && extra == 0 {
+		return d
+	}
+
+	d.order, d.replace = max(0, missing-extra+successors), ""
+	if d.order == 0 && len(f.detached) > 0 {
+		name := f.detached[0].Name
+		d.hold = fleet.GroupHold{
+			Reason: name + " left the pool but is still billed, so another server needs confirmation", NeedsPerson: true,
+			Hint: fleet.Advicef("%s. Or delete it: %s", f.confirmHint("to pay for both"), fleet.Command("server destroy", name)),
+		}
 	}
 	return d
 }

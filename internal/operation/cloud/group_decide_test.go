@@ -55,6 +55,11 @@ func TestDecide(t *testing.T) {
 		{"rows count", grown, func(f *groupFacts) { f.orders = append(f.orders, fleet.Order{State: fleet.OrderSent}) }, "order 1", ""},
 		{"added servers count", grown, func(f *groupFacts) { f.group.Added = []string{"d"} }, "order 1", ""},
 		{"removals do not count", well, func(f *groupFacts) { f.group.Removals = []fleet.GroupRemoval{{MemberID: "a"}} }, "order 1", ""},
+		{"one successor at a time", well, func(f *groupFacts) { f.group.Removals = []fleet.GroupRemoval{{MemberID: "a"}, {MemberID: "b"}} }, "order 1", ""},
+		{"detached servers count", grown, func(f *groupFacts) { f.detached = []manage.DetachedMember{{Name: "d"}} }, "order 1", ""},
+		{"the last dead one was kept", dead, func(f *groupFacts) {
+			f.detached = []manage.DetachedMember{{Name: "d", DetachedMember: fleet.DetachedMember{Replaced: true}}}
+		}, "watch person", "still billed"},
 		{"destroyed by hand", well, func(f *groupFacts) { f.orders[0].State = fleet.OrderLeaving }, "", "once a is deleted"},
 		{"cancelled order", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(1))) }, "person", "given up"},
 		{"cancelled before the last yes", grown, func(f *groupFacts) { f.orders = append(f.orders, closed(fleet.OrderDropped, ago(601))) }, "order 2", ""},

@@ -35,6 +35,9 @@ func (o *Operations) loadGroup(ctx context.Context, id string) (f groupFacts, er
 	if f.orders, err = o.Store.Orders(ctx, store.OrderFilter{GroupID: id}); err != nil {
 		return f, err
 	}
+	if f.detached, err = manage.LoadDetachedMembers(ctx, o.Store, f.group); err != nil {
+		return f, err
+	}
 	members, err := manage.LoadGroupMembers(ctx, o.Store, f.group)
 	for _, m := range members {
 		f.members = append(f.members, memberFacts{GroupMember: m, isDeleted: m.Order.State == fleet.OrderGone})

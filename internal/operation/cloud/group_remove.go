@@ -26,7 +26,7 @@ func (o *Operations) loadTidyGroup(ctx context.Context, id string) (groupFacts, 
 		g.Revision++
 		g.Removals = slices.DeleteFunc(g.Removals, isDone)
 		for _, m := range left {
-			if err := releaseMember(ctx, e, g, m.GroupMember); err != nil {
+			if err := releaseMember(ctx, e, g, m.GroupMember, false); err != nil {
 				return err
 			}
 		}
@@ -46,12 +46,13 @@ func (f groupFacts) member(id string) (memberFacts, bool) {
 }
 
 // releaseMember takes a member out of a locked group, and leaves its server as it is.
-func releaseMember(ctx context.Context, e *store.Edit, g *fleet.WorkerGroup, m manage.GroupMember) error {
+func releaseMember(ctx context.Context, e *store.Edit, g *fleet.WorkerGroup, m manage.GroupMember, replaced bool) error {
 	g.Added = slices.DeleteFunc(g.Added, func(id string) bool { return id == m.ID })
 	g.Removals = slices.DeleteFunc(g.Removals, func(r fleet.GroupRemoval) bool { return r.MemberID == m.ID })
 	if m.Order.ID == "" {
 		return nil
 	}
+	g.Detached = append(g.Detached, fleet.DetachedMember{OrderID: m.ID, Replaced: replaced})
 	return e.SetOrderGroup(ctx, m.ID, g.ID, "")
 }
 
@@ -92,6 +93,12 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	others, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: f.cluster.ID, Kind: verb.DestructionVerb().Kind, Active: true})
 	if err != nil || slices.ContainsFunc(others, func(op fleet.Operation) bool { return op.State != fleet.Asking }) {
 		return hold, err
+	}
+	if err := o.SyncRevision(ctx, f.group.AccountID); err != nil {
+		return fleet.GroupHold{Reason: fmt.Sprintf("%s cannot be removed yet: %s", m.Name, err)}, nil
+	}
+	if g, err := o.Store.WorkerGroup(ctx, f.group.ID); err != nil || !g.IsRemoving(m.ID) {
+		return hold, cmp.Or[error](err, store.ErrStale)
 	}
 	err = o.startRemoval(ctx, removal.Actor, serverID, m.Server)
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {

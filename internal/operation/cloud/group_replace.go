@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -64,6 +65,11 @@ func (o *Operations) replaceStep(name string, do func(context.Context, *workflow
 		if err := run.Input(&in); err != nil {
 			return err
 		}
+		if g, err := o.Store.WorkerGroup(ctx, in.GroupID); err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return err
+		} else if g.Hold.Paused {
+			return manage.PausedError(g)
+		}
 		if children, err := run.Children(ctx); err != nil {
 			return err
 		} else if len(children) > 0 { // it deletes the server's record
@@ -113,14 +119,17 @@ func (o *Operations) resetDeadServer(ctx context.Context, run *workflow.Run, s d
 	} else if why != "" {
 		return leaveAlone(ctx, run, why)
 	}
-	if err := o.sendReset(ctx, s.Server, provider.HardReset); err != nil {
+	if err := o.sendReset(ctx, run, s.Server, provider.HardReset); err != nil {
 		return err
 	}
 	run.Log(ctx, "%s is silent to Kubernetes and to the manager, and all other nodes are well: it is reset once", s.Name)
 	return nil
 }
 
-func (o *Operations) sendReset(ctx context.Context, s fleet.Server, kind provider.Reset) error {
+func (o *Operations) sendReset(ctx context.Context, run *workflow.Run, s fleet.Server, kind provider.Reset) error {
+	if err := o.CheckNotStale(ctx, run, s.AccountID); err != nil {
+		return err
+	}
 	driver, err := o.Drivers.Driver(ctx, s.AccountID)
 	if err != nil {
 		return err
@@ -162,7 +171,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	if o.PresentsCertificate(ctx, s.Server) { // the decision may be from before a restart of the manager
 		return leaveAlone(ctx, run, describeAlive(s.Name))
 	}
-	return cmp.Or[error](o.sendReset(ctx, s.Server, provider.PowerOff), workflow.Wait(s.Name+" to be off", o.Paced(replacePoll)).WithTimeout(o.Paced(operation.BusyTimeout)))
+	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), workflow.Wait(s.Name+" to be off", o.Paced(replacePoll)).WithTimeout(o.Paced(operation.BusyTimeout)))
 }
 
 // powerOf asks the provider. A server that is deleted is off.
@@ -191,7 +200,7 @@ func (o *Operations) releaseDeadServer(ctx context.Context, run *workflow.Run, s
 
 	err = o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
-		return cmp.Or(releaseMember(ctx, e, g, m.GroupMember), e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name))
+		return cmp.Or(releaseMember(ctx, e, g, m.GroupMember, true), e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name))
 	})
 	if err != nil {
 		return o.WaitIfBusy(err, "another change of the group")

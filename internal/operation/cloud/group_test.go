@@ -69,6 +69,11 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.SetState(t, "prod-worker-1", fleet.Known)
 		l.must(l.Manager.Assign(ctx, "ada", "prod-worker-1", client.AssignmentChange{Cluster: new("")}))
 		l.pass(10 * time.Minute)
+		l.wantHold("prod-worker-1 left the pool but is still billed")
+		_, err = l.Manager.SetWorkerGroup(limited, "ben", "prod", "", client.WorkerGroupChange{Count: new(5), GroupConsent: client.GroupConsent{Monthly: "999"}})
+		operationtest.WantError(t, "a successor, by the cluster's administrator", err, "needs the role", "")
+		l.WaitSuccess(t, l.Start(t, verb.Destroy, "prod-worker-1", `{"yes":true}`).ID)
+		l.pass(4 * time.Minute)
 		l.wantHold("more than was agreed")
 
 		// A server of this manager has no order, as after the restore of an older database.
@@ -78,13 +83,13 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.set(client.WorkerGroupChange{Count: new(5)})
 		l.pass(10 * time.Minute)
 		l.wantHold("does not know: younger")
-		l.wantLedger("1 2 3 4 5")
+		l.wantLedger("-1 2 3 4 5")
 
 		l.Sim.Cloud.SetLabels(younger, nil)
 		l.settle("5 of 5")
 		l.set(client.WorkerGroupChange{End: true})
 		l.pass(10 * time.Minute)
-		l.wantLedger("1 2 3 4 5 6")
+		l.wantLedger("-1 2 3 4 5 6")
 	})
 }
 

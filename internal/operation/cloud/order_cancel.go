@@ -78,6 +78,7 @@ func (o *Operations) DropOrder(ctx context.Context, actor, ref string) (order fl
 		}
 		return e.Audit(ctx, actor, "order.drop", "cluster", order.ClusterID, event)
 	})
+	o.SyncRevisions(ctx)
 	order.State = fleet.OrderDropped
 	return order, err
 }

@@ -35,11 +35,16 @@ func (o *Operations) newPass(run *workflow.Run) *pass {
 	return &pass{Operations: o, run: run, catalogs: map[string]func() (provider.Catalog, error){}}
 }
 
-// catalog reads an account's catalog once in a pass.
+// catalog reads an account's catalog once in a pass. Every purchase needs it, so it also checks for a stale database.
 func (p *pass) catalog(ctx context.Context, accountID string) (provider.Catalog, error) {
 	p.mu.Lock()
 	if p.catalogs[accountID] == nil {
-		p.catalogs[accountID] = sync.OnceValues(func() (provider.Catalog, error) { return p.readCatalog(ctx, accountID) })
+		p.catalogs[accountID] = sync.OnceValues(func() (provider.Catalog, error) {
+			if err := p.CheckNotStale(ctx, p.run, accountID); err != nil {
+				return provider.Catalog{}, err
+			}
+			return p.readCatalog(ctx, accountID)
+		})
 	}
 	read := p.catalogs[accountID]
 	p.mu.Unlock()

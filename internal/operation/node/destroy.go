@@ -206,6 +206,11 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
 	if err := o.checkCanDestroy(ctx, req, own); err != nil {
 		return err
 	}
+	if own.ours {
+		if err := o.CheckNotStale(ctx, run, s.AccountID); err != nil {
+			return err
+		}
+	}
 	earlier, err := loadDestroyPlan(run)
 	if err != nil {
 		return err

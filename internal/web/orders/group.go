@@ -61,6 +61,9 @@ func (s *Site) LoadGroupPage(r *http.Request) (page.View, error) {
 	if d.Group.Name != "" {
 		d.Form.Title = "Change the group " + d.Group.Name + " of " + c.Name
 	}
+	if d.Group.Paused {
+		d.Form.Title = "Resume node pool " + d.Group.Name + " of " + c.Name
+	}
 
 	if err := s.loadGroupChoices(ctx, c, groups, &d); err != nil {
 		return page.View{}, err
@@ -187,18 +190,20 @@ func (s *Site) planGroup(ctx context.Context, c fleet.Cluster, form url.Values) 
 	if err := fleet.CheckName("group", name); err != nil {
 		return client.WorkerGroupPlan{}, page.AtField("group", err)
 	}
-	if field.IsTrue(form.Get("new")) {
-		groups, err := s.Manager.WorkerGroups(ctx, c.ID)
-		if err != nil {
-			return client.WorkerGroupPlan{}, err
-		}
-		if findGroup(groups, name).Name != "" {
-			return client.WorkerGroupPlan{}, page.AtField("group", fleet.Errorf(fleet.Conflict, "%s has a group %q already", c.Name, name))
-		}
+	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
+	if err != nil {
+		return client.WorkerGroupPlan{}, err
+	}
+	g := findGroup(groups, name)
+	if field.IsTrue(form.Get("new")) && g.Name != "" {
+		return client.WorkerGroupPlan{}, page.AtField("group", fleet.Errorf(fleet.Conflict, "%s has a group %q already", c.Name, name))
 	}
 	change, err := parseGroupChange(form)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
+	}
+	if g.NeedsPerson && change.Count == nil && !change.End { // repeating the count resumes a pool, and confirms its cost
+		change.Count = new(max(0, g.Count+len(change.Add)-len(change.Remove)))
 	}
 	plan, err := s.Manager.PreviewWorkerGroup(ctx, c.ID, name, change)
 	if err != nil && change.Count != nil && *change.Count > cloud.MaxServers {
