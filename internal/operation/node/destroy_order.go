@@ -155,6 +155,9 @@ func (o *Operations) deleteOrdered(ctx context.Context, run *workflow.Run, order
 		return err
 	}
 	if !own.gone {
+		if err := o.CheckNotStale(ctx, run, order.AccountID); err != nil {
+			return err
+		}
 		if err := o.sendDeletion(ctx, own, before); err != nil {
 			return err
 		}
