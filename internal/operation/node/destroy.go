@@ -126,7 +126,7 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 	err := o.checkCanLeaveEtcd(ctx, req)
 	if fleet.CauseOf(err).Code == fleet.CodeNoControlPlane {
 		return fleet.Errorf(fleet.Refused, "%s", err.Error()).WithCause(fleet.CauseOf(err)).
-			WithHint("install another control plane first. To end the whole cluster: %s", fleet.Command("cluster destroy", req.Cluster.Name))
+			WithHint("install another control plane first. To end the whole cluster: %s", fleet.Command("down", req.Cluster.Name))
 	}
 	return err
 }

@@ -174,7 +174,7 @@ func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 			t.Errorf("the endpoint is %s", endpoint)
 		}
 
-		l.wantRefusal(verb.Destroy, "control-plane-2", "the last control plane", "cluster destroy prod")
+		l.wantRefusal(verb.Destroy, "control-plane-2", "the last control plane", "down prod")
 		l.wantQuestion(verb.DestroyCluster, "prod", "control-plane-2", "worker-last", "lost for good")
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.DestroyCluster, "prod", agreed).ID)
 		l.wantForgotten("control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-dead", "worker-last")
