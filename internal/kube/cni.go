@@ -42,6 +42,10 @@ type cniAgent struct {
 	Spec     struct {
 		Template corev1.PodTemplateSpec `json:"template"`
 	} `json:"spec"`
+	Status struct {
+		Desired int `json:"desiredNumberScheduled"`
+		Ready   int `json:"numberReady"`
+	} `json:"status"`
 }
 
 func hasContainer(pod *corev1.PodSpec, name string) bool {

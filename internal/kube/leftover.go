@@ -31,7 +31,7 @@ type Leftover struct {
 	JSON       []byte   // the full object, so that callers can find secrets to redact
 
 	key, path string
-	uid       types.UID
+	object    unstructured.Unstructured
 }
 
 // Leftovers returns the objects that Talos created and that are not in manifests. It skips objects that another owner has taken over.
@@ -65,6 +65,12 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 		if l.Object != "" {
 			all = append(all, l)
 		}
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	if err := cmp.Or(c.keepClaimOwners(ctx, all), c.keepCNIs(ctx, all)); err != nil {
+		return nil, err
 	}
 	return all, nil
 }
@@ -109,7 +115,7 @@ func (c *Cluster) readLeftover(ctx context.Context, key string) (l Leftover, err
 	if o.GetAnnotations()[owningInventoryAnnotation] != inventoryName {
 		return Leftover{}, nil
 	}
-	l.uid, l.KeepReason = o.GetUID(), keepReason(&o)
+	l.object, l.KeepReason = o, keepReason(&o)
 	if l.JSON, err = json.Marshal(o.Object); err != nil {
 		return l, err
 	}
@@ -135,6 +141,8 @@ func keepReason(o *unstructured.Unstructured) string {
 	switch o.GetKind() {
 	case "Namespace":
 		return "all that is in it would be deleted, too"
+	case "PersistentVolume", "PersistentVolumeClaim":
+		return "deleting it can destroy the volume's data"
 	case "CustomResourceDefinition":
 		return "all objects of its kind would be deleted, too"
 	}
@@ -149,12 +157,31 @@ func keepReason(o *unstructured.Unstructured) string {
 	return ""
 }
 
+// keepClaimOwners keeps the objects whose deletion would cascade to a claim, such as a StatefulSet with whenDeleted: Delete.
+func (c *Cluster) keepClaimOwners(ctx context.Context, all []Leftover) error {
+	claims, err := listAll[metav1.PartialObjectMetadata](ctx, c, "/api/v1/persistentvolumeclaims")
+	for _, claim := range claims {
+		for i, l := range all {
+			if l.KeepReason == "" && l.deletes(claim.ObjectMeta) {
+				all[i].KeepReason = "its PersistentVolumeClaim " + claim.Namespace + "/" + claim.Name + " would be deleted with it"
+			}
+		}
+	}
+	return err
+}
+
+// deletes reports whether the leftover is the given object, or one of its owners.
+func (l Leftover) deletes(other metav1.ObjectMeta) bool {
+	uid := l.object.GetUID()
+	return uid == other.UID || slices.ContainsFunc(other.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == uid })
+}
+
 // DeleteLeftover deletes the object, unless it was recreated since it was read, and removes it from Talos' inventory.
 func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	background := metav1.DeletePropagationBackground
-	body, err := json.Marshal(metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &l.uid}, PropagationPolicy: &background})
+	body, err := json.Marshal(metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(l.object.GetUID())}, PropagationPolicy: &background})
 	if err != nil {
 		return err
 	}

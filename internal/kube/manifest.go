@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -90,9 +91,13 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 		return d, err
 	}
 	if o.GetKind() == "Secret" {
+		isChanged := !reflect.DeepEqual(oldObject["data"], newObject["data"])
 		for _, secret := range []map[string]any{oldObject, newObject} {
 			delete(secret, "data")
 			delete(secret, "stringData")
+		}
+		if isChanged {
+			newObject["data"] = "(new values)"
 		}
 	}
 	d.Before, d.After = diffFields(editableFields(oldObject), editableFields(newObject))

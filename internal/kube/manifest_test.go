@@ -50,3 +50,18 @@ func TestAManifestIsAppliedAsTalosDoes(t *testing.T) {
 		t.Errorf("it has %v, %v, %v", is.Data, is.Annotations, err)
 	}
 }
+
+func TestAChangedSecretIsReportedWithoutItsValues(t *testing.T) {
+	l := newRealLab(t)
+	for _, c := range []struct {
+		value   string
+		changed bool
+	}{{"one", true}, {"one", false}, {"two", true}} {
+		d, err := l.ApplyManifest(l.Context(), map[string]any{
+			"apiVersion": "v1", "kind": "Secret", "metadata": map[string]any{"name": "of-talos"}, "stringData": map[string]any{"token": c.value},
+		}, false)
+		if err != nil || slices.Contains(d.After, "data: (new values)") != c.changed || len(d.Before) > 0 {
+			t.Errorf("%+v: from %q to %q, %v", c, d.Before, d.After, err)
+		}
+	}
+}

@@ -147,6 +147,20 @@ func (o *Operations) kubernetesHopsQuestion(ctx context.Context, req operation.R
 	return q, nil
 }
 
+// describeKubernetesAfterTalos describes what changes in Kubernetes after the Talos upgrade, or returns "". The hops do not ask again.
+func (o *Operations) describeKubernetesAfterTalos(ctx context.Context, req operation.Request) (string, error) {
+	hops := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req))
+	if hops == "" {
+		q, err := o.manifestsQuestion(ctx, req)
+		return strings.TrimPrefix(q.Text, q.Title+" "), err
+	}
+	if !wantsPrune(req) {
+		return strings.TrimSpace(hops), nil
+	}
+	leftovers, _, err := o.describeLeftovers(ctx, req)
+	return strings.TrimSpace(hops + " " + leftovers), err
+}
+
 func (o *Operations) describeLaterHops(from, to string) string {
 	var versions []string
 	for version := from; machineconfig.IsOlder(version, to); {

@@ -22,8 +22,11 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 	}
 	if u.From == u.To && req.Cluster.KubernetesUpgrade.Version == "" {
 		due, _, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
-		if err != nil || len(due) == 0 {
-			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, u.To)}, err
+		if err != nil {
+			return q, err
+		}
+		if len(due) == 0 {
+			return o.manifestsQuestion(ctx, req)
 		}
 	}
 	servers, err := o.rollouts.SelectServers(ctx, req)
@@ -55,7 +58,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		req.Warn(removed)
 		text = append(text, removed)
 	}
-	leftovers, err := o.describeLeftovers(ctx, req)
+	leftovers, _, err := o.describeLeftovers(ctx, req)
 	if err != nil {
 		return q, err
 	}
@@ -66,6 +69,32 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		text = append(text, "It cannot go back to the previous minor.")
 	}
 	q.Text = strings.Join(text, " ")
+	return q, nil
+}
+
+// manifestsQuestion is the question for a cluster that runs the version already. It has no text if no object would change.
+func (o *Operations) manifestsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	var changed []string
+	err = o.syncManifests(ctx, req.Cluster, true, func(d kube.Drift, err error) {
+		if err == nil {
+			changed = append(changed, d.Object)
+		}
+	})
+	if err != nil {
+		return q, err
+	}
+	leftovers, deletes, err := o.describeLeftovers(ctx, req)
+	upToDate := fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, req.Cluster.KubernetesVersion)
+	if err != nil || len(changed) == 0 && !deletes {
+		return fleet.Question{Title: strings.TrimSpace(upToDate + " " + leftovers)}, err
+	}
+
+	q = fleet.Question{Title: "Sync the Kubernetes manifests of " + req.Cluster.Name + "?", Answers: []string{req.Cluster.Name}}
+	text := []string{q.Title, upToDate}
+	if len(changed) > 0 {
+		text = append(text, "These objects are created or overwritten: "+fleet.JoinTruncated(changed, maxNamesInPlan)+".")
+	}
+	q.Text = strings.TrimSpace(strings.Join(append(text, leftovers), " "))
 	return q, nil
 }
 
@@ -98,10 +127,10 @@ func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.R
 }
 
 // describeLeftovers names the objects that the machine configs no longer have and what happens to them, or returns "".
-func (o *Operations) describeLeftovers(ctx context.Context, req operation.Request) (string, error) {
+func (o *Operations) describeLeftovers(ctx context.Context, req operation.Request) (_ string, deletes bool, err error) {
 	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	defer k.Close()
 	all, err := o.findLeftovers(ctx, req.Cluster, k)
@@ -118,12 +147,12 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 	}
 	var text []string
 	if len(deleted) > 0 {
-		text = append(text, fmt.Sprintf("At the end, these objects are deleted, because Talos created them and no machine config has them any more: %s.", fleet.JoinTruncated(deleted, maxNamesInPlan)))
+		text = append(text, fmt.Sprintf("At the end, these objects are deleted, because Talos created them and no machine config has them any more: %s.", strings.Join(deleted, ", ")))
 	}
 	if len(stay) > 0 {
 		text = append(text, fmt.Sprintf("Talos created these objects, and no machine config has them any more: %s. They stay as they are.", fleet.JoinTruncated(stay, maxNamesInPlan)))
 	}
-	return strings.Join(text, " "), err
+	return strings.Join(text, " "), len(deleted) > 0, err
 }
 
 // estimateKubernetesUpgrade estimates the duration from the cluster's earlier config changes. Each control plane gets one change

@@ -192,6 +192,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		l.SetPatch(t, "no-dns", "apiVersion: v1alpha1\nkind: KubeCoreDNSConfig\nenabled: false\n")
+		l.SetPatch(t, "no-cni", "apiVersion: v1alpha1\nkind: KubeFlannelCNIConfig\n$patch: delete\n")
 		l.WaitSuccess(t, applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
 		says := func(options, words string, deleted bool) {
 			f, err := l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(options))
@@ -202,9 +203,16 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 				t.Errorf("%s: it shows %+v", options, f.Texts)
 			}
 		}
-		says(`{"to": "v1.37.0"}`, "no machine config has them any more: Deployment kube-system/coredns. They stay as they are.", false)
+		both := `{"talos": "current", "kubernetes": "v1.36.3", "prune": true, "loseQuorum": true}`
+		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", []byte(both))
+		if err != nil || !strings.Contains(f.Question.Text, "these objects are deleted") {
+			t.Errorf("an upgrade of the cluster asks %q: %v, %v", f.Question.Text, err, f.Problem)
+		}
+		says(`{"to": "v1.37.0"}`, "no machine config has them any more: Deployment kube-system/coredns, DaemonSet kube-system/kube-flannel (no other CNI", false)
+		says(`{"to": "v1.36.3", "prune": true}`, "these objects are deleted", true)
 		says(`{"to": "v1.37.0", "prune": true}`, "At the end, these objects are deleted, because Talos created them and no machine config has them any more: Deployment kube-system/coredns.", true)
-		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID), "Deployment kube-system/coredns is deleted")
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID),
+			"Deployment kube-system/coredns is deleted", "kube-flannel is in no machine config any more, and stays: no other CNI")
 	})
 }
 

@@ -76,9 +76,13 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				}
 			}
 			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, upgradeClusterTitle(req), o.addPodPreviews)
-			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
-				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
-				req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, strings.TrimSpace(later)) })
+			if err != nil || options.Kubernetes == "" {
+				return q, err
+			}
+			later, err := o.describeKubernetesAfterTalos(ctx, req)
+			if later != "" {
+				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+" "+later), []string{req.Cluster.Name}
+				req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, later) })
 			}
 			return q, err
 		},
