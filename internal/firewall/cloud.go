@@ -23,6 +23,9 @@ func (p Plan) forCloud(s Situation) (ProviderRules, error) {
 			from = append(from, service.Nodes...)
 		}
 		from = slices.DeleteFunc(Merge(from), p.isPrivate)
+		if isTalosAPI(service) && s.PushFrom.IsValid() {
+			from = []netip.Prefix{Single(s.PushFrom)}
+		}
 		for _, ports := range service.Ports {
 			rules = addCloudRule(rules, ProviderRule{Name: service.Name, Protocol: service.Protocol, Ports: ports, From: from})
 		}

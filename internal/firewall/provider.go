@@ -27,6 +27,9 @@ type Situation struct {
 	Role     fleet.Role
 	Phase    Phase
 	IPv6Only bool
+	// PushFrom is the address from which the manager is about to push the machine config. If it is valid, a Cloud firewall opens the
+	// Talos API only to it.
+	PushFrom netip.Addr
 }
 
 // ProviderRules are the rules for incoming packets at a server's provider, which drops all others. It filters nothing that the
@@ -112,6 +115,11 @@ func (p Plan) sshSources(phase Phase) []netip.Prefix {
 		return Everywhere()
 	}
 	return nil
+}
+
+// IsTalosAPIPublic reports whether the plan is on and opens the Talos API to everyone.
+func (p Plan) IsTalosAPIPublic() bool {
+	return slices.ContainsFunc(p.Workers, func(s Service) bool { return isTalosAPI(s) && IsEverywhere(s.Other) })
 }
 
 func isTalosAPI(s Service) bool { return !s.Own && s.HasPort(fleet.TCP, TalosPort) }

@@ -39,6 +39,7 @@ const (
 	CodeNetwork             Code = "network"
 	CodeImage               Code = "image"
 	CodeImageUnreachable    Code = "image-silent"
+	CodeRegistryBlocked     Code = "registry-blocked"
 	CodeChecksum            Code = "checksum"
 	CodeKernel              Code = "kernel"
 	CodeManagerUnreachable  Code = "unreachable"
@@ -84,6 +85,7 @@ var codeDescriptions = map[Code]string{
 	CodeNetwork:             "its network settings cannot be given to Talos",
 	CodeImage:               "there is no image that fits it",
 	CodeImageUnreachable:    "the image cannot be fetched",
+	CodeRegistryBlocked:     "registry.k8s.io blocks the server's IP address",
 	CodeChecksum:            "the image has the wrong checksum",
 	CodeKernel:              "Talos cannot be started from its rescue system",
 	CodeManagerUnreachable:  "servers cannot reach the manager",

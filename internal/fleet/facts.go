@@ -85,6 +85,7 @@ type Disk struct {
 	Name         string      `json:"Name"` // nvme0n1; changes between boots, never an identity
 	WWID         string      `json:"WWID"` // Talos' notation: eui.…, naa.…, nvme.…, t10.…; "" if it has none
 	Serial       string      `json:"Serial"`
+	Link         string      `json:"Link,omitempty"` // see SerialLink
 	Model        string      `json:"Model"`
 	SizeBytes    int64       `json:"SizeBytes"`
 	SectorBytes  int         `json:"SectorBytes"` // logical

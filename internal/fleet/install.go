@@ -64,6 +64,8 @@ type InstallRecord struct {
 	Cluster   string     `json:"Cluster"` // the cluster's name at the time
 	At        time.Time  `json:"At"`
 	Boot      BootMethod `json:"Boot"` // BootKexec if Talos installed itself, to the disk in its config
+	// Selector is Facts.DiskSelector at the time of the install. Earlier releases recorded none.
+	Selector string `json:"Selector,omitempty"`
 }
 
 // CurrentFacts returns the server's facts, adjusted for an install that ran after they were read. The install disk is shown as

@@ -41,7 +41,7 @@ func (in *Input) prePatchSteps(contract *config.VersionContract) []step {
 	switch {
 	case in.InstallDisk == "":
 	case !contract.UnattendedInstallConfig():
-		out = append(out, newBuiltinStep("install disk", func(d *documents) { setInstallDisk(d, in.InstallDisk) }))
+		out = append(out, newBuiltinStep("install disk", func(d *documents) { setInstallDisk(d, in.installTarget()) }))
 	case in.SelfInstall:
 		out = append(out, newBuiltinStep("install disk", func(d *documents) { d.list = append(d.list, document{Document: newUnattendedInstall(in)}) }))
 	}
@@ -57,6 +57,10 @@ func (in *Input) postPatchSteps(contract *config.VersionContract) []step {
 	out := []step{newBuiltinStep("role", replaceInitType)}
 	if name := in.Variables["hostname"]; name != "" && contract.MultidocNetworkConfigSupported() {
 		out = append(out, newBuiltinStep("hostname", func(d *documents) { resolveHostnameConflict(d, name) }))
+	}
+	if isDevicePath(in.InstallSelector) && !contract.UnattendedInstallConfig() {
+		// The assigned disk wins over machine.install.disk in a patch, as it does when it has a selector.
+		out = append(out, newBuiltinStep("install disk", func(d *documents) { setInstallDisk(d, in.InstallSelector) }))
 	}
 	if in.KubeSpan && contract.KubeSpanMultidocConfig() {
 		out = append(out, newBuiltinStep("KubeSpan", resolveKubeSpanConflict))
@@ -118,8 +122,12 @@ func resolveHostnameConflict(d *documents, name string) {
 // setInstallDisk selects the disk for upgrades and reinstalls by an ID that is stable across boots. Since Talos 1.14 the install
 // section is a separate document, which is omitted if the image is already on the disk.
 func setInstallDisk(d *documents, disk string) {
+	if c := findDocument[*v1alpha1.Config](d); c == nil || c.MachineConfig == nil || c.MachineConfig.MachineInstall == nil {
+		return
+	}
 	install := mutableDocument[*v1alpha1.Config](d).MachineConfig.MachineInstall
-	if install == nil {
+	if isDevicePath(disk) {
+		install.InstallDisk = disk
 		return
 	}
 	install.InstallDiskSelector = installDiskSelector(disk)
@@ -128,14 +136,10 @@ func setInstallDisk(d *documents, disk string) {
 // newUnattendedInstall returns the document that makes a Talos running in memory install itself and reboot from the disk. It
 // changes nothing on an installed node.
 func newUnattendedInstall(in *Input) *runtime.UnattendedInstallConfigV1Alpha1 {
-	field, id := "disk.wwid", in.InstallDisk
-	if serial, ok := strings.CutPrefix(id, "serial:"); ok {
-		field, id = "disk.serial", serial
-	}
 	doc := runtime.NewUnattendedInstallConfigV1Alpha1()
 	doc.Reboot = new(true)
 	doc.Installer.Image = in.InstallImage
-	doc.ProvisioningSpec.DiskSelector.Match = cel.MustExpression(cel.ParseBooleanExpression(fmt.Sprintf("%s == %q", field, id), celenv.DiskLocator()))
+	doc.ProvisioningSpec.DiskSelector.Match = cel.MustExpression(cel.ParseBooleanExpression(diskExpression(in.installTarget()), celenv.DiskLocator()))
 	doc.ProvisioningSpec.Wipe = new(true)
 	return doc
 }

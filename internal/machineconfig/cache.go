@@ -160,6 +160,10 @@ func (in *Input) key(secrets Key) Key {
 		hashField(h, "accepts")
 		hashField(h, string(in.AcceptedCAs))
 	}
+	if in.InstallSelector != "" {
+		hashField(h, "selector")
+		hashField(h, in.InstallSelector)
+	}
 	if in.SelfInstall {
 		hashField(h, "installs itself")
 	}

@@ -30,6 +30,7 @@ type Input struct {
 	Role              fleet.Role
 	InstallImage      string // installer image, kept for upgrades
 	InstallDisk       string // see fleet.Assignment; empty if the disk has no stable identity
+	InstallSelector   string // a WWID or a path in /dev, if Talos cannot find the disk by InstallDisk
 	EphemeralDisk     string // see fleet.Assignment
 	// SelfInstall means that the manager writes no image. Talos boots in memory and installs itself to the disk named in the config.
 	SelfInstall     bool

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,6 +56,12 @@ func (r *Runner) CompareProviderFirewalls(ctx context.Context, plan FirewallPlan
 	compiled, kept := map[providerSituation]ProviderFirewall{}, map[string]bool{}
 	for _, m := range plan.Members {
 		situation := situationOf(m.Server, m.phase(latest[m.ID]))
+		if situation.Phase == firewall.Installing && plan.LimitsMaintenanceMode(m.Server) {
+			// The server of a stopped install may still wait in maintenance mode.
+			if situation.PushFrom, err = r.pushSourceOf(ctx, cmp.Or(m.Operation.ID, latest[m.ID].ID)); err != nil {
+				return nil, nil, err
+			}
+		}
 		f, ok := compiled[situation]
 		if !ok {
 			if f, err = plan.compileFor(situation); err != nil {

@@ -61,6 +61,21 @@ func (r *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
 }
 
+// dialerFor returns dial, or a dialer that fails if s is a deleted Cloud server whose address another server has
+// now. A new node of the same cluster would accept our certificate, and the deleted node would look healthy.
+func (r *Runner) dialerFor(ctx context.Context, s fleet.Server, dial talos.Dialer) talos.Dialer {
+	if s.Provider != fleet.HetznerCloud || s.MissingAt.IsZero() {
+		return dial
+	}
+	owners, err := r.Store.OtherOwnersOfAddress(rights.Unscoped(ctx), s)
+	if err == nil && len(owners) == 0 {
+		return dial
+	}
+	return func(context.Context, string, string) (net.Conn, error) {
+		return nil, cmp.Or(err, fmt.Errorf("%s was deleted, and another server has its address now", s.Name))
+	}
+}
+
 // CheckSameMachine returns an error listing the differences if found does not match the server's recorded hardware.
 func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 	var differs []string

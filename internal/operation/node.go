@@ -172,7 +172,7 @@ type TalosProbe struct {
 func (r *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
 	ctx, cancel := context.WithTimeout(ctx, max(r.Paced(ProbeTimeout), 300*time.Millisecond))
 	defer cancel()
-	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.Dial)
+	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.dialerFor(ctx, s, r.Dial))
 	if configured {
 		err = nil // a configured node is expected to abort the handshake
 	}

@@ -186,7 +186,7 @@ func (r *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s flee
 	if err != nil {
 		return nil, err
 	}
-	node, err := talos.Open(ctx, config, s.Address(), r.ClientDialer())
+	node, err := talos.Open(ctx, config, s.Address(), r.dialerFor(ctx, s, r.ClientDialer()))
 	if err == nil {
 		node.Verify = func(ctx context.Context, identity talos.Identity) error { return r.verifyNode(ctx, s, identity) }
 	}

@@ -302,7 +302,7 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 	in := machineconfig.Input{
 		Server: s.Ref(), ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
 		TalosVersion: talosVersionFor(c, &s), Form: configFormFor(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
-		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
+		InstallDisk: s.InstallDisk(), InstallSelector: s.InstallSelector(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
 		InstallImage: cfg.Config.InstallImage, KubeSpan: cfg.Config.KubeSpan, Ingress: snap.Firewalls[c.ID].Ingress.Of(s.Assignment.Role),
 		PatchSources: map[string]fleet.PatchLocation{},

@@ -92,6 +92,12 @@ func (st *storageInfo) buildDisk(b blockDevice, size int64) fleet.Disk {
 		WWID:   cmp.Or(attrs["wwid"], attrs["device/wwid"], fleet.TalosWWID(b.WWN)),
 		Serial: cmp.Or(strings.TrimSpace(b.Serial), attrs["serial"], attrs["device/serial"], attrs["vpd80"]),
 	}
+	var links []string
+	for link := range strings.FieldsSeq(attrs["links"]) {
+		links = append(links, "/dev/"+link)
+	}
+	d.Link = fleet.SerialLink(links)
+
 	code, marked := strings.CutSuffix(attrs["boot"], "55aa") // a BIOS boots only a sector with this signature
 	d.BootCode = marked && strings.Trim(code, "0") != ""
 	sector, _ := cmp.Or(b.Sector, "0").Int64() // for display only

@@ -53,6 +53,11 @@ func (e *Edit) RecordServer(ctx context.Context, accountID string, v fleet.Serve
 		old = known[0]
 	}
 	v = mergeServer(old, normalizeListing(accountID, []fleet.Server{v}, nil)[0], now.UTC().Truncate(time.Microsecond))
+	if old.ID == "" {
+		if err := e.markFormerOwnersMissing(ctx, v, now); err != nil {
+			return v, err
+		}
+	}
 	return v, e.s.upsertServer(ctx, e.t, v)
 }
 

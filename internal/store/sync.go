@@ -176,11 +176,8 @@ func (s *Store) writeSync(ctx context.Context, t *tx, accountID string, r SyncRe
 			}
 		}
 	}
-	for _, v := range r.Missing {
-		if _, err := t.ExecContext(ctx, `UPDATE servers SET missing_at = $2 WHERE id = $1`, v.ID, toMicros(now)); err != nil {
-			return err
-		}
-		t.markChanged("servers", v.ID)
+	if err := markMissing(ctx, t, r.Missing, now); err != nil {
+		return err
 	}
 	if r.Empty {
 		return nil

@@ -148,6 +148,7 @@ func (n *Node) listDisks(ctx context.Context, withArrays bool) (disks []fleet.Di
 		disk := fleet.Disk{
 			Name: d.Metadata().ID(), WWID: s.WWID, Serial: cmp.Or(strings.TrimSpace(s.Serial), serialFromSymlinks(s)), Model: strings.TrimSpace(s.Model),
 			SizeBytes: int64(s.Size), SectorBytes: int(s.SectorSize), Rotational: s.Rotational, Transport: s.Transport,
+			Link: fleet.SerialLink(s.Symlinks),
 		}
 		for v := range volumes.All() {
 			addVolumeToDisk(&disk, v.Metadata().ID(), v.TypedSpec())

@@ -39,6 +39,9 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 			if m.Hostname == s.Hostname() {
 				return c.stillMemberError(ctx, cluster, s, plane, m.ID)
 			}
+			if m.Address != "" && m.Address == s.IPv4 {
+				return addressTakenError(cluster, s, m)
+			}
 		}
 		return nil
 	}
@@ -56,6 +59,14 @@ func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s,
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), memberID).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", hint)
+}
+
+// addressTakenError refuses a control plane that got the address of a deleted one. etcd rejects a second member with that peer URL.
+func addressTakenError(cluster fleet.Cluster, s fleet.Server, m talos.EtcdMember) error {
+	remove := fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(m.ID, 16))
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has the member %s at %s, which is now the address of %s",
+		cluster.Name, m.Hostname, m.Address, s.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember}).WithHint("remove the member first: %s; then retry the operation", remove)
 }
 
 func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.EtcdMember, err error) {

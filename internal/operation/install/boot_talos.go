@@ -34,6 +34,12 @@ func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, logText
 	if _, err := run.Get(rebootedAtKey, &rebootedAt); err != nil {
 		return err
 	}
+	if rebootedAt.IsZero() {
+		if err := o.limitMaintenanceMode(ctx, run, s); err != nil {
+			return err
+		}
+	}
+
 	session, err := o.openPinnedRescue(ctx, run, s)
 	if err != nil {
 		if !rebootedAt.IsZero() {

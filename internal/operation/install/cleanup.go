@@ -30,6 +30,9 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 	if err := o.cleanUpRescue(ctx, run); err != nil {
 		return err
 	}
+	if err := liftLimitIfPushed(ctx, run); err != nil {
+		return err
+	}
 
 	step := run.Operation().Step
 	if step == stepUpgrade {

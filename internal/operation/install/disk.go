@@ -49,6 +49,10 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 		return v.Refusals[0]
 	}
 
+	if err := o.checkCanJoin(ctx, run, s, v, state); err != nil {
+		return err
+	}
+
 	state.KeepsTalos = v.AlreadyInstalled
 	if err := o.planUpgrade(ctx, run, s, state); err != nil {
 		return err
@@ -74,6 +78,18 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 	warnAboutBootCode(ctx, run, s.Facts, disk)
 	return o.pinDiskAndHostname(ctx, run, s, disk)
+}
+
+// checkCanJoin finds problems that would otherwise show only after the disk is overwritten.
+func (o *Operations) checkCanJoin(ctx context.Context, run *workflow.Run, s fleet.Server, v verdict.Verdict, state installState) error {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+		return err
+	}
+	if err := o.checkDiskSelector(ctx, s, v, state.Boot, boot.MaintenanceFingerprint != ""); err != nil {
+		return err
+	}
+	return o.checkRegistryAccess(ctx, run, s)
 }
 
 // currentVerdict returns the verdict on a running install, based on the facts that it has just read.

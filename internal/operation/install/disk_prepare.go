@@ -144,7 +144,10 @@ func (o *Operations) recordInstalled(ctx context.Context, s fleet.Server, disk f
 	if err != nil {
 		return err
 	}
-	return o.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: c.ID, Cluster: c.Name, At: o.Now(), Boot: boot})
+	return o.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{
+		Disk: disk.ID(), Serial: disk.Serial, ClusterID: c.ID, Cluster: c.Name, At: o.Now(), Boot: boot,
+		Selector: s.Facts.DiskSelector(s.InstallDisk()),
+	})
 }
 
 // reportHardwareChanges audits and logs how the machine differs from its last facts, and warns about a wrong clock.

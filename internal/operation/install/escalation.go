@@ -116,13 +116,15 @@ type escalation struct {
 	hasDeadline bool // the step's wait has a timeout
 	// missedRescue is set if the last reset booted something other than the armed rescue system. The reset is then repeated at once.
 	missedRescue bool
+	// ignoredRescue is set if a Cloud server has booted and left its rescue system armed. It is then power cycled at once.
+	ignoredRescue bool
 	// saveAndReset stores the history and then sends its last reset. save only stores it.
 	saveAndReset func(ctx context.Context, l resetHistory) error
 	save         func(ctx context.Context, l resetHistory) error
 }
 
 func (o *Operations) nextResetTime(s fleet.Server, esc escalation) time.Time {
-	if esc.missedRescue && len(esc.history.Attempts) < maxImmediateResets {
+	if esc.ignoredRescue || esc.missedRescue && len(esc.history.Attempts) < maxImmediateResets {
 		return esc.history.NotBefore
 	}
 	last := esc.history.last()
@@ -164,6 +166,9 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 	if esc.missedRescue && len(esc.history.Attempts) < maxImmediateResets {
 		kind = operation.ChooseForcedReset(offered)
 	}
+	if esc.ignoredRescue && !slices.Contains(offered, provider.PowerOn) {
+		kind = provider.PowerCycle
+	}
 	if kind == "" && len(offered) == 0 {
 		esc.history.ManualOnly = true
 		run.Warn(ctx, "%s did not start, and %s cannot be restarted from here: restart it yourself", esc.awaited, s.Name)
@@ -179,7 +184,7 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 		return o.postponeReset(ctx, run, s, esc, err)
 	}
 
-	esc.history, esc.missedRescue = history, false
+	esc.history, esc.missedRescue, esc.ignoredRescue = history, false, false
 	nextAction = esc.describeNext(o.nextResetTime(s, esc))
 	why := fmt.Sprintf("%s did not come within %s of the %s", esc.awaited, fleet.FormatDuration(o.unpaced(o.Now().Sub(lastAttempt.At))), lastAttempt.Kind)
 	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.FormatResetCost(s.Provider, kind), nextAction)

@@ -94,6 +94,9 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
+	if err := o.liftLimitIfLockedOut(ctx, run, s); err != nil {
+		return err
+	}
 	if resent, err := o.resendLostConfig(ctx, run, s); resent || err != nil {
 		return err
 	}

@@ -108,6 +108,11 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 	for _, err := range v.Refusals {
 		fails(err)
 	}
+	if len(problems) == 0 && v.Disk.Name != "" {
+		if err := o.checkDiskSelector(ctx, s, v, options.Boot, maintenance); err != nil {
+			fails(err)
+		}
+	}
 	if v.AlreadyInstalled {
 		if err := o.precheckUpgradable(ctx, s); err != nil {
 			fails(err)

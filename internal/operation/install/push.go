@@ -122,6 +122,9 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	if !p.SendingAt.IsZero() {
 		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushPollInterval))
 	}
+	if err := o.liftLimitIfLockedOut(ctx, run, s); err != nil {
+		return err
+	}
 	hint := fleet.Advicef("is port 50000 of %s open to the manager? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"

@@ -411,7 +411,8 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 	}
 	next, err := o.escalateIfDue(ctx, run, s, driver, escalation{
 		awaited: "the rescue system", code: fleet.CodeRescueUnreachable, history: boot.Resets, missedRescue: boot.missedRescue || boot.NeedsReset,
-		hint: fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
+		ignoredRescue: o.hasIgnoredRescue(ctx, s, driver, boot),
+		hint:          fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
 		saveAndReset: func(ctx context.Context, history resetHistory) error {
 			if err := o.resetIntoRescue(ctx, run, s, driver, boot, history); err != nil {
 				return err

@@ -66,3 +66,20 @@ func (o *Operations) inspectRescueBoot(ctx context.Context, s fleet.Server, driv
 	all, _ := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{}) // on error, nothing is known
 	return len(all) > 0, len(all) > 0
 }
+
+const (
+	// cloudBootTimeout is several times what a Cloud server takes to use up its armed rescue system.
+	cloudBootTimeout = 90 * time.Second
+	maxPowerCycles   = 2
+)
+
+// hasIgnoredRescue reports whether a Cloud server needs a power cycle, because its rescue system is still armed long after the
+// boot. Source: syself/cluster-api-provider-hetzner, pull request 2219.
+func (o *Operations) hasIgnoredRescue(ctx context.Context, s fleet.Server, driver provider.Driver, boot rescueState) bool {
+	isOverdue := boot.BootReportedAt.IsZero() && o.Now().Sub(boot.ResetAt) > o.Paced(cloudBootTimeout)
+	if s.Provider != fleet.HetznerCloud || !isOverdue || len(boot.Resets.Attempts) > maxPowerCycles {
+		return false
+	}
+	armed, err := driver.RescueArmed(ctx, s.ProviderID)
+	return err == nil && armed
+}

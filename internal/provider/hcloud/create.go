@@ -16,9 +16,6 @@ import (
 
 var _ provider.CloudDriver = (*Driver)(nil)
 
-// placeholderImage is on the disk of a new server, because the API demands an image. It is never booted.
-const placeholderImage = "debian-13"
-
 // Limits of placement groups.
 const (
 	maxGroupServers = 10
@@ -49,9 +46,13 @@ func (d *Driver) createOptions(ctx context.Context, s provider.NewServer) (opts 
 	if err != nil {
 		return opts, err
 	}
+	image, err := d.placeholderImage(ctx)
+	if err != nil {
+		return opts, err
+	}
 	opts = hcloud.ServerCreateOpts{
 		Name: s.Name, ServerType: &hcloud.ServerType{Name: s.Type}, Location: &hcloud.Location{Name: s.Location},
-		Image: &hcloud.Image{Name: placeholderImage}, SSHKeys: []*hcloud.SSHKey{key}, StartAfterCreate: new(false),
+		Image: &hcloud.Image{Name: image}, SSHKeys: []*hcloud.SSHKey{key}, StartAfterCreate: new(false),
 		Labels:    map[string]string{provider.OrderLabel: s.Order, provider.ManagerLabel: s.Manager},
 		PublicNet: &hcloud.ServerCreatePublicNet{EnableIPv4: true, EnableIPv6: true},
 	}
@@ -62,6 +63,7 @@ func (d *Driver) createOptions(ctx context.Context, s provider.NewServer) (opts 
 			return opts, fleet.Errorf(fleet.Invalid, "%q is not the id of a Cloud network", s.NetworkID)
 		}
 		opts.Networks = []*hcloud.Network{{ID: id}}
+		opts.Labels[networkLabel] = s.NetworkID
 	}
 	if s.SpreadGroup != "" {
 		opts.PlacementGroup, err = d.ensureSpreadGroup(ctx, s.SpreadGroup, s.Manager)
@@ -171,7 +173,7 @@ func (d *Driver) Creation(ctx context.Context, id string) error {
 
 	busy := s.Status == hcloud.ServerStatusInitializing
 	for _, a := range actions {
-		if a.Command != "create_server" && a.Command != "attach_to_network" {
+		if a.Command != "create_server" {
 			continue
 		}
 		if a.Status == hcloud.ActionStatusError {
@@ -182,7 +184,7 @@ func (d *Driver) Creation(ctx context.Context, id string) error {
 	if busy {
 		return fleet.Errorf(fleet.Conflict, "hcloud: server %s is being created", s.Name)
 	}
-	return nil
+	return d.checkAttached(ctx, s)
 }
 
 // DeleteServer implements provider.CloudDriver.

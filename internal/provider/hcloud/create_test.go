@@ -41,7 +41,7 @@ func TestOnlyTheAPIsOwnRefusalProvesThatNoServerWasCreated(t *testing.T) {
 		posts := 0
 		d := New(Options{Token: "x", HTTP: &http.Client{Transport: roundTripFunc(func(r *http.Request) *http.Response {
 			if r.Method == http.MethodGet {
-				return newResponse(r, 200, "application/json", fmt.Sprintf(`{"ssh_keys":[{"id":1,"fingerprint":%q}]}`, ssh.FingerprintLegacyMD5(key)))
+				return newResponse(r, 200, "application/json", fmt.Sprintf(`{"ssh_keys":[{"id":1,"fingerprint":%q}],"images":[{"name":"debian-13"}]}`, ssh.FingerprintLegacyMD5(key)))
 			}
 			posts++
 			return newResponse(r, c.status, "application/json", c.body)

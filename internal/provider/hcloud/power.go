@@ -57,6 +57,9 @@ func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Res
 // Reset implements provider.Driver. Once the API has accepted the order, it succeeds even if the wait times out: a second reset
 // would boot the server out of the rescue system that the first one started.
 func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) error {
+	if kind == provider.PowerCycle {
+		return d.powerCycle(ctx, id)
+	}
 	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return err
@@ -89,4 +92,12 @@ func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) erro
 	}
 
 	return err
+}
+
+// powerCycle stops the server and starts it again. If it is interrupted in between, AvailableResets offers PowerOn.
+func (d *Driver) powerCycle(ctx context.Context, id string) error {
+	if err := d.Reset(ctx, id, provider.PowerOff); err != nil {
+		return err
+	}
+	return d.Reset(ctx, id, provider.PowerOn)
 }

@@ -92,6 +92,7 @@ for disk in /sys/block/*; do
 	case ${disk##*/} in loop* | ram* | zram* | sr* | fd* | md* | dm-* | nbd*) continue ;; esac
 	echo "disk=${disk##*/}"
 	for name in wwid device/wwid serial device/serial; do line "$name" "$disk/$name"; done
+	case ${disk##*/} in sd*) printf 'links=%s\n' "$(slow udevadm info -q symlink -n "/dev/${disk##*/}" | tr -cd '[:print:]')" ;; esac
 	case " $silent " in *" ${disk##*/} "*) continue ;; esac
 	# The first two bytes of the boot sector's code, and its signature.
 	printf 'boot=%s\n' "$(slow head -c 512 "/dev/${disk##*/}" | od -An -v -tx1 | tr -d ' \n' | sed 's/^\(....\).*\(....\)$/\1\2/')"

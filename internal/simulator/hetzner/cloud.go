@@ -60,6 +60,8 @@ type Cloud struct {
 	nextID      int64
 	calls       int
 	stock       map[offer]Stock
+
+	freeAddresses []publicAddresses // of deleted servers, oldest first
 }
 
 // project is the state of one Project.

@@ -129,7 +129,9 @@ func (s *cloudServer) actionResource() schema.ActionResourceReference {
 }
 
 func (cl *Cloud) listServerActions(c *cloudCall, v *cloudServer) response {
-	return listResponse(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, v.actionResource()) }))
+	return listResponse(c, "actions", c.actionItems(func(a *action) bool {
+		return a.Command != attachCommand && slices.Contains(a.targets, v.actionResource())
+	}))
 }
 
 // getAction takes the ID from the last path variable.

@@ -159,6 +159,13 @@ func (c *catalog) findLocation(name string) (schema.Location, bool) {
 	return c.locations[0], name == ""
 }
 
+// WithdrawImage removes a system image from the catalog. Servers that were created from it keep it.
+func (cl *Cloud) WithdrawImage(name string) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	cl.catalog.images = slices.DeleteFunc(slices.Clone(cl.catalog.images), func(i schema.Image) bool { return *i.Name == name })
+}
+
 func staticView(v any) func() any { return func() any { return v } }
 
 func (cl *Cloud) locationItems() []listItem {

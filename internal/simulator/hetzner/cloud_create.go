@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
@@ -119,7 +120,7 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 		id = cl.newID()
 	}
 
-	ipv4, ipv6 := cl.o.Addresses(id)
+	ipv4, ipv6 := cl.takeAddresses(id)
 	if !in.wantsIPv4() {
 		ipv4 = netip.Addr{}
 	}
@@ -130,7 +131,7 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 	arch := map[string]string{"x86": "amd64", "arm": "arm64"}[kind.Architecture]
 	m := cl.world.AddMachine(world.Spec{
 		Kind: world.Cloud, Number: id, Name: in.Name, Product: kind.Name, Location: loc.Name,
-		Arch: arch, UEFI: arch == "arm64", Cores: kind.Cores, MemoryBytes: int64(kind.Memory) << 30, IPv4: ipv4, IPv6Net: ipv6,
+		Arch: arch, UEFI: bootsByUEFI(kind.Name), Cores: kind.Cores, MemoryBytes: int64(kind.Memory) << 30, IPv4: ipv4, IPv6Net: ipv6,
 		Gateway: netip.AddrFrom4([4]byte{172, 31, 1, 1}), Project: c.Token, OldSystem: cl.o.Install == nil,
 		Disks: []*world.Disk{{
 			Name: "sda", Model: "QEMU HARDDISK", Serial: fmt.Sprintf("drive-scsi0-0-0-0-%d", id), SizeBytes: diskBytes(kind.Disk), Transport: "scsi",
@@ -151,6 +152,12 @@ func (cl *Cloud) addServer(c *cloudCall, in createRequest, kind serverType, loc 
 	return v
 }
 
+// bootsByUEFI reports whether a server type has UEFI firmware. The cx types and the first generation of cpx have a BIOS.
+func bootsByUEFI(typeName string) bool {
+	isOldCPX := strings.HasPrefix(typeName, "cpx") && strings.HasSuffix(typeName, "1")
+	return !isOldCPX && !strings.HasPrefix(typeName, "cx")
+}
+
 // diskBytes returns the real size of a root disk. A "40 GB" disk was observed to have just over 38 GiB.
 func diskBytes(gb int) int64 { return int64(gb) * 40961572864 / 40 / 512 * 512 }
 
@@ -161,8 +168,8 @@ func (cl *Cloud) startCreateActions(c *cloudCall, v *cloudServer, in createReque
 	nothing, image := func() {}, *v.image
 	a := cl.startServerAction(c, v, "create_server", cmp.Or(cl.cloudFaults.CreationTime, 4*time.Second), func() { cl.installImage(v.Machine, image) }, nothing)
 	next := []schema.Action{}
-	for range in.Networks {
-		next = append(next, cl.startServerAction(c, v, "attach_to_network", time.Second, nothing, nothing).view())
+	for _, id := range in.Networks {
+		next = append(next, cl.startAttachAction(c, v, id).view())
 	}
 	for _, ref := range in.Firewalls {
 		f := c.findResource("firewalls", ref.Firewall).(*cloudFirewall)
@@ -210,7 +217,7 @@ func (cl *Cloud) attachToNetwork(c *cloudCall, v *cloudServer) response {
 	if resp, refused := cl.tryAttachNetwork(c, v, in.Network, in.IP); refused {
 		return resp
 	}
-	return actionCreated(cl.startServerAction(c, v, "attach_to_network", time.Second, func() {}, func() {}), nil)
+	return actionCreated(cl.startAttachAction(c, v, in.Network), nil)
 }
 
 func (cl *Cloud) detachFromNetwork(c *cloudCall, v *cloudServer) response {

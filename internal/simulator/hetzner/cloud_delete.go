@@ -18,6 +18,9 @@ func (cl *Cloud) deleteServer(c *cloudCall, v *cloudServer) response {
 	a := cl.startServerAction(c, v, "delete_server", 2*time.Second, func() { cl.world.RemoveMachine(v.Machine) }, func() {
 		delete(c.servers, v.Machine)
 		c.releaseAttachments(v)
+		if !v.keepsIPv4 {
+			cl.releaseAddresses(v.Machine)
+		}
 	})
 	if a.errorCode == "" {
 		v.deleted = true

@@ -14,7 +14,8 @@ import (
 type CloudFaults struct {
 	ActionFails   int    // number of actions that fail without effect
 	CreationFails int    // number of create_server actions that fail, and leave a server that is off with an empty disk
-	ActionCode    string // the error code of both; "": unknown_error
+	AttachFails   int    // number of attach_to_network actions that fail
+	ActionCode    string // the error code of all three; "": unknown_error
 
 	CreationTime time.Duration // of create_server; 0: 4 s
 	ListLag      time.Duration // listings lack servers that are younger; their IDs work, and their names are taken
@@ -62,6 +63,8 @@ func (f *CloudFaults) takeActionError(command string) string {
 	switch {
 	case command == "create_server" && f.CreationFails > 0:
 		f.CreationFails--
+	case command == attachCommand && f.AttachFails > 0:
+		f.AttachFails--
 	case f.ActionFails > 0:
 		f.ActionFails--
 	default:

@@ -36,6 +36,37 @@ func (p *project) plugNICs(v *cloudServer) {
 	v.SetPrivateNICs(all)
 }
 
+const (
+	attachCommand = "attach_to_network"
+	attachTime    = 7 * time.Second // measured: 1.8 to 7.6 s
+)
+
+// startAttachAction completes an attachment whose address is reserved. As at Hetzner, only the network lists the action, and the
+// server shows the address only afterwards.
+func (cl *Cloud) startAttachAction(c *cloudCall, v *cloudServer, networkID int64) (a *action) {
+	v.attaching = append(v.attaching, networkID)
+	targets := []schema.ActionResourceReference{v.actionResource(), {ID: networkID, Type: "network"}}
+	return cl.startActionAfter(v.lastAction, c, attachCommand, attachTime, targets, func() {}, func() {
+		v.attaching = slices.DeleteFunc(v.attaching, func(id int64) bool { return id == networkID })
+		if a.errorCode != "" {
+			c.leaveNetwork(v, networkID)
+		}
+	})
+}
+
+func (s *cloudServer) attachedNetworks() []schema.ServerPrivateNet {
+	isPending := func(n schema.ServerPrivateNet) bool { return slices.Contains(s.attaching, n.Network) }
+	return slices.DeleteFunc(append([]schema.ServerPrivateNet{}, s.networks...), isPending)
+}
+
+func (cl *Cloud) listNetworkActions(c *cloudCall) response {
+	target := schema.ActionResourceReference{ID: parseID(c.args[0]), Type: "network"}
+	if c.findResource("networks", target.ID) == nil {
+		return notFound("network")
+	}
+	return listResponse(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, target) }))
+}
+
 func (p *project) leaveNetwork(v *cloudServer, id int64) {
 	v.networks = slices.DeleteFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == id })
 	p.plugNICs(v)

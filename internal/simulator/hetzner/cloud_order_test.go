@@ -231,7 +231,7 @@ func TestCloudLoadBalancerForwardsToHealthyTargets(t *testing.T) {
 		lan := s.cloud.AddNetwork(s.token, "lan", "eu-central")
 		id, address := s.cloud.AddLoadBalancer(s.token, "api", lan, 6443)
 		r, err := s.order("private", "cx23", "fsn1", func(o *hcloud.ServerCreateOpts) { o.Networks = []*hcloud.Network{{ID: lan}} })
-		if err != nil || r.NextActions[0].Command != "attach_to_network" || r.Server.PrivateNet[0].IP.String() != "10.0.1.3" {
+		if err != nil || r.NextActions[0].Command != "attach_to_network" || len(r.Server.PrivateNet) > 0 {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		private, public, metal := s.world.Machines()[0], s.cloud.OrderServer(s.token, "public", nil), addMachines(s.world, world.Dedicated, "login", 1)[0]

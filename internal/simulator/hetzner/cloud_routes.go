@@ -33,6 +33,7 @@ func (cl *Cloud) allRoutes() []cloudRoute {
 		cloudRoute{"GET", "/certificates", emptyListHandler("certificates")},
 		cloudRoute{"GET", "/certificates/{id}", notFoundHandler("certificate")},
 		cloudRoute{"POST", "/networks/{id}/actions/add_subnet", cl.addSubnet},
+		cloudRoute{"GET", "/networks/{id}/actions", cl.listNetworkActions},
 		cloudRoute{"GET", "/actions", cl.listActions},
 		cloudRoute{"GET", "/actions/{id}", cl.getAction},
 		cloudRoute{"GET", "/pricing", cl.getPricing},

@@ -25,6 +25,7 @@ type cloudServer struct {
 	iso              *schema.ISO
 	protected        bool // against delete and rebuild
 	networks         []schema.ServerPrivateNet
+	attaching        []int64                     // IDs of the networks whose attach action still runs
 	firewallIDs      []int64                     // applied by ID
 	firewalls        map[*cloudFirewall]*ruleSet // in force
 	placementGroupID int64                       // 0 if none
@@ -135,7 +136,7 @@ func (cl *Cloud) isRescueArmed(v *cloudServer, now time.Time) bool {
 func (cl *Cloud) viewServer(c *cloudCall, v *cloudServer) serverView {
 	s := schema.Server{
 		ID: v.Number, Name: v.name, Status: v.status(), Created: apiTime(v.created),
-		PrivateNet: append([]schema.ServerPrivateNet{}, v.networks...), Location: v.location, Image: v.image, ISO: v.iso,
+		PrivateNet: v.attachedNetworks(), Location: v.location, Image: v.image, ISO: v.iso,
 		RescueEnabled: cl.isRescueArmed(v, c.now), Locked: cl.isLocked(v), IncludedTraffic: 20 << 40,
 		Protection: schema.ServerProtection{Delete: v.protected, Rebuild: v.protected}, Labels: v.labels,
 		LoadBalancers: c.balancerIDs(func(b *loadBalancer) bool { return b.sendsTo(v) }), PrimaryDiskSize: v.serverType.Disk,

@@ -31,7 +31,7 @@ func allTools() map[string]tool {
 		"sha256sum": runSha256sum, "xz": runXz, "zstd": runZstd,
 
 		"blkid": runBlkid, "blockdev": runBlockdev, "fallocate": runFallocate, "lsblk": runLsblk, "sfdisk": runSfdisk, "sgdisk": runSgdisk,
-		"wipefs": runWipefs,
+		"udevadm": runUdevadm, "wipefs": runWipefs,
 
 		"cryptsetup": runCryptsetup, "dmsetup": runDmsetup, "mdadm": runMdadm, "pvs": runPvs, "swapoff": runSwapoff, "vgchange": runVgchange,
 

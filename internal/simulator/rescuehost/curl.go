@@ -24,6 +24,7 @@ type curl struct {
 	*call
 	url                                             string
 	fail, silent, showError, follow, head, insecure bool
+	onlyIPv4                                        bool
 	output, byteRange, header, headerFile           string
 	writeOut                                        string
 	resumeAt                                        int64
@@ -42,6 +43,7 @@ func runCurl(c *call) error {
 	flags.BoolVarP(&t.follow, "location", "L", false, "")
 	flags.BoolVarP(&t.head, "head", "I", false, "")
 	flags.BoolVarP(&t.insecure, "insecure", "k", false, "")
+	flags.BoolVarP(&t.onlyIPv4, "ipv4", "4", false, "")
 	flags.StringVarP(&t.output, "output", "o", "", "")
 	flags.StringVarP(&t.byteRange, "range", "r", "", "")
 	flags.StringVarP(&t.header, "header", "H", "", "")
@@ -140,9 +142,9 @@ func (t *curl) newRequest(ctx context.Context) (*http.Request, error) {
 }
 
 func (t *curl) client() *http.Client {
-	client := &http.Client{Transport: &http.Transport{
+	client := &http.Client{Transport: registryTransport{t, &http.Transport{
 		DialContext: t.dial, DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: t.insecure},
-	}}
+	}}}
 	if !t.follow {
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}

@@ -3,6 +3,7 @@ package rescuehost
 import (
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"sync"
@@ -101,7 +102,7 @@ func (s *session) run(main func(*shell) int) {
 	process := h.processes.start(nil)
 	status := main(&shell{
 		ctx: h.ctx, host: h, session: s, process: process, dir: "/root", stdin: stdin, stdout: stdout, stderr: stderr,
-		env: []string{"USER=root", "HOME=/root", "PATH=/usr/bin", "UID=0", "EUID=0", "GID=0"},
+		env: []string{"USER=root", "HOME=/root", "PATH=/usr/bin", "UID=0", "EUID=0", "GID=0", "SSH_CONNECTION=" + s.describeConnection()},
 	})
 	h.processes.exit(process)
 	_ = stdin.Close()
@@ -110,6 +111,13 @@ func (s *session) run(main func(*shell) int) {
 		_, _ = s.channel.SendRequest("exit-status", false, ssh.Marshal(struct{ Status uint32 }{uint32(status)}))
 		s.jobs.Wait()
 	}
+}
+
+// describeConnection returns the address and port of the client, and then of the server.
+func (s *session) describeConnection() string {
+	client, clientPort, _ := net.SplitHostPort(s.conn.RemoteAddr().String())
+	server, serverPort, _ := net.SplitHostPort(s.conn.LocalAddr().String())
+	return strings.Join([]string{client, clientPort, server, serverPort}, " ")
 }
 
 // runInteractive runs a login shell on a terminal, with the message of the day, a prompt and line editing.

@@ -99,7 +99,7 @@ func (n *node) tryAcquireConfig(ctx context.Context) bool {
 		if errors.Is(err, errNoSource) {
 			continue
 		}
-		next, err := n.parseAcquiredConfig(data, err)
+		next, err := n.parseAcquiredConfig(s, data, err)
 		if err != nil {
 			n.log("machined", "failed to acquire config via %s: %v", s.name, err)
 			return false
@@ -124,7 +124,7 @@ func (n *node) tryAcquireConfig(ctx context.Context) bool {
 	return true
 }
 
-func (n *node) parseAcquiredConfig(data []byte, acquireErr error) (config.Provider, error) {
+func (n *node) parseAcquiredConfig(source configSource, data []byte, acquireErr error) (config.Provider, error) {
 	if acquireErr != nil {
 		return nil, acquireErr
 	}
@@ -137,7 +137,7 @@ func (n *node) parseAcquiredConfig(data []byte, acquireErr error) (config.Provid
 	if acquireErr != nil {
 		return nil, acquireErr
 	}
-	_, acquireErr = n.validateConfig(cfg)
+	_, acquireErr = n.validateConfig(cfg, source.name != "state") // also if Talos is installed already
 	return cfg, acquireErr
 }
 

@@ -57,7 +57,9 @@ func (ms *machineServer) ApplyConfiguration(_ context.Context, in *machine.Apply
 	if n.isConfigured() && in.GetMode() == machine.ApplyConfigurationRequest_REBOOT && minorVersion(n.bootInfo.Version) >= 14 {
 		return nil, status.Error(codes.Unimplemented, msgRebootUnsupported)
 	}
-	warnings, err := n.validateConfig(cfg)
+	// Before 1.13, maintenance mode has its own server, which checks the install disk even if Talos is installed.
+	isOldMaintenance := !n.isConfigured() && minorVersion(n.bootInfo.Version) < 13
+	warnings, err := n.validateConfig(cfg, isOldMaintenance || n.installDisk() == nil)
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}

@@ -15,12 +15,15 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 )
 
-// validationMode is the runtime mode for validating configs on a metal or Cloud server where Talos is already installed.
-type validationMode struct{ name string }
+// validationMode is the runtime mode for validating configs on a metal or Cloud server.
+type validationMode struct {
+	name            string
+	requiresInstall bool
+}
 
-func (m validationMode) String() string      { return m.name }
-func (validationMode) RequiresInstall() bool { return false }
-func (validationMode) InContainer() bool     { return false }
+func (m validationMode) String() string        { return m.name }
+func (m validationMode) RequiresInstall() bool { return m.requiresInstall }
+func (validationMode) InContainer() bool       { return false }
 
 // parseConfig decodes a config as this Talos version would: documents from newer versions are an error.
 func (n *node) parseConfig(data []byte) (config.Provider, error) {
@@ -37,8 +40,9 @@ func (n *node) parseConfig(data []byte) (config.Provider, error) {
 	return cfg, nil
 }
 
-func (n *node) validateConfig(cfg config.Provider) ([]string, error) {
-	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.cosiState(), validationMode{n.bootInfo.Platform})
+func (n *node) validateConfig(cfg config.Provider, checkInstall bool) ([]string, error) {
+	mode := validationMode{n.bootInfo.Platform, checkInstall && n.bootInfo.Platform == "metal"}
+	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.cosiState(), mode)
 	if err != nil && isOnlyKubeTooOld(err) && n.acceptsOldKubernetes(err) {
 		return warnings, nil
 	}

@@ -63,7 +63,7 @@ func (i *installer) run(ctx context.Context) int {
 func (i *installer) runPreflightChecks() (int, error) {
 	n := i.node
 	if cfg := n.config(); cfg != nil && minorVersion(i.image.Version) == 14 { // the only version whose rules are linked
-		if _, err := cfg.ValidateAsClient(validationMode{n.bootInfo.Platform}); err != nil {
+		if _, err := cfg.ValidateAsClient(validationMode{name: n.bootInfo.Platform}); err != nil {
 			return constants.ExitInvalidInput, fmt.Errorf("machine configuration is invalid: %w", err)
 		}
 	}

@@ -81,6 +81,9 @@ func (k *kubeRuntime) pullKubeletImage(ctx context.Context) error {
 	if string(k.node.readFile(ephemeralLabel, "kubelet-image")) == string(image) {
 		return k.node.sleepOrErr(ctx, stepTime)
 	}
+	if k.node.isBlockedAtRegistry() { // a real kubelet starts, but can run no pod and never becomes Ready
+		return fmt.Errorf("failed to pull image \"%s/pause\": 403 Forbidden", world.KubernetesRegistry)
+	}
 	if k.node.machine.CurrentFaults().KubeletPullFails { // permanently
 		if err := k.node.sleepOrErr(ctx, imagePullTimeout); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/installerimage"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
 var (
@@ -94,6 +96,12 @@ func (n *node) registryEndpoints(host string) (urls []string) {
 		return urls
 	}
 	return append(urls, direct)
+}
+
+// isBlockedAtRegistry reports whether the Kubernetes registry refuses the node's address, and the node has no mirror for it.
+func (n *node) isBlockedAtRegistry() bool {
+	isMirror := func(endpoint string) bool { return endpoint != "https://"+world.KubernetesRegistry+"/v2" }
+	return n.world.IsBlockedAtRegistry(n.machine.IPv4) && !slices.ContainsFunc(n.registryEndpoints(world.KubernetesRegistry), isMirror)
 }
 
 func (n *node) downloadFrom(ctx context.Context, endpoint, repository, reference string) (*installerimage.Image, error) {

@@ -138,7 +138,7 @@ func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 	case match != nil:
 		disk, err = n.firstMatchingDisk(match)
 	default:
-		if disk = n.machine.Disk(trimDevPrefix(install.InstallDisk)); disk == nil {
+		if disk = resources.FindDiskByPath(n.machine, install.InstallDisk); disk == nil {
 			err = errNoInstallDisk
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 )
 
@@ -40,6 +41,31 @@ func (d *Disk) attach(m *Machine) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.machine = m
+}
+
+// Symlinks returns the stable names that udev creates for a disk.
+func (d *Disk) Symlinks() []string {
+	var all []string
+	prefix := "/dev/disk/by-id/"
+	switch {
+	case d.Transport == "nvme":
+		if d.WWN != "" {
+			all = append(all, prefix+"nvme-"+d.WWN)
+		}
+		if d.Serial != "" {
+			all = append(all, prefix+"nvme-"+strings.ReplaceAll(d.Model, " ", "_")+"_"+d.Serial)
+		}
+	case d.WWN != "":
+		all = append(all, prefix+"wwn-"+d.WWN)
+	}
+	if d.Transport != "nvme" && d.Serial != "" {
+		kind := "scsi-0" + map[string]string{"QEMU HARDDISK": "QEMU_", "Volume": "HC_"}[d.Model] // with the vendor
+		if d.Transport == "sata" {
+			kind = "ata-"
+		}
+		all = append(all, prefix+kind+strings.ReplaceAll(d.Model, " ", "_")+"_"+d.Serial)
+	}
+	return all
 }
 
 // ReadAt implements io.ReaderAt. Unwritten ranges read as zeroes.

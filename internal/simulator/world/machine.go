@@ -52,6 +52,7 @@ type Spec struct {
 type Faults struct {
 	RescueBootHangs        bool          // the rescue system never comes up
 	RescueBootSkipped      int           // number of rescue boots that start the installed system instead
+	RescueBootIgnored      int           // like RescueBootSkipped, but the rescue system stays armed
 	RescueBootTime         time.Duration // instead of BootTime, e.g. 330 s
 	WrongHostKey           bool          // the rescue sshd presents keys other than the published ones
 	DiskFails              bool          // disk writes fail with an I/O error halfway through the image
@@ -421,6 +422,10 @@ func (m *Machine) boot(ctx context.Context) System {
 	}
 	m.mu.Lock()
 	armed, m.rescue = m.rescue, nil
+	if armed != nil && m.faults.RescueBootIgnored > 0 {
+		m.faults.RescueBootIgnored--
+		armed, m.rescue = nil, armed
+	}
 	m.kexecBoot = nil
 
 	if armed != nil && time.Since(armed.ArmedAt) > m.World.RealDuration(time.Hour) {

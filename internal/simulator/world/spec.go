@@ -31,7 +31,8 @@ func (w *World) withDefaults(s Spec) Spec {
 		s.MemoryBytes = map[Kind]int64{Dedicated: 64 << 30, Cloud: 4 << 30}[s.Kind]
 	}
 	if s.MAC == "" {
-		s.MAC = fmt.Sprintf("90:1b:%02x:%02x:%02x:%02x", int(s.Kind), byte(s.Number>>16), byte(s.Number>>8), byte(s.Number))
+		prefix := map[Kind]string{Dedicated: "90:1b", Cloud: "96:00"}[s.Kind] // the Cloud's are locally administered
+		s.MAC = fmt.Sprintf("%s:%02x:%02x:%02x:%02x", prefix, int(s.Kind), byte(s.Number>>16), byte(s.Number>>8), byte(s.Number))
 	}
 
 	if s.BootTime == 0 {

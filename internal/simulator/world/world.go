@@ -50,6 +50,8 @@ type World struct {
 	mu       sync.Mutex
 	rand     *rand.Rand
 	machines []*Machine
+
+	blockedAtRegistry sync.Map // keys are netip.Addr
 }
 
 // New returns an empty world. The caller must close it.

@@ -68,7 +68,15 @@ func diskSpec(i int, d *world.Disk) block.DiskSpec {
 	s := block.DiskSpec{
 		DevPath: "/dev/" + d.Name, IOSize: sectorSize, SectorSize: sectorSize, Model: d.Model, Serial: d.Serial, WWID: WWID(d.WWN),
 		BusPath:   "/pci0000:00/0000:00:0" + strconv.Itoa(i+2) + ".0/" + d.Name,
-		SubSystem: "/sys/class/block", Transport: d.Transport, Rotational: d.Rotational, Symlinks: diskSymlinks(d),
+		SubSystem: "/sys/class/block", Transport: d.Transport, Rotational: d.Rotational, Symlinks: d.Symlinks(),
+	}
+	// SCSI and SATA disks have no serial number in sysfs. Talos asks udev only for the transports "ata" and "scsi", and calls
+	// virtio-scsi "virtio" (talos controllers/block/disks.go).
+	switch d.Transport {
+	case "scsi":
+		s.Serial, s.Transport = "", "virtio"
+	case "sata":
+		s.Serial = ""
 	}
 	s.SetSize(uint64(d.SizeBytes))
 	return s
@@ -83,31 +91,6 @@ func (v View) addDisk(desired *desiredResources, i int, d *world.Disk) {
 	if len(s.Symlinks) > 0 {
 		desired.add("block.SymlinksController", withSpec(block.NewSymlink(block.NamespaceName, d.Name), block.SymlinkSpec{Paths: s.Symlinks}))
 	}
-}
-
-// diskSymlinks returns the stable names that udev creates for a disk.
-func diskSymlinks(d *world.Disk) []string {
-	var all []string
-	prefix := "/dev/disk/by-id/"
-	switch {
-	case d.Transport == "nvme":
-		if d.WWN != "" {
-			all = append(all, prefix+"nvme-"+d.WWN)
-		}
-		if d.Serial != "" {
-			all = append(all, prefix+"nvme-"+strings.ReplaceAll(d.Model, " ", "_")+"_"+d.Serial)
-		}
-	case d.WWN != "":
-		all = append(all, prefix+"wwn-"+d.WWN)
-	}
-	if d.Transport != "nvme" && d.Serial != "" {
-		kind := "scsi-0"
-		if d.Transport == "sata" {
-			kind = "ata-"
-		}
-		all = append(all, prefix+kind+strings.ReplaceAll(d.Model, " ", "_")+"_"+d.Serial)
-	}
-	return all
 }
 
 func (d DiscoveredVolume) spec() block.DiscoveredVolumeSpec {

@@ -31,7 +31,7 @@ func (d DiscoveredVolume) Value() *blockpb.DiscoveredVolumeSpec {
 // FindDiskByPath returns the disk with the given device path or udev symlink, or nil.
 func FindDiskByPath(m *world.Machine, path string) *world.Disk {
 	for _, d := range m.Disks {
-		if path == "/dev/"+d.Name || slices.Contains(diskSymlinks(d), path) {
+		if path == "/dev/"+d.Name || slices.Contains(d.Symlinks(), path) {
 			return d
 		}
 	}

@@ -1,0 +1,34 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// PushSourceKey is the value in which an install stores its PushSource.
+const PushSourceKey = "push source"
+
+// PushSource is the manager's address as a server's rescue system saw it.
+type PushSource struct {
+	Address   netip.Addr `json:"address,omitzero"` // invalid if the Talos API is not limited to it
+	AttemptID string     `json:"attempt"`          // of the install
+}
+
+// LimitsMaintenanceMode reports whether an install must limit the server's Talos API to its PushSource. The plan relies on
+// certificates if it opens that API to everyone, and maintenance mode checks none.
+func (p *FirewallPlan) LimitsMaintenanceMode(s fleet.Server) bool {
+	return s.Provider == fleet.HetznerCloud && !p.Record.Settings.TalosOnly && p.IsTalosAPIPublic()
+}
+
+// pushSourceOf returns an invalid address if the operation has stored none.
+func (r *Runner) pushSourceOf(ctx context.Context, operationID string) (netip.Addr, error) {
+	var source PushSource
+	data, err := r.Store.OperationValue(ctx, operationID, PushSourceKey)
+	if len(data) > 0 {
+		err = json.Unmarshal(data, &source)
+	}
+	return source.Address, err
+}
