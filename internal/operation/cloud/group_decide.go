@@ -50,6 +50,7 @@ type memberFacts struct {
 	heldBy    string // what a person has done to it, or is doing: "is cordoned"
 
 	presentsCertificate bool // it runs at the provider, and its Talos port presents a TLS certificate of any CA
+	isRegistryBlocked   bool // its install has failed because registry.k8s.io blocks its address
 }
 
 // groupDecision is what a group does next.
@@ -131,6 +132,11 @@ func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
 		Hint: fleet.Advicef("see why: %s", fleet.Command("server orders", "")),
 	}
 	switch due := m.Order.StoppedAt.Add(f.paced(failurePause)); {
+	case m.isRegistryBlocked: // if it were deleted first, its successor could get the same address
+		hold.Reason = "registry.k8s.io blocks the IP address of " + m.Name
+		hold.Hint = fleet.Advicef("create another server: %s. When it has joined, swap the two: %s",
+			fleet.Command("server create", "", "--cluster", f.cluster.Name, "--type", m.Order.Type, "--location", m.Order.Location),
+			manage.GroupCommand(f.cluster, g, "--add", fleet.NamePlaceholder, "--remove", m.Name))
 	case len(failed) > 1 || followsFailure:
 		hold.Reason = "two new servers in a row have failed"
 	case m.isListed: // it has joined late, or after the backup from which the records come, and may hold data

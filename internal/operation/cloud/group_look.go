@@ -140,6 +140,7 @@ func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
 	case op != nil && (!op.State.IsFinal() || op.State == fleet.Cancelled && op.Kind == verb.DestructionVerb().Kind && m.State != client.MemberNotReady):
 		m.heldBy = heldByOperation
 	case m.isDeleted || m.State == client.MemberFailed:
+		m.isRegistryBlocked = op != nil && op.Cause.Code == fleet.CodeRegistryBlocked
 	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
 		m.heldBy = "has an operation that has stopped"
 	case m.isOn && o.AnswersSSH(ctx, m.Server):

@@ -48,6 +48,9 @@ func otherAddressHint(s fleet.Server, c fleet.Cluster) fleet.Advice {
 	}
 	create := fleet.Command("server create", "",
 		"--cluster", c.Name, "--role", string(s.Assignment.Role), "--type", s.Product, "--location", s.Location)
-	return fleet.Advicef("create another server first, so that it gets another address: %s. Then delete this one: %s",
-		create, fleet.Command("server destroy", s.Ref()))
+	hint := fleet.Advicef("create another server first, so that it gets another address: %s", create)
+	if operation.EndpointPointsTo(c.Endpoint, s) {
+		hint = fleet.Advicef("%s. Move the endpoint to it: %s", hint, fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
+	}
+	return fleet.Advicef("%s. Then delete this server: %s", hint, fleet.Command("server destroy", s.Ref()))
 }
