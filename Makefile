@@ -2,15 +2,22 @@
 
 GO      ?= go
 BENCH   ?=
+FOR     ?= 30m
+DB      ?= sqlite
+STEPS   ?= 16
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 
-.PHONY: demo test e2e check build release bench lint generate screenshots clean
+.PHONY: demo test soak e2e check build release bench lint generate screenshots clean
 
 demo: ## the whole job on a simulated Hetzner, without an account
 	$(GO) run -trimpath ./cmd/talos-manager demo
 
 test: ## everything CI checks: vet, lint, every test; sets up what it needs
 	bash scripts/test.sh
+
+soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED=N replays one
+	bash -c '. scripts/quick.sh && $(GO) test -v -vet=off -timeout 0 -run "^TestLifecycle$$" ./cmd/talos-manager \
+		-lifecycle.database $(DB) -lifecycle.steps $(STEPS) $(if $(SEED),-lifecycle.seed $(SEED),-lifecycle.soak $(FOR))'
 
 e2e: ## against the real cluster that TALOS_E2E_CONFIG names, a talosconfig: it reboots nodes
 	bash scripts/e2e.sh

@@ -1,8 +1,13 @@
 # The jobs of make test, and what each needs. Jobs that wait much come first, and the others fill the end.
 # To run one job: bash scripts/test.sh JOB.
-jobs = lint emulated race-demo tools web commands operations race protocols emulated-disks units mixed
-.PHONY: all packages compile machine-parts $(jobs)
+jobs = lint operations lifecycle emulated race-demo tools web commands race protocols emulated-disks units mixed
+.PHONY: all packages compile compile-race machine-parts $(jobs)
 all: $(jobs)
+
+# In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
+ifeq ($(MAKECMDGOALS),)
+$(filter-out lint tools,$(jobs)): tools compile-race
+endif
 
 SHELL := bash
 export TIMEFORMAT = $@: %0R s, %0U + %0S s of processor time
@@ -25,6 +30,7 @@ race_flags = -race $(foreach m,sqlite/lib libc memory,'-gcflags=modernc.org/$m=-
 export GORACE = clear_shadow_mmap_threshold=1073741824
 
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
+test_imports = $(sort $(shell go list -f '{{join .TestImports " "}} {{join .XTestImports " "}}' $1))
 plain = $(filter-out $(raced),$(tested))
 operations = $(filter ./internal/operation%,$(plain))
 commands = ./internal/cli ./cmd/talos-manager
@@ -35,13 +41,17 @@ packages:
 
 # Jobs that start together would each compile what they share. Unlike go build, this links no programs.
 compile:
-	time go list -export ./... >/dev/null
+	time go list -export ./... $(call test_imports,./...) >/dev/null
+
+compile-race: packages
+	export CGO_ENABLED=1; time go list -export $(race_flags) $(call test_imports,$(raced) $(mixed) ./internal/demo) ./internal/demo >/dev/null
 
 machine-parts: packages
 	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
 
 tools: machine-parts compile
 	bash scripts/clients.sh
+	cd tools/release && go list -export tool >/dev/null
 	cd tools/web && npm ci --silent --no-audit --no-fund
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do bash tools/$$tool/build.sh || exit; done
 
@@ -60,13 +70,16 @@ web: tools
 	$(go_test) -skip '$(concurrent)' ./internal/web
 
 commands protocols: tools
-	$(go_test) -skip '$(emulated_tests)' $($@)
+	$(go_test) -skip '$(emulated_tests)|^TestLifecycle$$' $($@)
+
+lifecycle: packages compile
+	$(go_test) -run '^TestLifecycle$$' ./cmd/talos-manager
 
 # Their clock stands still while they wait for a processor, so they yield it to tests whose clock does not.
 operations: tools
 	renice -n 5 $$$$ >/dev/null; $(go_test) -skip '$(emulated_tests)' $($@)
 
-race-demo: packages
+race-demo: compile-race
 	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(raced_demos)' ./internal/demo
 
 # Tests in bubbles of testing/synctest crash the race detector on two processors (Go 1.26, timer.maybeRunChan), so raced gets one.

@@ -30,13 +30,19 @@ type lab struct {
 	sim      *simulator.Simulator
 	login    hetzner.Login
 	token    string
+	pace     float64
 	machines []*world.Machine
 }
 
 // newLab starts a simulator with servers, dedicated ones first. The first three are control planes.
 func newLab(t *testing.T, dedicated, cloud int) *lab {
 	t.Helper()
-	l := &lab{t: t, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
+	return newLabAtPace(t, pace, dedicated, cloud)
+}
+
+func newLabAtPace(t *testing.T, pace float64, dedicated, cloud int) *lab {
+	t.Helper()
+	l := &lab{t: t, pace: pace, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: pace, Expose: true, Unprivileged: os.Geteuid() != 0},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{l.login}},
@@ -67,7 +73,7 @@ func newLab(t *testing.T, dedicated, cloud int) *lab {
 func (l *lab) managerEnv() []string {
 	return []string{
 		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
-		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprintf("PACE=%d", pace),
+		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprint("PACE=", l.pace),
 	}
 }
 

@@ -118,12 +118,26 @@ func newManagerProcess(t *testing.T, env ...string) *managerProcess {
 	}
 	t.Cleanup(func() {
 		p.kill()
+		if text := p.panicOutput(); text != "" {
+			t.Errorf("the manager panicked:\n%s", text)
+		}
 		if t.Failed() {
 			output := strings.Split(p.out.String(), "\n")
 			t.Logf("%s said last:\n%s", p.url, strings.Join(output[max(0, len(output)-20):], "\n"))
 		}
 	})
 	return p
+}
+
+// panicOutput returns the beginning of the first panic that the process has printed, recovered or not, or "".
+func (p *managerProcess) panicOutput() string {
+	out := p.out.String()
+	for _, mark := range []string{"recovered a panic", "\npanic: ", "\nfatal error: "} {
+		if i := strings.Index(out, mark); i >= 0 {
+			return out[i:min(len(out), i+4000)]
+		}
+	}
+	return ""
 }
 
 // launch starts the process without waiting for it.

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+func (c *clusterModel) upAtRandom() {
+	create := []string{
+		"cluster", "create", c.name, "--talos-version", talosVersions[0], "--kubernetes-version", kubernetesVersions[0],
+	}
+	firewall := pick(c.rand, "--firewall", "--firewall=false")
+	var flags []string
+	switch {
+	case c.hasRecord:
+	case c.dedicated != nil:
+		c.cli(append(create, firewall, "--endpoint", "https://"+c.dedicated.IPv4.String()+":6443")...)
+	case pick(c.rand, true, false):
+		c.cli(append(create, firewall, "--load-balancer", "api")...)
+	default:
+		flags = append(flags, firewall)
+	}
+
+	if c.dedicated != nil {
+		c.up(1, append(diskAnswer(c.dedicated), "--servers", c.dedicated.Name)...)
+	} else {
+		c.upInCloud(pick(c.rand, 1, 2, 3), flags...)
+	}
+	if pick(c.rand, true, false) {
+		c.scale(1)
+	}
+}
+
+// diskAnswer chooses a server's first disk for up, and agrees to overwrite it.
+func diskAnswer(m *world.Machine) []string {
+	return []string{"--answer", m.Name + "=" + m.Disks[0].Serial}
+}
+
+func (c *clusterModel) upInCloud(count int, flags ...string) {
+	c.allow(1, c.name+"-control-plane-*", bought)
+	if count < 3 {
+		c.allow(count-1, c.name+"-worker-*", bought)
+	} else {
+		c.allow(count-1, c.name+"-control-plane-*", bought)
+	}
+	c.up(count, append(flags, "--type", serverType, "--location", "fsn1", "--count", fmt.Sprint(count))...)
+
+	m := c.nodes()[0].Machine
+	c.note("a CSI driver attaches a volume to %s", m.Name)
+	c.sim.Cloud.AddVolume(m, fmt.Sprint("pvc-", m.Number), 10)
+}
+
+func (c *clusterModel) up(size int, flags ...string) {
+	c.hasRecord, c.size = true, size
+	c.change(func() error {
+		out, _ := c.start("kubectl", "--context", "admin@"+c.name, "get", "nodes", "--no-headers")()
+		if strings.Count(out, " Ready ") != size || strings.Count(out, "\n") != size {
+			return fmt.Errorf("kubectl does not show %d Ready nodes:\n%s", size, out)
+		}
+		return c.verifySize()
+	}, append([]string{"up", c.name, "--yes"}, flags...)...)
+}
+
+func (c *clusterModel) scaleAtRandom() { c.scale((c.poolSize + pick(c.rand, 1, 2)) % 3) }
+
+// replaceAfter is the pool's delay before auto-repair.
+const replaceAfter = 10 * time.Minute
+
+func (c *clusterModel) scale(count int) {
+	c.allow(count-c.poolSize, c.poolPattern(), bought)
+	c.allow(c.poolSize-count, c.poolPattern(), deleted, wiped)
+	c.hasPool, c.poolSize = true, count
+	c.change(c.verifySize, "cluster", "workers", c.name, "--group", "pool", "--type", serverType, "--location", "fsn1",
+		"--replace-after", replaceAfter.String(), "--count", fmt.Sprint(count), "--yes", "--wait")
+}
+
+func (c *clusterModel) patchAndApply() {
+	value := fmt.Sprint(100_000_000 + c.rand.IntN(100_000_000))
+	c.cli("patch", "add", "cluster/"+c.name, "files-"+value, `machine: {sysctls: {fs.file-max: "`+value+`"}}`, "--modernise")
+	c.change(c.allNodes("the patch", func(n talosnode.State) bool {
+		text, err := n.Config.Bytes()
+		return err == nil && strings.Contains(string(text), value)
+	}), "cluster", "apply", c.name, "--yes", "--wait")
+}
+
+func (c *clusterModel) upgradeTalos() {
+	to := c.nextTalos()
+	c.change(c.allNodes("Talos "+to, func(n talosnode.State) bool { return n.Talos == to }),
+		"cluster", "upgrade", c.name, "--talos", to, fmt.Sprint("--lose-quorum=", c.size < 3), "--yes", "--wait")
+}
+
+func (c *clusterModel) upgradeKubernetes() {
+	to := c.nextKubernetes()
+	c.change(c.allNodes("kubelet "+to, func(n talosnode.State) bool { return n.Kubelet == to }),
+		"cluster", "kubernetes", c.name, "--to", to, "--yes", "--wait")
+}
+
+func (c *clusterModel) switchFirewall() {
+	stranger := netip.MustParseAddr("203.0.113.7")
+	isOpen := func(n talosnode.State) bool { return c.sim.Reach(stranger, n.Machine, world.TCP, 10250) }
+	wasOpen, state := isOpen(c.nodes()[0]), "off"
+	if wasOpen {
+		state = "on"
+	}
+	c.change(c.allNodes("the firewall "+state, func(n talosnode.State) bool {
+		talosBlocks := n.Config.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock
+		return isOpen(n) != wasOpen && talosBlocks == wasOpen
+	}), "cluster", "firewall", c.name, state, "--yes", "--wait")
+}
+
+func (c *clusterModel) recoverEtcd() {
+	id := fmt.Sprint(c.rand.Uint32())
+	c.kubectl("create", "configmap", "before-"+id)
+	c.cli("cluster", "backup", "plan", c.name, "--to", c.t.TempDir(), "--recipient", c.recipient, "--every", "24h")
+	c.cli("cluster", "backup", "now", c.name, "--wait")
+	c.cli("cluster", "backup", "get", c.name, "--identity", "age.key", "-d", id)
+	c.kubectl("create", "configmap", "after-"+id)
+
+	for _, n := range c.nodes() {
+		if n.ControlPlane {
+			c.allow(1, n.Machine.Name, wiped)
+		}
+	}
+	c.change(func() error {
+		out, _ := c.start("kubectl", "--context", "admin@"+c.name, "get", "configmaps")()
+		if !strings.Contains(out, "before-"+id) || strings.Contains(out, "after-"+id) {
+			return fmt.Errorf("the objects are not those of the backup:\n%s", out)
+		}
+		return c.verifySize()
+	}, "cluster", "recover", c.name, "--snapshot", id+"/etcd.db", "--roll-back", "--yes", "--wait")
+}
+
+// takeSpare moves the spare server into the cluster, from the other cluster if it is there.
+func (c *clusterModel) takeSpare() {
+	for _, other := range c.clusters {
+		if other.hasSpare {
+			other.hasSpare = false
+			c.allow(1, c.spare.Name, wiped)
+			c.change(other.verifySize, "server", "leave", c.spare.Name, "--yes", "--wait")
+		}
+	}
+	c.hasSpare = true
+	c.cli("server", "assign", c.spare.Name, "--cluster", c.name, "--role", "worker", "--disk", c.spare.Disks[0].WWN)
+	c.change(c.verifySize, "server", "install", c.spare.Name, "--wipe", "--wait")
+}
+
+func (c *clusterModel) hasForeignServers() bool {
+	return c.dedicated != nil || c.hasSpare || c.inherited
+}
+
+func (c *clusterModel) downAtRandom() {
+	switch way := c.rand.IntN(3); {
+	case way == 0 && !c.hasForeignServers():
+		c.destroy()
+	case way == 1:
+		c.down("--keep-record")
+	default:
+		c.down()
+	}
+}
+
+func (c *clusterModel) destroy() { c.remove("cluster", "destroy", c.name, "--yes", "--wait") }
+
+func (c *clusterModel) down(flags ...string) {
+	command := append([]string{"down", c.name, "--yes"}, flags...)
+	if c.hasForeignServers() {
+		if out, code := c.start(binaryPath(c.t), command...)(); code != 6 || !strings.Contains(out, "--wipe") {
+			c.t.Fatalf("down exited with %d, want a refusal that names --wipe:\n%s", code, out)
+		}
+		c.revokeConsent()
+		command = append(command, "--wipe")
+	}
+	c.hasRecord = slices.Contains(flags, "--keep-record")
+	c.remove(command...)
+}
+
+// remove runs a command that ends all nodes of the cluster.
+func (c *clusterModel) remove(command ...string) {
+	for _, n := range c.nodes() {
+		c.allow(1, n.Machine.Name, deleted, wiped)
+	}
+	c.size, c.poolSize, c.hasPool, c.hasSpare = 0, 0, false, false
+	c.change(func() error {
+		_, err := c.manager.client.Cluster(c.t.Context(), c.name)
+		if hasRecord := err == nil; hasRecord != c.hasRecord {
+			return fmt.Errorf("record exists: %t, want %t", hasRecord, c.hasRecord)
+		}
+		if left := c.machines(c.name + "-*"); len(left) > 0 && !c.inherited {
+			return fmt.Errorf("server %s still exists", left[0].Name)
+		}
+		return c.verifySize()
+	}, command...)
+
+	c.checkBilledResources()
+	for _, m := range c.machines(c.name + "-*") {
+		c.deleteAtProvider(m)
+	}
+	c.inherited = false
+}

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// injectFaults chooses the faults that accompany a step's action.
+func (l *lifecycle) injectFaults() {
+	if l.rand.IntN(4) == 0 {
+		l.killAfter = time.Duration(100+l.rand.IntN(2000)) * time.Millisecond
+	}
+	if l.rand.IntN(4) == 0 {
+		l.note("the Cloud API loses its first response to each kind of change")
+		for _, route := range []string{
+			"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
+			"POST /firewalls", "DELETE /firewalls/*", "POST /firewalls/*/actions/*",
+		} {
+			method, path, _ := strings.Cut(route, " ")
+			l.sim.Cloud.Inject(hetzner.Fault{Method: method, Path: path, Body: hetzner.Dropped})
+		}
+	}
+}
+
+// killIfInjected kills and restarts the manager, at most once in a step, and reports whether it did.
+func (l *lifecycle) killIfInjected() bool {
+	if l.killAfter == 0 {
+		return false
+	}
+	time.Sleep(l.killAfter)
+	l.note("kill -9 serve after %s, and restart it", l.killAfter)
+	l.killAfter = 0
+	l.manager.kill()
+	l.manager.start()
+	return true
+}
+
+func (c *clusterModel) pickPoolMember() *world.Machine {
+	return pick(c.rand, c.machines(c.poolPattern())...)
+}
+
+func (c *clusterModel) hangPoolMember() {
+	m := c.pickPoolMember()
+	c.note("%s hangs, also after a reset", m.Name)
+	m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
+	m.Reset()
+	c.allow(1, m.Name, deleted)
+	c.awaitSuccessor(m)
+}
+
+func (c *clusterModel) deletePoolMember() {
+	m := c.pickPoolMember()
+	c.deleteAtProvider(m)
+	c.awaitSuccessor(m)
+}
+
+func (l *lifecycle) deleteAtProvider(m *world.Machine) {
+	l.note("%s is deleted in the Hetzner Console", m.Name)
+	l.sim.Cloud.DeleteServer(m)
+}
+
+// awaitSuccessor waits for auto-repair. The export from before it must still apply.
+func (c *clusterModel) awaitSuccessor(old *world.Machine) {
+	c.allow(1, c.poolPattern(), bought)
+	c.await(func() error {
+		if len(c.machines(c.poolPattern())) > c.poolSize || len(c.machines(old.Name)) == 0 {
+			c.killIfInjected()
+		}
+		return c.verifyReady()
+	})
+	c.settle()
+	if nodes := c.kubectl("get", "nodes"); strings.Contains(nodes, "NotReady") {
+		c.t.Fatalf("auto-repair left a node behind:\n%s", nodes)
+	}
+	c.cli("apply", "-f", "export", "--yes")
+}
+
+// powerOffPoolMember checks that a server that somebody has powered off is kept, and that the offered remedy works.
+func (c *clusterModel) powerOffPoolMember() {
+	m := c.pickPoolMember()
+	c.note("%s is powered off", m.Name)
+	m.CutPower()
+	c.linger(replaceAfter + 2*time.Minute)
+
+	var remedy []string
+	c.await(func() error {
+		out, _ := c.start(binaryPath(c.t), "cluster", "health", c.name)()
+		if remedy = strings.Fields(regexp.MustCompile(`server power \S+ on`).FindString(out)); len(remedy) == 0 {
+			return fmt.Errorf("no remedy for %s:\n%s", m.Name, out)
+		}
+		return nil
+	})
+	c.change(c.verifySize, append(remedy, "--yes", "--wait")...)
+	c.cli("apply", "-f", "export", "--yes")
+}
+
+// orderSoldOutType abandons an order that failed. It must not buy once the type is back, in this or any later step.
+func (c *clusterModel) orderSoldOutType() {
+	const scarce = "cx23"
+	c.note("%s is sold out for the next command", scarce)
+	c.sim.Cloud.SetStock(scarce, pick(c.rand, hetzner.SoldOut, hetzner.SecretlySoldOut))
+	out, code := c.start(binaryPath(c.t),
+		"server", "create", "--cluster", c.name, "--type", scarce, "--location", "fsn1", "--yes", "--wait")()
+	if code == 0 || !strings.Contains(out, "sold out") {
+		c.t.Fatalf("the order exited with %d, want a failure that says sold out:\n%s", code, out)
+	}
+	c.sim.Cloud.SetStock(scarce, hetzner.InStock)
+	c.linger(14 * time.Minute) // longer than the pause between the attempts of an order
+}

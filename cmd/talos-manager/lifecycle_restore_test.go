@@ -1,0 +1,91 @@
+package main
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
+)
+
+// useEmptyDatabase kills the manager, and gives it a new data directory and database for its next start.
+func (l *lifecycle) useEmptyDatabase() {
+	l.manager.kill()
+	l.note("serve gets an empty database")
+	l.dataDir = l.t.TempDir()
+	switch *lifecycleDatabase {
+	case "postgres":
+		l.databaseURL = storetest.UnmigratedPostgres(l.t).Options.DatabaseURL
+	case "sqlite":
+	default:
+		l.t.Fatalf("unknown database %q, want sqlite or postgres", *lifecycleDatabase)
+	}
+	l.manager.env = append(l.manager.env, "DATA_DIR="+l.dataDir, "DATABASE_URL="+l.databaseURL)
+}
+
+// A backupMethod saves the manager's database to a file, and returns the function that restores it.
+type backupMethod func(l *lifecycle, file string) (restore func())
+
+func backupRestore(l *lifecycle, file string) func() {
+	l.cli("backup", "create", file)
+	return func() { l.cli("backup", "restore", file) }
+}
+
+// databaseCopy restores without the manager's knowledge.
+func databaseCopy(l *lifecycle, file string) func() {
+	if l.databaseURL != "" {
+		l.exec("pg_dump", "--format=custom", "--file", file, l.databaseURL)
+		return func() { l.exec("pg_restore", "--dbname", l.databaseURL, file) }
+	}
+	l.cli("backup", "create", file)
+	return func() { l.exec("cp", file, filepath.Join(l.dataDir, "talos-manager.db")) }
+}
+
+func (c *clusterModel) restoreManagerAtRandom() {
+	meanwhile := pick(c.rand, c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply)
+	if !c.hasPool {
+		c.scale(1)
+	}
+	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), meanwhile)
+}
+
+// restoreManager takes the manager back to a backup that lacks what happened meanwhile.
+func (l *lifecycle) restoreManager(backUp backupMethod, meanwhile func()) {
+	restore := backUp(l, filepath.Join(l.t.TempDir(), "backup"))
+	meanwhile()
+	l.settle()
+	l.revokeConsent()
+
+	l.useEmptyDatabase()
+	restore()
+	l.manager.start()
+	l.resumeClusters()
+}
+
+func (c *clusterModel) applyOnNewManager() {
+	dir := c.t.TempDir()
+	c.cli("export", "--to", dir, "--seal", c.recipient)
+	c.useEmptyDatabase()
+	c.manager.token = ""
+	c.manager.start()
+	c.cli("apply", "-f", dir, "--yes")
+	for _, each := range c.clusters {
+		each.inherited = each.isUp()
+	}
+	c.resumeClusters()
+}
+
+// resumeClusters follows the manual for a manager whose records are stale. That must buy and delete nothing.
+func (l *lifecycle) resumeClusters() {
+	l.cli("server", "sync")
+	l.linger(3 * time.Minute)
+	for _, c := range l.clusters {
+		if c.isUp() {
+			l.cli("cluster", "adopt", c.name)
+		}
+	}
+	for _, c := range l.clusters {
+		if c.hasPool {
+			c.scale(c.poolSize)
+		}
+	}
+}

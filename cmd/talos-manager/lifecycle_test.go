@@ -1,0 +1,123 @@
+package main
+
+// The lifecycle test runs random actions and faults against the built binary, and checks invariants after each.
+// See docs/development/lifecycle-test.md.
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+var (
+	lifecycleSeed     = flag.Uint64("lifecycle.seed", 0, "run only this seed")
+	lifecycleSoak     = flag.Duration("lifecycle.soak", 0, "start new seeds for this long")
+	lifecycleSteps    = flag.Int("lifecycle.steps", 8, "actions per seed")
+	lifecycleDatabase = flag.String("lifecycle.database", "sqlite", "sqlite or postgres")
+)
+
+// soakWorkers seeds run at a time, because each mostly waits for simulated servers.
+const soakWorkers = 4
+
+// An action is something that a user or the world does to a cluster.
+type action struct {
+	name    string
+	weight  int
+	applies func(*clusterModel) bool
+	run     func(*clusterModel)
+}
+
+var actions = []action{
+	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
+	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
+	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
+	{"upgrade Talos", 2, (*clusterModel).hasOldTalos, (*clusterModel).upgradeTalos},
+	{"upgrade Kubernetes", 2, (*clusterModel).hasOldKubernetes, (*clusterModel).upgradeKubernetes},
+	{"switch the firewall", 3, (*clusterModel).isUp, (*clusterModel).switchFirewall},
+	{"recover etcd", 2, (*clusterModel).isUp, (*clusterModel).recoverEtcd},
+	{"restore the manager", 3, (*clusterModel).isUp, (*clusterModel).restoreManagerAtRandom},
+	{"apply on a new manager", 1, (*clusterModel).isUp, (*clusterModel).applyOnNewManager},
+	{"move a server", 3, (*clusterModel).lacksSpare, (*clusterModel).takeSpare},
+	{"down", 3, (*clusterModel).isUp, (*clusterModel).downAtRandom},
+	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
+	{"node off", 3, (*clusterModel).hasPoolMember, (*clusterModel).powerOffPoolMember},
+	{"deleted at the provider", 3, (*clusterModel).hasPoolMember, (*clusterModel).deletePoolMember},
+	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).orderSoldOutType},
+}
+
+func TestLifecycle(t *testing.T) {
+	t.Parallel()
+	seeds := []uint64{1, 2, 3}
+	switch {
+	case *lifecycleSoak > 0:
+		soak(t)
+		return
+	case *lifecycleSeed != 0:
+		seeds = []uint64{*lifecycleSeed}
+	default:
+		t.Run("scenario", runScenario)
+	}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			runSeed(t, seed)
+		})
+	}
+}
+
+// runScenario is the sequence that must always work, whatever the seeds choose.
+func runScenario(t *testing.T) {
+	t.Parallel()
+	l := newLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/scenario")
+	c := l.clusters[0]
+	l.step("up", func() { c.upInCloud(1, "--firewall") })
+	l.step("scale the pool", func() { c.scale(2) })
+	l.step("hung node", c.hangPoolMember)
+	l.step("restore the manager", func() { l.restoreManager(backupRestore, func() { c.scale(1) }) })
+	l.step("destroy", c.destroy)
+	l.step("up after destroy", func() { c.upInCloud(2) })
+	l.step("down", func() { c.down() })
+	l.step("up after down", func() { c.upInCloud(2) })
+}
+
+func runSeed(t *testing.T, seed uint64) {
+	l := newLifecycle(t, seed, fmt.Sprintf("make soak SEED=%d STEPS=%d DB=%s", seed, *lifecycleSteps, *lifecycleDatabase))
+	for i := range uint64(*lifecycleSteps) {
+		l.rand = rand.New(rand.NewPCG(seed, i)) // so that a retry in one step does not change the next
+		c := pick(l.rand, l.clusters...)
+		var choices []action
+		for _, a := range actions {
+			if a.applies(c) {
+				choices = append(choices, slices.Repeat([]action{a}, a.weight)...)
+			}
+		}
+		a := pick(l.rand, choices...)
+		l.step(a.name+": "+c.name, func() {
+			l.injectFaults()
+			a.run(c)
+		})
+	}
+}
+
+func soak(t *testing.T) {
+	var seed atomic.Uint64
+	seed.Store(uint64(rand.Uint32()))
+	deadline := time.Now().Add(*lifecycleSoak)
+	var workers sync.WaitGroup
+	for range soakWorkers {
+		workers.Go(func() {
+			for time.Now().Before(deadline) {
+				next := seed.Add(1)
+				t.Run(fmt.Sprint(next), func(t *testing.T) { runSeed(t, next) })
+			}
+		})
+	}
+	workers.Wait()
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
