@@ -126,9 +126,8 @@ func (r *Runner) intentOf(ctx context.Context, accountID string) (string, error)
 			parts = append(parts, o.ID)
 		}
 	}
-	deletions := []string{verb.Destroy.Kind, verb.DestroyCluster.Kind, verb.ReplaceWorker.Kind}
 	for _, op := range active {
-		if len(orders) > 0 && slices.Contains(deletions, op.Kind) {
+		if mayDelete := verb.ByKind(op.Kind).Wipes || op.Kind == verb.ReplaceWorker.Kind; mayDelete && len(orders) > 0 {
 			parts = append(parts, op.ID)
 		}
 	}

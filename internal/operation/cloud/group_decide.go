@@ -250,10 +250,9 @@ func describeAlive(name string) string {
 }
 
 func aliveHint(c fleet.Cluster, m memberFacts) fleet.Advice {
-	health := fleet.Command("cluster health", c.Name)
 	if !m.isSilent {
-		return fleet.Advicef("find out why it is not Ready: %s", health)
+		return fleet.Advicef("find out why it is not Ready: %s", fleet.Command("cluster health", c.Name))
 	}
 	return fleet.Advicef("check what runs on it: %s. To detach it without touching it: %s",
-		health, fleet.Command("server leave", m.Server.Ref(), "--lost"))
+		fleet.Command("cluster health", c.Name), fleet.Command("server leave", m.Server.Ref(), "--lost"))
 }
