@@ -11,7 +11,9 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	u := startNewUser(t)
 	u.lab.sim.AddCloud(u.lab.token, "rented")
 	u.expect("talos-manager down prod --yes", 4, "has no manager")
-	u.expect("export HCLOUD_TOKEN="+u.lab.token+" && kubectl config set-context admin@prod-7 --cluster other", 0)
+	u.expect("export HCLOUD_TOKEN="+u.lab.token, 0)
+	u.expect(`mkdir .kube && echo '{apiVersion: v1, kind: Config, contexts: [{name: admin@prod-7, context: {cluster: other}}], `+
+		`clusters: [{name: other, cluster: {}}]}' >.kube/config`, 0)
 	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 1 --firewall --yes", 0, "talos-manager down prod")
 	u.expect("talos-manager down prod --dry-run", 0, "prod-control-plane-1", "secrets, patches", "context admin@prod is removed")
 	u.expect("talos-manager down prod </dev/null", 6, "add --yes")
@@ -34,7 +36,7 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	u.killManager()
 	u.expect("talos-manager down prod --yes", 0, "Removed context admin@prod ")
 	u.expect("talos-manager down prod --yes", 0, "already removed")
-	u.expect(`test "$(kubectl config get-contexts -o name)" = admin@prod-7 && talos-manager cluster list`, 0, "no clusters")
+	u.expect(`test "$(grep -o 'admin@.*' .kube/config)" = admin@prod-7 && talos-manager cluster list`, 0, "no clusters")
 
 	api := hcloud.NewClient(hcloud.WithToken(u.lab.token), hcloud.WithEndpoint(u.lab.sim.ExposedCloudURL()))
 	if servers, err := api.Server.All(t.Context()); len(servers) != 1 || servers[0].Name != "rented" {

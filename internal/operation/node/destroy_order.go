@@ -90,12 +90,16 @@ func describeStaying(all []provider.Resource) string {
 	if sum.Currency == "" {
 		return "These stay, and are still billed: " + fleet.JoinTruncated(names, maxNamesInPlan) + "."
 	}
-	return fmt.Sprintf("These stay, and cost %s a month at today's prices: %s.", sum, fleet.JoinTruncated(names, maxNamesInPlan))
+	total := sum.String()
+	if slices.ContainsFunc(all, func(r provider.Resource) bool { return r.Monthly.Net == "" }) {
+		total = "more than " + total
+	}
+	return fmt.Sprintf("These stay, and cost %s a month at today's prices: %s.", total, fleet.JoinTruncated(names, maxNamesInPlan))
 }
 
 func describePrice(r provider.Resource) string {
 	if r.Monthly.Net == "" {
-		return "at a price that its provider does not report"
+		return "at an unknown price"
 	}
 	return "at " + r.Monthly.Rounded().Net + " " + r.Monthly.Currency
 }
