@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -31,7 +30,6 @@ func findOwnContexts(c client.Cluster) (all []ownContexts) {
 	if home, err := os.UserHomeDir(); err == nil && (len(paths) == 0 || paths[0] == "") {
 		paths = append(paths, filepath.Join(home, ".kube", "config"))
 	}
-	ownName := regexp.MustCompile(`^admin@` + regexp.QuoteMeta(c.Name) + `(-\d+)?$`)
 	isOwnCA := func(ca string) bool {
 		return slices.Contains(c.Authorities, ca) || slices.Contains(c.FormerAuthorities, ca)
 	}
@@ -45,7 +43,7 @@ func findOwnContexts(c client.Cluster) (all []ownContexts) {
 		file := ownContexts{path: path}
 		for _, name := range slices.Sorted(maps.Keys(config.Contexts)) {
 			cluster := config.Clusters[config.Contexts[name].Cluster]
-			if cluster != nil && ownName.MatchString(name) &&
+			if cluster != nil && isContextNameOf(c.Name, name) &&
 				slices.ContainsFunc(fleet.CertificateFingerprints(cluster.CertificateAuthorityData), isOwnCA) {
 				file.contexts = append(file.contexts, name)
 			}
@@ -55,6 +53,11 @@ func findOwnContexts(c client.Cluster) (all []ownContexts) {
 		}
 	}
 	return all
+}
+
+// isContextNameOf reports whether name is admin@CLUSTER or admin@CLUSTER-N; see renameKubeconfig.
+func isContextNameOf(cluster, name string) bool {
+	return name == "admin@"+cluster || strings.TrimRight(name, "0123456789") == "admin@"+cluster+"-"
 }
 
 // remove deletes the contexts, with their clusters and users unless another context uses them.
