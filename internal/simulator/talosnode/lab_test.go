@@ -143,7 +143,8 @@ func (l *lab) startMachine(number int64, meta map[uint8]string, args ...string) 
 
 func (l *lab) generateConfig(kind configmachine.Type, hostname, endpoint string) []byte {
 	l.t.Helper()
-	in, err := generate.NewInput("t1", endpoint, "1.36.3", generate.WithVersionContract(contracts[l.version]), generate.WithSecretsBundle(l.bundle))
+	in, err := generate.NewInput("t1", endpoint, "1.36.3", generate.WithVersionContract(contracts[l.version]), generate.WithSecretsBundle(l.bundle),
+		generate.WithInstallDisk("/dev/nvme0n1"), generate.WithSkipUnattendedInstallConfig(true))
 	if err != nil {
 		l.t.Fatal(err)
 	}
