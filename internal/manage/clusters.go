@@ -197,7 +197,8 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	}
 	if len(servers) > 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
-			WithHint("take them out first. To remove the cluster with its servers: %s. To unassign a server and leave it running: %s",
+			WithHint("take them out first. To remove the cluster with its servers: %s. To unassign a server and leave it running: %s. "+
+				"Without the cluster's secrets you cannot log in to its nodes",
 				fleet.Command("down", c.Name), fleet.UnassignCommand(servers[0].Ref()))
 	}
 	loss := "Its secrets, patches and stored snapshots are deleted."

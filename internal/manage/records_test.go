@@ -146,6 +146,7 @@ func TestAClusterWithServersStays(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "talos-manager down prod")
+	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "you cannot log in")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
 }
