@@ -65,6 +65,9 @@ type Quote struct {
 	Servers    []QuotedServer `json:"servers"`
 	Monthly    Price          `json:"monthly" doc:"the sum at today's prices, with IPv4 addresses, in whole cents"`
 	Notes      []string       `json:"notes,omitempty" doc:"sentences to read before agreeing"`
+	Replaces   []Order        `json:"replaces,omitempty" doc:"unfilled orders of the same cluster and role, which are dropped"`
+	Limits     string         `json:"limits,omitempty" doc:"a sentence on what the servers count against the project's limits"`
+	Seconds    int            `json:"seconds,omitempty" doc:"estimated time until all servers are nodes"`
 }
 
 // QuotedServer is a server of a quote.
@@ -93,6 +96,9 @@ type Order struct {
 	RetryAt    time.Time `json:"retryAt,omitzero" doc:"when it is tried again; absent: only if a person retries its operation"`
 	Actor      string    `json:"actor"`
 	CreatedAt  time.Time `json:"createdAt"`
+
+	Unfilled           bool `json:"unfilled,omitempty" doc:"it has failed without a server, and buys none unless a user retries it; never set in a node pool"`
+	AwaitsControlPlane bool `json:"awaitsControlPlane,omitempty" doc:"its server would be the second control plane, and is not installed until there is a third"`
 }
 
 // PlacedOrders is the result of CreateServers.

@@ -36,7 +36,7 @@ func TestUpCreatesAClusterFromNothingAndOrdersNothingTwice(t *testing.T) {
 	// Command and manager are killed while they work on the fifth.
 	u.expect(up+" --yes >second 2>&1 & until grep -q '^[0-9:]*  prod-worker-2 ' second; do sleep 0.05; done; kill -9 $!", 0)
 	u.killManager()
-	u.expect("cat second", 0, "try again prod-worker-2", "35.99 EUR net")
+	u.expect("cat second", 0, "workers prod-worker-2", "drops 1 unfilled order", "35.99 EUR net")
 	u.expect(up, 0, "Cluster prod is healthy: 5 nodes", "--count 6")
 	u.expectReadyNodes("prod-control-plane-1", "prod-control-plane-2", "prod-control-plane-3", "prod-worker-1", "prod-worker-2")
 	u.expect("talos-manager cluster firewall prod", 0, "firewall: on")

@@ -17,7 +17,7 @@ func TestUpTakesOnlyWhatItIsGiven(t *testing.T) {
 	u.expect(up+" --servers all", 5, "no account of the manager has the given credentials", "talos-manager account rotate")
 	u.expect("HCLOUD_TOKEN="+u.lab.token+" talos-manager account rotate cloud", 0)
 	out := u.expect(up+" --servers all", 0, "cp-1 Ready", "is healthy", "only for a new cluster")
-	if strings.Contains(out, "web page") || strings.Count(out, "\n") > 35 {
+	if strings.Contains(out, "web page") || strings.Count(out, "\n") > 40 {
 		t.Errorf("the output is too long:\n%s", out)
 	}
 

@@ -33,10 +33,10 @@ func TestReleasedScriptsStillWork(t *testing.T) {
 				continue
 			}
 			lines := strings.Split(paragraph, "\n")
-			if len(lines) != 3 {
+			if len(lines) < 3 {
 				t.Fatalf("%s/corrected: what is %q?", release, paragraph)
 			}
-			script = strings.ReplaceAll(script, lines[1]+"\n", lines[2]+"\n")
+			script = strings.ReplaceAll(script, lines[1]+"\n", strings.Join(lines[2:], "\n")+"\n")
 		}
 		if folders[release] == "" {
 			folders[release] = t.TempDir()

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +29,8 @@ func (p *program) serverCreate() *cobra.Command {
 		Use: "create", Short: "Create Cloud servers, and make them nodes of a cluster",
 		Long: `Order Hetzner Cloud servers, install Talos on them, and join them to a cluster. They cost money until you destroy them.
 The command names the sum a month at today's prices, and asks before it orders anything. Without a terminal, it needs --yes.
-The servers are spread over the locations. If one is sold out, the others are tried, unless they cost more.`,
+The servers are spread over the locations. If one is sold out, the others are tried, unless they cost more.
+The new orders replace the cluster's unfilled orders of the same role. Nothing is ordered if an install would be refused.`,
 		Example: `  talos-manager server create --type cpx32 --location fsn1 --count 3 --wait
   talos-manager server create --cluster prod --role controlplane --type cpx22 --location fsn1,nbg1 --count 2 --dry-run
   talos-manager server create --type cax21 --location hel1 --name ci --yes --max-monthly 20`,
@@ -122,14 +125,24 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	return f.confirmYes(ctx, "Order "+formatCount(len(q.Servers), "server")+"?")
 }
 
+// describeDuration returns "" for the quote of an earlier release.
+func describeDuration(q client.Quote) string {
+	if q.Seconds == 0 {
+		return ""
+	}
+	return "This takes about " + formatDuration(time.Duration(q.Seconds)*time.Second) + "."
+}
+
 func writeServersQuote(t *table, q client.Quote) {
 	t.row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
 	for _, s := range q.Servers {
 		t.row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
 	}
 	fmt.Fprintln(t.w)
-	for _, note := range q.Notes {
-		fmt.Fprintln(t.w, stripControlChars(note))
+	for _, note := range slices.Concat(q.Notes, []string{describeReplaced(q.Replaces), q.Limits, describeDuration(q)}) {
+		if note != "" {
+			fmt.Fprintln(t.w, stripControlChars(note))
+		}
 	}
 	fmt.Fprintf(t.w, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
 	fmt.Fprintf(t.w, "Together %s a month, at today's prices.\n", stripControlChars(fleet.Price(q.Monthly).String()))

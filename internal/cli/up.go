@@ -43,10 +43,11 @@ type upRun struct {
 	cluster client.Cluster // without an ID until it is created
 	answers installAnswers
 
-	retriedOrders []client.Order                // as they were before
-	wantedSize    int                           // the servers that the cluster has once this run has succeeded
-	account       client.Ref                    // has the given credentials; zero if none were given
-	foreignNodes  map[string]client.ForeignNode // by server ID; set by findForeignNodes
+	retriedOrders     []client.Order                // as they were before
+	hasUnfilledOrders bool                          // the run has failed for servers that were not created
+	wantedSize        int                           // the servers that the cluster has once this run has succeeded
+	account           client.Ref                    // has the given credentials; zero if none were given
+	foreignNodes      map[string]client.ForeignNode // by server ID; set by findForeignNodes
 }
 
 func (p *program) upCommand() *cobra.Command {
@@ -63,7 +64,8 @@ manager in the background that only this computer can reach.
 
 Run it again at any time: it starts that manager if it has stopped, continues
 unfinished orders and installs, and shows the health of the cluster. --count is
-the size of the cluster, so nothing is ordered twice.
+the size of the cluster, so nothing is ordered twice. After a sold-out type or
+a project limit, --type, --location and --count replace the unfilled orders.
 
 Without a terminal, flags give the answers. --yes never deletes data: that needs
 --answer with the disk's serial number, or --disk-policy. If an install's question
@@ -192,6 +194,9 @@ func (u *upRun) run(ctx context.Context) error {
 	}
 	unlock()
 	health, err := u.awaitCluster(ctx, installs)
+	if err != nil && u.hasUnfilledOrders {
+		return errors.Join(err, u.saveKubeconfigOfPartialCluster(ctx))
+	}
 	if err != nil {
 		return err
 	}

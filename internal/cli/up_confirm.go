@@ -18,11 +18,16 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 	if err != nil {
 		return err
 	}
+	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
+		note += " Keep this computer awake until the servers have joined."
+	}
 	u.notef("\n%s\n", stripControlChars(u.describeWork(w, note)))
 
 	sum, ordered := w.addedCost()
 	switch {
 	case u.flags.yes:
+		return nil
+	case ordered+len(servers)+len(w.toRetry()) == 0: // it only drops unfilled orders, which needs no confirmation
 		return nil
 	case !u.isInteractive():
 		return missingConfirmation(ordered > 0)
@@ -75,7 +80,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 		list("try again", []string{describeStoppedOrder(o)})
 	}
 
-	paragraphs := slices.Concat([]string{describeCost(w), u.describeRestarts(w), deliveryNote}, w.quote.Notes)
+	paragraphs := slices.Concat([]string{describeReplaced(w.replaced), describeCost(w), w.quote.Limits, u.describeRestarts(w), deliveryNote}, w.quote.Notes)
 	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
 		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
 	}

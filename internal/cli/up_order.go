@@ -27,6 +27,7 @@ func (f cloudFlags) isSet() bool {
 // orderWork is what is left to do for a cluster's Cloud servers.
 type orderWork struct {
 	orders    []client.Order   // the open ones
+	replaced  []client.Order   // unfilled ones that this run drops; they are not in orders
 	operation client.Operation // the active one, or else the last that stopped; without an ID if no order is unfinished
 	request   client.NewServers
 	quote     client.Quote // of request; without servers if up orders none
@@ -41,7 +42,8 @@ func (w orderWork) toRetry() []client.Order {
 	if w.operation.Err() == nil {
 		return nil
 	}
-	return w.unfinished()
+	addsControlPlane := len(w.quotedNames(client.ControlPlane)) > 0 // its order resumes the one that waits for it
+	return slices.DeleteFunc(w.unfinished(), func(o client.Order) bool { return o.AwaitsControlPlane && addsControlPlane })
 }
 
 // isOrderOf also compares names, because a server may be assigned between the reading of its order and of its record.
@@ -145,8 +147,9 @@ func (w orderWork) quotedNames(role string) (names []string) {
 func (w upWork) missingRoles(count int, bootstrapped bool) (planes, workers int) {
 	missing, has := max(0, count-w.size()), w.countRole(client.ControlPlane)
 	chosenByHand := slices.ContainsFunc(w.withRole(client.ControlPlane, w.members), func(s client.Server) bool { return !slices.ContainsFunc(w.orders, isOrderOf(s)) })
+	replacesPlanes := slices.ContainsFunc(w.replaced, isControlPlaneOrder)
 	switch {
-	case chosenByHand || bootstrapped && has != 2:
+	case !replacesPlanes && (chosenByHand || bootstrapped && has != 2):
 	case count >= 3 && has+missing >= 3:
 		planes = max(0, 3-has)
 	case has == 0:
@@ -158,6 +161,10 @@ func (w upWork) missingRoles(count int, bootstrapped bool) (planes, workers int)
 // quoteMissingServers asks the manager what the servers cost that the cluster lacks.
 func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) {
 	f := &u.flags.cloud
+	if w.replaceUnfilled(); len(w.replaced) > 0 {
+		f.count = cmp.Or(f.count, w.size()+len(w.replaced))
+	}
+	u.noteIgnoredFlags(*w)
 	if f.count > 0 && f.count <= w.size() {
 		if f.count < w.size() {
 			u.noteWrapped(fmt.Sprintf("note: cluster %s has %d servers, more than --count. up removes none: server destroy does.", u.cluster.Name, w.size()))
@@ -222,9 +229,13 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 			e.Message += ": " + summarizeNames(mapSlice(left, describeStoppedOrder))
 		}
 	}
+	if i := slices.IndexFunc(left, isUnfilled); i >= 0 {
+		e.Hint, u.hasUnfilledOrders = u.describeChoices(w, left[i]), true
+		return e
+	}
 	e.Hint = "servers that exist cost money meanwhile."
 	if slices.ContainsFunc(left, func(o client.Order) bool { return !o.RetryAt.IsZero() }) {
-		e.Hint += " The manager tries again by itself."
+		e.Hint += " The manager checks again later."
 	}
 	if missing := withoutServer(left); len(missing) > 0 {
 		e.Hint += "\n" + dropOrderHint(missing[0])
@@ -241,7 +252,7 @@ func describeStoppedOrder(o client.Order) string {
 }
 
 func dropOrderHint(o client.Order) string {
-	return "To go on without it, or with another type or location: talos-manager server orders --drop " + o.Name
+	return "To go on without it: talos-manager server orders --drop " + o.Name
 }
 
 // addedCost returns what the yes to this run adds to the bill of a month, and for how many servers.
@@ -276,6 +287,9 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 			return op, err
 		}
 	}
+	if err := u.dropReplaced(ctx, w); err != nil { // first, or the retry would buy them
+		return op, err
+	}
 	if len(w.toRetry()) > 0 {
 		u.retriedOrders = w.toRetry()
 		if op, err = u.client.RetryOperation(ctx, op.ID); err != nil {
@@ -293,7 +307,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 		}
 		return op, err
 	}
-	u.notef("Ctrl-C stops only this command, not the orders and installs.")
+	u.notef("%s", strings.TrimSpace(describeDuration(w.quote)+" Ctrl-C stops only this command, not the orders and installs."))
 	u.cluster, err = u.client.Cluster(ctx, u.cluster.Name)
 	return ordered.Operation, err
 }
@@ -301,7 +315,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 // checkSizeUnchanged refuses to order if somebody else has added servers while the question was open.
 func (u *upRun) checkSizeUnchanged(ctx context.Context, asked upWork) error {
 	now, err := u.findWork(ctx)
-	if err == nil && now.size() != asked.size() {
+	if err == nil && now.size() != asked.size()+len(asked.replaced) {
 		return fleet.Errorf(fleet.Conflict, "cluster %s has %s now, so nothing was ordered", u.cluster.Name, formatCount(now.size(), "server")).WithHint("%s", u.continueHint())
 	}
 	return err

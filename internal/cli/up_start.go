@@ -62,7 +62,7 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 		}
 		installs = append(installs, op)
 	}
-	if len(w.added)+len(w.unstarted)+len(w.stopped)+len(w.quote.Servers)+len(w.toRetry()) > 0 {
+	if len(w.added)+len(w.unstarted)+len(w.stopped)+len(w.quote.Servers)+len(w.toRetry())+len(w.replaced) > 0 {
 		started, err := u.confirmAndStartWork(ctx, &w)
 		if installs = append(installs, started...); err != nil {
 			return installs, err
@@ -86,7 +86,7 @@ func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool
 
 func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []watchedOperation, err error) {
 	lacksEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint
-	if err := u.checkControlPlanes(*w); err != nil {
+	if err := cmp.Or(u.checkControlPlanes(*w), u.checkNoSecondControlPlane(*w)); err != nil {
 		return nil, err
 	}
 	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {

@@ -180,6 +180,9 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 			return err
 		}
 	}
+	if len(a.refusals) == 0 {
+		a.checkPurchases(ctx)
+	}
 	a.planRecords()
 	return ctx.Err()
 }

@@ -16,7 +16,8 @@ func TestFilesOrderAndDeleteOnlyWithAYesToThat(t *testing.T) {
 	t.Parallel()
 	ctx, l := t.Context(), managetest.New(t)
 	ok(l.AddAccount(ctx, "ada", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: managetest.Token}))(t)
-	c := l.AddCluster(t, "prod")
+	l.RentServers(t, "control-plane-1")
+	c := l.AddCluster(t, "prod", "control-plane-1")
 	files := func(count int, monthly string, remove ...string) client.FleetFiles {
 		text := fmt.Sprintf("{kind: WorkerGroup, name: prod/web, account: cloud, type: cpx32, locations: [fsn1], count: %d}", count)
 		return client.FleetFiles{Files: []client.File{{Name: "web.yaml", Text: text}}, GroupConsent: client.GroupConsent{Monthly: monthly, Remove: remove}}
@@ -40,20 +41,18 @@ func TestFilesOrderAndDeleteOnlyWithAYesToThat(t *testing.T) {
 	ok(l.ApplyFiles(ctx, "ada", files(3, "107.97")))(t)
 	ok(l.ApplyFiles(ctx, "ada", files(3, "")))(t)
 
-	g := groups()[0]
-	must(t, l.Store.Edit(ctx, "order", nil, func(e *store.Edit) error {
-		for i := range 3 {
-			ok(e.CreateOrder(ctx, fleet.Order{ID: fmt.Sprint(i + 1), Name: fmt.Sprint("web-", i+1), ClusterID: c.ID, GroupID: g.ID, State: fleet.OrderSent}))(t)
-		}
-		return nil
-	}))
-	if plan := ok(l.PlanFiles(ctx, files(2, "")))(t); !slices.Equal(plan.Consent.Remove, []string{"web-3"}) || plan.Consent.Monthly != "" {
+	orders := ok(l.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID}))(t)
+	for _, order := range orders {
+		order.State = fleet.OrderSent
+		must(t, l.Store.UpdateOrder(ctx, fleet.OrderWanted, order))
+	}
+	if plan := ok(l.PlanFiles(ctx, files(2, "")))(t); !slices.Equal(plan.Consent.Remove, []string{"prod-web-3"}) || plan.Consent.Monthly != "" {
 		t.Fatalf("plan: %+v", plan.FleetPlan)
 	}
-	refused(files(2, ""), "web-3")
-	refused(files(1, "", "web-1"), "web-3")
-	ok(l.ApplyFiles(ctx, "ada", files(2, "", "web-1", "web-2")))(t)
-	if g := groups()[0]; len(g.Removals) != 1 || !g.IsRemoving("1") {
+	refused(files(2, ""), "prod-web-3")
+	refused(files(1, "", "prod-web-1"), "prod-web-3")
+	ok(l.ApplyFiles(ctx, "ada", files(2, "", "prod-web-1", "prod-web-2")))(t)
+	if g := groups()[0]; len(g.Removals) != 1 || !g.IsRemoving(orders[0].ID) {
 		t.Errorf("it removes %+v", g.Removals)
 	}
 

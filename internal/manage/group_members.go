@@ -190,7 +190,11 @@ func refusalHold(c fleet.Cluster, g fleet.WorkerGroup, o fleet.Order) fleet.Grou
 			hold.Reason = string(short)
 		}
 	}
-	hold.Hint = fleet.Advicef("to try again now: %s", GroupCommand(c, g, "--count", fmt.Sprint(g.Count)))
+	hold.Hint = fleet.Advicef("to try again now: %s\nFor another type or location: %s\nTo stop ordering, lower --count",
+		GroupCommand(c, g, "--count", fmt.Sprint(g.Count)), GroupCommand(c, g, "--type", "TYPE", "--location", "LOCATION"))
+	if hold.Reason == string(provider.LimitReached) {
+		hold.Hint = fleet.Advicef("%s. To raise the limit: %s", hold.Hint, LimitsURL)
+	}
 	return hold
 }
 

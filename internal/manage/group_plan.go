@@ -33,6 +33,7 @@ type groupPlan struct {
 	monthly        fleet.Price         // of the whole group; zero if no price needs a yes
 	volumes        map[string][]string // by node
 	volumesErr     error
+	purchase       *Purchase // its next server, if the change orders one or chooses another type or location
 	detached       []DetachedMember
 	resume         resumePlan // zero unless the change resumes a paused pool
 }
@@ -262,6 +263,11 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 	if g.Count > 0 && needsConsent && !g.Hold.Paused {
 		g.Agreed, p.monthly = each, each.Times(g.Count)
 	}
+	if changesFutureServers := isOtherOffer && g.Count > 0 && !g.Hold.Paused; p.toOrder() > 0 || changesFutureServers {
+		purchase, err := m.PoolPurchase(ctx, driver, p.cluster, *g)
+		p.purchase = &purchase
+		return err
+	}
 	return nil
 }
 
@@ -378,6 +384,9 @@ func (p *groupPlan) describeMembers() (all []string) {
 		if volumes := p.volumes[m.Server.Hostname()]; len(volumes) > 0 {
 			all = append(all, "These volumes of pods are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")
 		}
+	}
+	for _, m := range p.refused {
+		all = append(all, "The unfilled order of "+m.Name+" ("+m.Order.Type+") is dropped.")
 	}
 	if p.volumesErr != nil {
 		all = append(all, "Kubernetes has not said whether volumes of pods lie on these disks.")

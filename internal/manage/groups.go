@@ -88,6 +88,9 @@ func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r
 	if err == nil && (p.monthly != (fleet.Price{}) || len(p.resume.readopted) > 0) {
 		err = checkMaySpend(ctx)
 	}
+	if err == nil && p.purchase != nil {
+		err = m.CheckPurchase(ctx, *p.purchase)
+	}
 	return p, err
 }
 

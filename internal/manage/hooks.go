@@ -23,6 +23,8 @@ type Hooks interface {
 	WithApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error
 	// LocalVolumes returns the PersistentVolumes on the disks of a cluster's nodes, by node.
 	LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error)
+	// CheckPurchase refuses a Cloud server that could not join its cluster.
+	CheckPurchase(ctx context.Context, p Purchase) error
 	// KeepGroup starts the work that a changed node pool needs.
 	KeepGroup(ctx context.Context, groupID string) error
 }

@@ -18,7 +18,7 @@ const PoolActor = "talos-manager"
 func (r *Runner) AnswersSSH(ctx context.Context, s fleet.Server) bool {
 	port := strconv.Itoa(cmp.Or(s.SSHPort(), r.SSHPort, 22))
 	return slices.ContainsFunc(slices.Compact([]string{s.RescueAddress(), s.Address()}), func(address string) bool {
-		ctx, cancel := context.WithTimeout(ctx, max(r.Paced(ProbeTimeout), 300*time.Millisecond))
+		ctx, cancel := context.WithTimeout(ctx, max(r.PacedTimeout(ProbeTimeout), 300*time.Millisecond))
 		defer cancel()
 		conn, err := r.Dial(ctx, "tcp", net.JoinHostPort(address, port))
 		if err == nil {

@@ -170,7 +170,7 @@ type TalosProbe struct {
 
 // ProbeTalos makes a TLS handshake with the machine's Talos port. It sends no request.
 func (r *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
-	ctx, cancel := context.WithTimeout(ctx, max(r.Paced(ProbeTimeout), 300*time.Millisecond))
+	ctx, cancel := context.WithTimeout(ctx, max(r.PacedTimeout(ProbeTimeout), 300*time.Millisecond))
 	defer cancel()
 	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.dialerFor(ctx, s, r.Dial))
 	if configured {

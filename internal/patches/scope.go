@@ -11,6 +11,9 @@ import (
 // currentSnapshot returns the current records that ctx may see, and their version for store.Edit. Servers read afterwards are at
 // that version or a later one.
 func (r *Renderer) currentSnapshot(ctx context.Context) (*snapshot, store.Version, error) {
+	if staged, ok := ctx.Value(stagedKey{}).(*snapshot); ok {
+		return staged, staged.Version, nil
+	}
 	for {
 		whole, version, err := r.wholeSnapshot(rights.Unscoped(ctx))
 		if err != nil || !rights.ScopeOf(ctx).Limited {

@@ -33,6 +33,8 @@ type Network struct {
 	ID, Name string
 	Range    netip.Prefix
 	Zone     string // "" if it has no subnet for Cloud servers
+	// ServerSubnet is where new Cloud servers get their addresses: the last subnet that is not on a vSwitch.
+	ServerSubnet netip.Prefix
 }
 
 // Attachment is the place of a server or a load balancer in a private network.

@@ -11,8 +11,9 @@ import (
 )
 
 // HighestNumber returns the highest N for which an order, a server or a node has ever been named PREFIX-N in the records, or 0.
-func (s *Store) HighestNumber(ctx context.Context, prefix string) (int, error) {
-	n, err := highestNumber(ctx, s.reader, prefix)
+// Outside node pools, an order that was dropped without a server frees its number. The names in except are ignored.
+func (s *Store) HighestNumber(ctx context.Context, prefix string, except ...string) (int, error) {
+	n, err := highestNumber(ctx, s.reader, prefix, except...)
 	return n, s.wrapError("number the servers "+prefix, err)
 }
 
@@ -24,12 +25,13 @@ func (e *Edit) HighestNumber(ctx context.Context, prefix string) (int, error) {
 	return highestNumber(ctx, e.t, prefix)
 }
 
-func highestNumber(ctx context.Context, q queryer, prefix string) (highest int, err error) {
+func highestNumber(ctx context.Context, q queryer, prefix string, except ...string) (highest int, err error) {
 	names, err := queryAll(ctx, q, scanText, `SELECT name FROM orders WHERE name LIKE $1
+		AND NOT (state = 'dropped' AND provider_id = '' AND group_id = '')
 		UNION ALL SELECT name FROM servers WHERE name LIKE $1
 		UNION ALL SELECT hostname FROM servers WHERE hostname LIKE $1`, prefix+"-%")
 	for _, name := range names {
-		if n, err := strconv.ParseUint(strings.TrimPrefix(name, prefix+"-"), 10, 20); err == nil {
+		if n, err := strconv.ParseUint(strings.TrimPrefix(name, prefix+"-"), 10, 20); err == nil && !slices.Contains(except, name) {
 			highest = max(highest, int(n))
 		}
 	}

@@ -138,6 +138,8 @@ func TestPagesFollowServersFromTheirOrderToTheirDeletion(t *testing.T) {
 	run = l.get(t, run.path, http.StatusOK)
 	run.assertText(t, "Steps and whole log of prod-worker-1", "prod-worker-2", "limit")
 	orders := l.get(t, run.linkWithText(t, "See the orders"), http.StatusOK)
+	p = l.submit(t, l.get(t, orders.linkWithText(t, "Replace…"), http.StatusOK), createPath, oneValue("type", "cpx22"), http.StatusOK)
+	p.assertText(t, "This drops 1 unfilled order: prod-worker-2", "1 server, 2 shared cores", "This takes about")
 	l.submit(t, orders, orders.actionEndingIn(t, "/drop"), nil, http.StatusOK).assertText(t, "No order is unfinished")
 
 	p = l.get(t, "/servers/prod-worker-1", http.StatusOK)

@@ -57,8 +57,8 @@ func New(o Options) (*Core, error) {
 		Layers: patches.New(r.Renderer), Drivers: o.Drivers, Factory: r.Factory, Images: r.Images,
 		Log: r.Log, Now: r.Now, ScratchDir: o.ScratchDir, QuickSecrets: o.QuickSecrets,
 	}
-	c.Cloud = cloud.New(r, c.Manager)
 	c.Operations = install.New(cluster.New(r))
+	c.Cloud = cloud.New(r, c.Manager, c.Operations)
 	c.Reconciler = &reconcile.Reconciler{
 		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Log: r.Log, Now: r.Now,
 		Send: func(ctx context.Context, n fleet.Notifier, begun, resolved []fleet.Notice) error {

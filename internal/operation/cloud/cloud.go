@@ -19,12 +19,13 @@ type Operations struct {
 	*operation.Runner
 	Manager *manage.Manager
 
+	installs  Installs
 	startedAt time.Time
 }
 
 // New registers this package's operations with the runner.
-func New(runner *operation.Runner, m *manage.Manager) *Operations {
-	o := &Operations{Runner: runner, Manager: m, startedAt: runner.Now()}
+func New(runner *operation.Runner, m *manage.Manager, installs Installs) *Operations {
+	o := &Operations{Runner: runner, Manager: m, installs: installs, startedAt: runner.Now()}
 	runner.Register(o.orderDefinition())
 	runner.Register(o.replaceWorkerDefinition())
 	return o

@@ -49,6 +49,9 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 
 	addOrders := func(e *store.Edit, c fleet.Cluster) error {
 		out.Orders = nil
+		if err := o.replaceOrders(ctx, e, actor, q); err != nil {
+			return err
+		}
 		for _, b := range q.batches {
 			b.ClusterID, b.AccountID, b.Actor = c.ID, q.accountID, actor
 			added, err := AddOrders(ctx, e, b)
@@ -182,8 +185,9 @@ func DescribeOrder(order fleet.Order, clusterName string) client.Order {
 		ID: order.ID, Name: order.Name, State: string(order.State), Cluster: clusterName, Role: string(order.Role), Type: order.Type,
 		Location: locationOf(order), Agreed: client.Price(order.Agreed.Rounded()), ProviderID: order.ProviderID, Server: order.ServerID,
 		Problem: order.Problem, Actor: order.Actor, CreatedAt: order.CreatedAt,
+		Unfilled: IsUnfilled(order), AwaitsControlPlane: isSecondControlPlane(order),
 	}
-	if order.Problem != "" {
+	if order.Problem != "" && !out.Unfilled {
 		out.RetryAt = order.RetryAt
 	}
 	return out

@@ -41,7 +41,7 @@ func controlPlanes(n int) client.NewServers {
 }
 
 func TestDestroyDropsUnfilledOrders(t *testing.T) {
-	inShop(t, func(t *testing.T, s *shop) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetStock("cpx32", hetzner.SecretlySoldOut)
 		order := s.buy(controlPlanes(1)).Operation
 		s.WantFailure(t, order.ID, "sold out", "")
@@ -58,7 +58,7 @@ func TestDestroyDropsUnfilledOrders(t *testing.T) {
 }
 
 func TestDestroyDeletesTheUnassignedServerOfALostResponse(t *testing.T) {
-	inShop(t, func(t *testing.T, s *shop) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) { f.ListLag = 5 * time.Minute })
 		s.Sim.Cloud.Inject(hetzner.Fault{Method: "POST", Path: "/servers", Body: hetzner.Dropped})
 		s.WaitForReason(t, s.buy(controlPlanes(1)).Operation.ID, "Hetzner to create")
@@ -77,7 +77,7 @@ func TestDestroyDeletesTheUnassignedServerOfALostResponse(t *testing.T) {
 }
 
 func TestDestroyListsWhatIsStillBilled(t *testing.T) {
-	inShop(t, func(t *testing.T, s *shop) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
 		ctx := t.Context()
 		s.WaitSuccess(t, s.buy(controlPlanes(3)).Operation.ID)
 		for _, name := range []string{"prod-control-plane-2", "prod-control-plane-3"} {
@@ -112,7 +112,7 @@ func TestDestroyListsWhatIsStillBilled(t *testing.T) {
 }
 
 func TestADestroyedClusterIsNewAndKeepsItsLastBackup(t *testing.T) {
-	inShop(t, func(t *testing.T, s *shop) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
 		ctx, old := t.Context(), s.ClusterRecord(t)
 		markRunning := func(at time.Time) {
 			s.check(s.Store.PatchCluster(ctx, s.ClusterRecord(t), old))
@@ -188,7 +188,7 @@ func TestAClusterWithABalancerAndAPoolUnderRepairIsCreatedAgain(t *testing.T) {
 }
 
 func TestAFailedOrderEndsWithItsLastInstall(t *testing.T) {
-	inShop(t, func(t *testing.T, s *shop) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
 		install := s.InstallSteps[0].Do
 		s.InstallSteps[0].Do = func(context.Context, *workflow.Run) error { return fleet.Errorf(fleet.Refused, "no disk") }
 		s.WantFailure(t, s.buy(controlPlanes(1)).Operation.ID, "0 of 1", "")

@@ -107,6 +107,9 @@ func (o *Operations) checkGroup(ctx context.Context, id string, maxGap time.Dura
 func (o *Operations) providerHold(ctx context.Context, f groupFacts) fleet.GroupHold {
 	hold := fleet.GroupHold{RetryAt: f.now.Add(o.Paced(recheckPause))}
 	today, err := o.checkProject(ctx, f.group)
+	if err == nil {
+		err = o.checkNextMember(ctx, f)
+	}
 	switch kind := fleet.KindOf(err); {
 	case err == nil && !today.Exceeds(f.group.Agreed):
 		return fleet.GroupHold{}

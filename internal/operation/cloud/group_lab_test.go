@@ -40,6 +40,7 @@ func newGroupLab(t *testing.T) *groupLab {
 	}}}
 	l.must(l.Manager.AddAccount(t.Context(), "ada", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: operationtest.CloudToken}))
 	l.must(l.Manager.CreateCluster(t.Context(), "ada", client.NewCluster{Name: "prod", Endpoint: "https://192.0.2.1:6443"}))
+	assignControlPlane(t, l.Lab)
 	return l
 }
 

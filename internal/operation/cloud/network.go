@@ -21,20 +21,14 @@ func (o *Operations) useNetwork(ctx context.Context, order fleet.Order, s fleet.
 		return nil
 	}
 	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
-	if err != nil || c.CloudNetwork == "" {
-		return err
-	}
-
-	driver, err := o.NetworkDriver(ctx, s.AccountID)
 	if err != nil {
 		return err
 	}
-	attachments, err := driver.Attachments(ctx, s.ProviderID)
-	i := slices.IndexFunc(attachments, func(a provider.Attachment) bool { return a.NetworkID == c.Cloud.Network.ID })
-	if err != nil || i < 0 {
+	attachment, err := o.attachmentOf(ctx, c, s)
+	if err != nil || attachment.IP == "" {
 		return err
 	}
-	if s, err = o.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{PrivateIP: &attachments[i].IP}); err != nil {
+	if s, err = o.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{PrivateIP: &attachment.IP}); err != nil {
 		return err
 	}
 
@@ -46,7 +40,7 @@ func (o *Operations) useNetwork(ctx context.Context, order fleet.Order, s fleet.
 	if err != nil {
 		return err
 	}
-	added, err := machineconfig.CloudNetworkPatches(cfg.Input, cfg.YAML, attachments[i].MAC, subnet)
+	added, err := machineconfig.CloudNetworkPatches(cfg.Input, cfg.YAML, attachment.MAC, subnet)
 	if err != nil {
 		return err
 	}
@@ -60,6 +54,22 @@ func (o *Operations) useNetwork(ctx context.Context, order fleet.Order, s fleet.
 		return nil
 	})
 	return err
+}
+
+// attachmentOf returns a server's attachment to the Cloud network of a cluster, or the zero value.
+func (o *Operations) attachmentOf(ctx context.Context, c fleet.Cluster, s fleet.Server) (none provider.Attachment, err error) {
+	if c.CloudNetwork == "" {
+		return none, nil
+	}
+	driver, err := o.NetworkDriver(ctx, s.AccountID)
+	if err != nil {
+		return none, err
+	}
+	all, err := driver.Attachments(ctx, s.ProviderID)
+	if i := slices.IndexFunc(all, func(a provider.Attachment) bool { return a.NetworkID == c.Cloud.Network.ID }); i >= 0 {
+		return all[i], err
+	}
+	return none, err
 }
 
 // nodeSubnet returns where etcd and the kubelet of a new node belong: in the network if all other servers of the cluster are in

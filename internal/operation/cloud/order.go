@@ -1,6 +1,7 @@
 package cloud
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,13 @@ func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error 
 
 	for _, order := range orders {
 		if order.Problem == "" || !retried && !o.isDue(order) {
+			continue
+		}
+		if wouldBuyUnasked := !retried && order.GroupID == "" && order.State == fleet.OrderSent && !order.Cancelled; wouldBuyUnasked {
+			p := o.newPass(run)
+			if err := p.noteResult(ctx, &order, p.settle(ctx, &order)); err != nil {
+				return err
+			}
 			continue
 		}
 		if retried {
@@ -196,9 +204,13 @@ func (o *Operations) reportOrders(ctx context.Context, run *workflow.Run, orders
 		problems = append(problems[:3], fmt.Sprintf("and %d more", len(problems)-3))
 	}
 	err := fleet.Errorf(fleet.Refused, "%d of %d servers have joined. %s", countJoined(orders), len(orders), strings.Join(problems, "; "))
+	if slices.ContainsFunc(orders, IsUnfilled) {
+		advice, lookupErr := o.adviseOnUnfilled(ctx, run, orders)
+		return cmp.Or[error](lookupErr, err.WithHint("%s", advice))
+	}
 	list := fleet.Command("server orders", "")
 	if retriesItself {
-		return err.WithHint("they are tried again by themselves. To try now: %s. To see when, or to give one up: %s", operation.RetryCommand(run), list)
+		return err.WithHint("the manager checks them again later. To retry now: %s. To see when, or to give one up: %s", operation.RetryCommand(run), list)
 	}
 	return err.WithHint("servers that exist cost money: %s lists them. To try again: %s", list, operation.RetryCommand(run))
 }
@@ -241,6 +253,9 @@ func writeOrder(ctx context.Context, e *store.Edit, order fleet.Order, to fleet.
 
 	from := order.State
 	order.State, order.GroupID, order.OrderSpec = to, stored[0].GroupID, stored[0].OrderSpec // its group may have changed these
+	if IsUnfilled(order) {
+		order.RetryAt = time.Time{}
+	}
 	if err := e.UpdateOrder(ctx, from, order); err != nil || event == "" {
 		return err
 	}

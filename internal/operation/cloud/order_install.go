@@ -102,7 +102,7 @@ const creationFailed = "creation failed"
 
 func isFailedCreation(r fleet.OrderRefusal) bool { return r.Reason == creationFailed }
 
-// assign puts a server into its cluster, or clears s if it has to wait for the cluster's endpoint.
+// assign puts a server into its cluster, or clears s if it has to wait for the cluster's endpoint or another control plane.
 func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, all []fleet.Order) (err error) {
 	if s.Assignment.Assigned() && s.Assignment.ClusterID != order.ClusterID {
 		return stopError{error: errors.New("somebody has assigned its server to another cluster")}
@@ -114,8 +114,23 @@ func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, 
 	if s.Assignment.Assigned() {
 		return nil
 	}
+	if order.Role == fleet.ControlPlane {
+		if ok, err := p.mayAddControlPlane(ctx, order.ClusterID); err != nil || !ok {
+			*s = fleet.Server{}
+			return err
+		}
+	}
 
-	assigned, err := p.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{Cluster: &order.ClusterID, Role: new(string(order.Role))})
+	c, err := p.Store.Cluster(ctx, order.ClusterID)
+	if err != nil {
+		return err
+	}
+	attachment, err := p.attachmentOf(ctx, c, *s) // the cluster's patches may need ${private_ip}
+	if err != nil {
+		return err
+	}
+	change := client.AssignmentChange{Cluster: &c.ID, Role: new(string(order.Role)), PrivateIP: &attachment.IP}
+	assigned, err := p.assigner().Assign(ctx, order.Actor, s.ID, change)
 	if err == nil {
 		*s = assigned
 	}
@@ -138,7 +153,7 @@ func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.S
 	updated := c
 	updated.Endpoint = c.Cloud.Balancer.Endpoint
 	if order.Role == fleet.ControlPlane {
-		updated.Endpoint = cmp.Or(updated.Endpoint, "https://"+net.JoinHostPort(s.Address(), operation.APIPort))
+		updated.Endpoint = cmp.Or(updated.Endpoint, endpointAt(s))
 	}
 	if updated.Endpoint == "" {
 		if slices.ContainsFunc(all, func(other fleet.Order) bool { return isRunning(other) && other.Role == fleet.ControlPlane }) {
@@ -152,6 +167,10 @@ func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.S
 	}
 	p.run.Log(ctx, "the endpoint of %s is %s", c.Name, updated.Endpoint)
 	return true, p.Audit(ctx, order.Actor, verb.Endpoint.Kind, "cluster", c.ID, c.Name+": endpoint "+updated.Endpoint)
+}
+
+func endpointAt(s fleet.Server) string {
+	return "https://" + net.JoinHostPort(s.Address(), operation.APIPort)
 }
 
 // unusedWindow is how long a new server that is switched off is taken to hold nothing but the image that it came with.

@@ -14,7 +14,7 @@ import (
 // OrderActor starts the operations that take up unfinished orders.
 const OrderActor = "orders"
 
-// orderLifetime is how long a person's order is tried. After that, a server would come as a surprise.
+// orderLifetime is how long a person's order can be retried. After that, a server would come as a surprise.
 const orderLifetime = 24 * time.Hour
 
 // StartOrders returns the active operation that works off a cluster's orders, and starts one if there is none.
@@ -44,7 +44,7 @@ func (o *Operations) KeepOrders(ctx context.Context) error {
 		switch {
 		case stopped && order.State == fleet.OrderCreated && o.isReadyNode(ctx, order): // a person has finished its install
 			errs = append(errs, o.markJoined(ctx, &order), o.supersedeFailure(ctx, order.ClusterID))
-		case stopped && order.State == fleet.OrderWanted && order.GroupID == "" && o.Now().Sub(order.CreatedAt) > o.Paced(orderLifetime):
+		case IsUnfilled(order) && o.hasExpired(order):
 			order.ClosedAt = o.Now()
 			errs = append(errs, o.saveOrder(ctx, &order, fleet.OrderDropped, "dropped the order of "+order.Name+" after a day: "+order.Problem))
 		case o.isDue(order):
@@ -83,5 +83,10 @@ func (o *Operations) restartOrders(ctx context.Context, clusterID string) error 
 
 // isDue reports whether an unfinished order needs no person and no more pause to go on.
 func (o *Operations) isDue(order fleet.Order) bool {
-	return order.Problem == "" || !order.RetryAt.IsZero() && !o.Now().Before(order.RetryAt)
+	pauseIsOver := !order.RetryAt.IsZero() && !o.Now().Before(order.RetryAt)
+	return order.Problem == "" || pauseIsOver && !IsUnfilled(order) // an earlier release gave unfilled orders a pause
+}
+
+func (o *Operations) hasExpired(order fleet.Order) bool {
+	return order.GroupID == "" && o.Now().Sub(order.CreatedAt) > o.Paced(orderLifetime)
 }

@@ -49,8 +49,16 @@ func newShop(t *testing.T) *shop {
 	return &shop{l, t, hcloud.NewClient(hcloud.WithToken(operationtest.CloudToken), hcloud.WithEndpoint(l.Sim.CloudURL()), hcloud.WithHTTPClient(l.HTTP))}
 }
 
-// inShop runs a test in a shop that has the cluster "prod" and a running engine.
+// inShop is inEmptyShop with an assigned control plane, without which no worker is ordered.
 func inShop(t *testing.T, test func(*testing.T, *shop)) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
+		assignControlPlane(t, s.Lab)
+		test(t, s)
+	})
+}
+
+// inEmptyShop runs a test in a shop that has the cluster "prod" and a running engine.
+func inEmptyShop(t *testing.T, test func(*testing.T, *shop)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

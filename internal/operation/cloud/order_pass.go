@@ -25,14 +25,18 @@ type pass struct {
 	*Operations
 	run *workflow.Run
 
-	mu       sync.Mutex
-	catalogs map[string]func() (provider.Catalog, error) // by account
-	limits   sync.Map                                    // the stopError of a reached limit, by account and type
-	soldOut  sync.Map                                    // the text of a refusal, by account, type and location
+	mu         sync.Mutex
+	catalogs   map[string]func() (provider.Catalog, error) // by account
+	preflights map[string]func() (bool, error)             // by account and spec
+	limits     sync.Map                                    // the stopError of a reached limit, by account and type
+	soldOut    sync.Map                                    // the text of a refusal, by account, type and location
 }
 
 func (o *Operations) newPass(run *workflow.Run) *pass {
-	return &pass{Operations: o, run: run, catalogs: map[string]func() (provider.Catalog, error){}}
+	return &pass{
+		Operations: o, run: run,
+		catalogs: map[string]func() (provider.Catalog, error){}, preflights: map[string]func() (bool, error){},
+	}
 }
 
 // catalog reads an account's catalog once in a pass. Every purchase needs it, so it also checks for a stale database.
@@ -51,7 +55,7 @@ func (p *pass) catalog(ctx context.Context, accountID string) (provider.Catalog,
 	return read()
 }
 
-// A stopError stops an order. It is tried again after pause, or only by a person if that is 0.
+// A stopError stops an order. It is tried again after pause, or only by a user if that is 0 or the order is unfilled.
 type stopError struct {
 	error
 	pause time.Duration

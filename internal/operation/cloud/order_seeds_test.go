@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
@@ -94,6 +95,9 @@ func TestNoFaultAndNoCrashLosesOrDoublesAServer(t *testing.T) {
 		s.Sim.Cloud.SetLimits(operationtest.CloudToken, hetzner.Limits{})
 		s.Sim.Cloud.SetFaults(func(f *hetzner.CloudFaults) { f.Flaky = 0 })
 		for i := 0; slices.ContainsFunc(s.orders(), func(o fleet.Order) bool { return o.State != fleet.OrderJoined }); i++ {
+			if all := s.operations(); all[0].State.IsFinal() && slices.ContainsFunc(s.orders(), cloud.IsUnfilled) {
+				s.Retry(t, all[slices.IndexFunc(all, func(op fleet.Operation) bool { return op.State == fleet.Failed })].ID)
+			}
 			if s.pass(2 * time.Minute); i == 300 {
 				s.LogOperation(t, s.operations()[0])
 				t.Fatalf("not all have joined: %+v", s.orders())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -62,6 +63,9 @@ func (p *pass) create(ctx context.Context, order *fleet.Order) error {
 		return p.awaitLateServer(ctx, order)
 	case reached:
 		return limit.(stopError)
+	}
+	if ok, err := p.maySend(ctx, order); err != nil || !ok {
+		return err
 	}
 	return p.tryLocations(ctx, driver, order)
 }
@@ -124,6 +128,9 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 			continue
 		}
 
+		if ok, err := p.passesPreflight(ctx, driver, *order, location); err != nil || !ok {
+			return err
+		}
 		err = p.send(ctx, driver, order, location)
 		refusal, refused := errors.AsType[*provider.NotCreatedError](err)
 		switch {
@@ -149,7 +156,7 @@ func limitError(refusal *provider.NotCreatedError) error {
 	if e, ok := errors.AsType[*fleet.Error](refusal.Err); ok && e.Err != nil {
 		cause = e.Err
 	}
-	return fleet.Errorf(fleet.Refused, "the project's limit is reached: %v", cause).WithHint("ask for more at https://console.hetzner.cloud/limits")
+	return fleet.Errorf(fleet.Refused, "the project's limit is reached: %v; raise it at %s", cause, manage.LimitsURL)
 }
 
 // send makes one call. The order is stored as sent before, and stays so unless every try so far has certainly made no server.
@@ -234,7 +241,7 @@ func (p *pass) resolveTakenName(ctx context.Context, driver provider.CloudDriver
 func (p *pass) recordServer(ctx context.Context, order *fleet.Order, s provider.Server) error {
 	created := *order
 	created.ProviderID, created.Location, created.ServerCreatedAt = s.ProviderID, s.Location, s.CreatedAt
-	created.Failures, created.RetryAt = 0, time.Time{}
+	created.Failures, created.RetryAt, created.Problem, created.StoppedAt = 0, time.Time{}, "", time.Time{}
 	event := fmt.Sprintf("created server %s: %s in %s, id %s, address %s", s.Name, s.Product, s.Location, s.ProviderID, s.IPv4)
 	err := p.Store.Edit(ctx, "record server "+s.Name, nil, func(e *store.Edit) error {
 		record, err := e.RecordServer(ctx, order.AccountID, recordOf(s), p.Now())

@@ -193,9 +193,9 @@ func TestTheNextLocationIsTriedUnlessItCostsMore(t *testing.T) {
 		s.WaitSuccess(t, s.buy(workersIn(1, "fsn1", "nbg1", "hel1")).Operation.ID)
 
 		s.Sim.Cloud.SetPrice("cpx32", 3550, "hel1")
-		s.WantFailure(t, s.buy(workersIn(1, "fsn1", "hel1")).Operation.ID, "sold out in fsn1, cpx32 costs 36.00 EUR net in hel1, more than the 35.99 agreed", "by themselves")
+		s.WantFailure(t, s.buy(workersIn(1, "fsn1", "hel1")).Operation.ID, "sold out in fsn1, cpx32 costs 36.00 EUR net in hel1, more than the 35.99 agreed", "until you choose")
 		s.pass(time.Hour)
-		if tries := len(s.orders()[1].Refusals); tries < 3 || tries > 6 {
+		if tries := len(s.orders()[1].Refusals); tries != 1 {
 			t.Errorf("%d tries in the first hour", tries)
 		}
 
@@ -208,7 +208,7 @@ func TestTheNextLocationIsTriedUnlessItCostsMore(t *testing.T) {
 func TestALocationThatIsSoldOutIsAskedOnceForAllOrders(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetStock("cpx32", hetzner.SoldOut, "fsn1")
-		s.WantFailure(t, s.buy(workersIn(3, "fsn1")).Operation.ID, "prod-worker-1, prod-worker-2, prod-worker-3: cpx32 is sold out in fsn1", "by themselves")
+		s.WantFailure(t, s.buy(workersIn(3, "fsn1")).Operation.ID, "prod-worker-1, prod-worker-2, prod-worker-3: cpx32 is sold out in fsn1", "until you choose")
 		if all := s.orders(); len(all[1].Refusals)+len(all[2].Refusals) > 0 {
 			t.Errorf("Hetzner was asked again: %+v", all)
 		}
@@ -240,7 +240,7 @@ func TestAnOrderWhoseServerMayExistKeepsItsName(t *testing.T) {
 	})
 }
 
-func TestALimitIsMetOnceAnHour(t *testing.T) {
+func TestALimitIsMetOnce(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		var calls atomic.Int64
 		s.hookCreate(func(send func() (provider.Server, error)) (provider.Server, error) {
@@ -248,14 +248,15 @@ func TestALimitIsMetOnceAnHour(t *testing.T) {
 			return send()
 		})
 		s.Sim.Cloud.SetLimits(operationtest.CloudToken, hetzner.Limits{Servers: 3})
-		s.WantFailure(t, s.buy(workersIn(5, "fsn1", "nbg1")).Operation.ID, "3 of 5 servers have joined. prod-worker-4, prod-worker-5: the project's limit is reached", "by themselves")
-		if s.pass(56 * time.Minute); calls.Load() != 4 {
+		s.WantFailure(t, s.buy(workersIn(5, "fsn1", "nbg1")).Operation.ID, "3 of 5 servers have joined. prod-worker-4, prod-worker-5: the project's limit is reached", "operation retry")
+		if s.pass(70 * time.Minute); calls.Load() != 4 {
 			t.Errorf("%d calls, want three servers and one refusal", calls.Load())
 		}
 
 		_, err := s.Cloud.DropOrder(t.Context(), "test", "prod-worker-5")
 		s.check(err)
 		s.Sim.Cloud.SetLimits(operationtest.CloudToken, hetzner.Limits{})
+		s.Retry(t, s.operations()[0].ID)
 		s.pass(10 * time.Minute)
 		s.wantOrders("prod-worker-1 joined fsn1", "prod-worker-2 joined nbg1", "prod-worker-3 joined fsn1", "prod-worker-4 joined nbg1", "prod-worker-5 dropped")
 	})
@@ -276,6 +277,8 @@ func TestAFailedCreationStopsOnlyItsOrderAndIsNotForgotten(t *testing.T) {
 			_, err := s.Manager.Assign(t.Context(), "test", order.Name, client.AssignmentChange{Cluster: new("")})
 			s.check(err)
 		}
+		_, err := s.Manager.Assign(t.Context(), "test", "cp", client.AssignmentChange{Cluster: new("")})
+		s.check(err)
 		operationtest.WantError(t, "cluster", s.Manager.DeleteCluster(t.Context(), "test", "prod"), "prod-worker-1", "--drop")
 		operationtest.WantError(t, "account", s.Store.Edit(t.Context(), "remove", nil, func(e *store.Edit) error {
 			return e.RemoveAccount(t.Context(), s.orders()[0].AccountID)
@@ -309,18 +312,20 @@ func TestASlowServerIsWaitedForAndNotMissedByASync(t *testing.T) {
 	})
 }
 
-func TestNothingIsInstalledBeforeANewClusterHasItsEndpoint(t *testing.T) {
+func TestNoWorkerIsBoughtBeforeANewClusterHasAControlPlane(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.Sim.Cloud.SetStock("cpx22", hetzner.SoldOut)
 		op := s.buy(client.NewServers{NewCluster: &client.NewCluster{Name: "new"}, ControlPlanes: 1, ControlPlaneType: "cpx22", Workers: 1, Type: "cpx32", Locations: []string{"fsn1"}}).Operation
-		s.WantFailure(t, op.ID, "new-worker-1: its server waits for a control plane", "")
-		worker, err := s.Manager.Assign(t.Context(), "test", "new-worker-1", client.AssignmentChange{Cluster: new("new")})
+		s.WantFailure(t, op.ID, "new-worker-1: cluster new has no control plane", "talos-manager down new")
+		s.wantOrders("new-control-plane-1 wanted", "new-worker-1 wanted")
+		worker, err := s.Manager.Assign(t.Context(), "test", "cp", client.AssignmentChange{Cluster: new("new"), Role: new(client.Worker)})
 		s.check(err)
 		_, err = s.Ops.Renderer.MachineConfig(t.Context(), worker)
 		operationtest.WantError(t, "its config", err, "has no endpoint yet", "")
 
 		s.Sim.Cloud.SetStock("cpx22", hetzner.InStock)
-		s.pass(16 * time.Minute)
+		s.Retry(t, op.ID)
+		s.WaitSuccess(t, op.ID)
 		s.wantOrders("new-control-plane-1 joined fsn1", "new-worker-1 joined fsn1")
 	})
 }

@@ -4,24 +4,30 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // MaxServers is the most servers that one request may order.
 const MaxServers = 100
 
+// creationTime is how long Hetzner typically takes to create a server.
+const creationTime = 15 * time.Second
+
 // A quote is a checked request, with today's prices.
 type quote struct {
 	client.Quote
 	accountID string
-	clusterID string // "" for a new cluster
+	clusterID string // meaningless for a new cluster
 	batches   []Batch
+	replaced  []fleet.Order
 }
 
 // Quote returns what Create would order, and its monthly sum. It changes nothing.
@@ -42,12 +48,21 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	if err != nil {
 		return q, err
 	}
-	catalog, err := o.readCatalog(ctx, a.ID)
-	if err != nil {
+	p := manage.Purchase{Cluster: c, AccountID: a.ID, WithControlPlane: n.ControlPlanes > 0}
+	if p.Driver, err = o.CloudDriver(ctx, a.ID); err != nil {
+		return q, err
+	}
+	if p.Catalog, err = p.Driver.Catalog(ctx); err != nil {
 		return q, err
 	}
 
-	q = quote{Quote: client.Quote{Account: a.Name, Cluster: c.Name, NewCluster: c.ID == ""}, accountID: a.ID, clusterID: c.ID}
+	q = quote{Quote: client.Quote{Account: a.Name, Cluster: c.Name, NewCluster: n.NewCluster != nil}, accountID: a.ID, clusterID: c.ID}
+	if q.replaced, err = o.replacedOrders(ctx, c.ID, n); err != nil {
+		return quote{}, err
+	}
+	for _, order := range q.replaced {
+		q.Replaces = append(q.Replaces, DescribeOrder(order, c.Name))
+	}
 	for _, b := range []Batch{
 		{Count: n.ControlPlanes, Prefix: cmp.Or(n.Name, c.Name+"-control-plane"), OrderSpec: fleet.OrderSpec{Role: fleet.ControlPlane, Type: cmp.Or(n.ControlPlaneType, n.Type)}},
 		{Count: n.Workers, Prefix: cmp.Or(n.Name, c.Name+"-worker"), OrderSpec: fleet.OrderSpec{Role: fleet.Worker, Type: n.Type}},
@@ -55,11 +70,17 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 		if b.Locations = n.Locations; b.Count == 0 {
 			continue
 		}
-		if err := o.addToQuote(ctx, &q, c, catalog, b); err != nil {
+		if err := o.addToQuote(ctx, &q, p, b); err != nil {
 			return quote{}, err
 		}
 	}
 	q.Monthly = client.Price(fleet.Price(q.Monthly).Rounded())
+	q.Limits = describeLimits(p.Catalog, q.Servers)
+	install, err := o.installs.EstimateCloudInstall(ctx, c)
+	if err != nil {
+		return quote{}, err
+	}
+	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
 	note, err := o.controlPlaneNote(ctx, c, n.ControlPlanes)
 	if note != "" {
@@ -84,7 +105,7 @@ func checkCounts(n client.NewServers) error {
 	return nil
 }
 
-// clusterFor returns the cluster that the servers join. A new one has only its name, its load balancer and its network.
+// clusterFor returns the cluster that the servers join. A new one is not saved.
 func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet.Cluster, error) {
 	if n.Cluster != "" {
 		return o.Store.Cluster(ctx, n.Cluster)
@@ -96,12 +117,9 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	case n.NewCluster != nil && slices.ContainsFunc(all, func(c fleet.Cluster) bool { return c.Name == n.NewCluster.Name }):
 		return fleet.Cluster{}, fleet.Errorf(fleet.Conflict, "there is a cluster %q already", n.NewCluster.Name).WithHint("choose another name")
 	case n.NewCluster != nil:
-		c := fleet.Cluster{Name: n.NewCluster.Name}
-		if err := fleet.CheckName("cluster", c.Name); err != nil {
-			return c, err
-		}
-		err = o.Manager.LinkCloud(ctx, &c, &n.NewCluster.LoadBalancer, &n.NewCluster.CloudNetwork)
-		return c, err
+		newCluster := *n.NewCluster
+		newCluster.Endpoint = cmp.Or(newCluster.Endpoint, fleet.PendingEndpoint)
+		return o.Manager.PreviewCluster(ctx, newCluster)
 	case len(all) == 1:
 		return all[0], nil
 	case len(all) == 0:
@@ -110,17 +128,16 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("name one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
 }
 
-func (o *Operations) addToQuote(ctx context.Context, q *quote, c fleet.Cluster, catalog provider.Catalog, b Batch) error {
-	offers, err := FindOffers(catalog, b.Type, b.Locations)
+func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase, b Batch) error {
+	offers, err := FindOffers(p.Catalog, b.Type, b.Locations)
 	if err != nil {
 		return err
 	}
-	for _, offer := range offers {
-		if err := c.CheckNewServer(b.Role, q.accountID, offer.Location, offer.Zone); err != nil {
-			return err
-		}
+	var freedNames []string
+	for _, order := range q.replaced {
+		freedNames = append(freedNames, order.Name)
 	}
-	highest, err := o.Store.HighestNumber(ctx, b.Prefix)
+	highest, err := o.Store.HighestNumber(ctx, b.Prefix, freedNames...)
 	if err != nil {
 		return err
 	}
@@ -130,6 +147,10 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, c fleet.Cluster, 
 	}
 	orders, err := b.plan(highest, nil)
 	if err != nil {
+		return err
+	}
+	p.OrderSpec, p.Name = b.OrderSpec, orders[0].Name
+	if err := o.CheckPurchase(ctx, p); err != nil {
 		return err
 	}
 
@@ -154,33 +175,35 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, c fleet.Cluster, 
 
 // controlPlaneNote warns of a number of control planes that people hardly want.
 func (o *Operations) controlPlaneNote(ctx context.Context, c fleet.Cluster, added int) (string, error) {
-	total := added
-	if c.ID != "" {
-		servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
-		if err != nil {
-			return "", err
-		}
-		orders, err := o.unfinishedOrders(ctx, c.ID)
-		if err != nil {
-			return "", err
-		}
-		for _, s := range servers {
-			if s.Assignment.Role == fleet.ControlPlane {
-				total++
-			}
-		}
-		for _, order := range orders {
-			if order.Role == fleet.ControlPlane && order.InstallID == "" {
-				total++
-			}
-		}
+	planes, err := o.countControlPlanes(ctx, c.ID, nil)
+	total := planes.expected() + added
+	if err != nil || added == 0 || total%2 != 0 {
+		return "", err
 	}
+	return fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1), nil
+}
 
-	switch {
-	case total == 0 && c.BootstrappedAt.IsZero():
-		return "Cluster " + c.Name + " has no control plane. Workers cost money while they wait for one.", nil
-	case added > 0 && total%2 == 0:
-		return fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1), nil
+// describeLimits says what the servers count against the project's limits, which Hetzner's API does not report.
+func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) string {
+	var shared, dedicated int
+	for _, s := range servers {
+		if t, _ := findType(catalog, s.Type); t.Dedicated {
+			dedicated += t.Cores
+		} else {
+			shared += t.Cores
+		}
 	}
-	return "", nil
+	var parts []string
+	add := func(n int, one, many string) {
+		if n == 1 {
+			parts = append(parts, "1 "+one)
+		} else if n > 1 {
+			parts = append(parts, fmt.Sprint(n, " ", many))
+		}
+	}
+	add(len(servers), "server", "servers")
+	add(shared, "shared core", "shared cores")
+	add(dedicated, "dedicated core", "dedicated cores")
+	add(len(servers), "IPv4 address", "IPv4 addresses")
+	return "Your limits at Hetzner must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
 }

@@ -248,7 +248,8 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
-	if err := cmp.Or(o.checkInstallable(s), o.precheckDelivery(s, options.Delivery)); err != nil { // the records may have changed since the request
+	// The records may have changed since the request, and an install that another operation starts has had no check yet.
+	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
 		return err
 	}
 	if s, err = o.refreshAddresses(ctx, run, s, driver); err != nil {

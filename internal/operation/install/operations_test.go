@@ -19,7 +19,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
 	node.New(o.Runner)
-	cloud.New(o.Runner, &manage.Manager{})
+	cloud.New(o.Runner, &manage.Manager{}, o)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(definitions))

@@ -28,6 +28,7 @@ func (d *Driver) Networks(ctx context.Context) (all []provider.Network, err erro
 		for _, s := range n.Subnets {
 			if s.Type != hcloud.NetworkSubnetTypeVSwitch {
 				network.Zone = string(s.NetworkZone) // all subnets of a network are in one zone
+				network.ServerSubnet, _ = netip.ParsePrefix(s.IPRange.String())
 			}
 		}
 		all = append(all, network)

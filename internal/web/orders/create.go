@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/a-h/templ"
@@ -83,13 +84,27 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	return createView(d.Form, body, page.Command{Label: "List the types and their prices", CLI: "server types", API: "GET /api/v1/server-types"}), err
 }
 
-// proposeServers returns the form's first values: a worker like one of the cluster's Cloud servers, or a cluster that survives the
-// loss of a control plane. c is zero for a new cluster.
+// proposeServers returns the form's first values: the cluster's unfilled orders, a worker like one of its Cloud servers,
+// or a cluster that survives the loss of a control plane. c is zero for a new cluster.
 func (s *Site) proposeServers(ctx context.Context, c fleet.Cluster, listed catalog) (url.Values, error) {
 	values := url.Values{"cluster": {c.ID}, "controlPlanes": {"3"}, "workers": {"2"}, "location": listed.Locations[:min(1, len(listed.Locations))]}
 	if c.ID == "" {
 		return values, nil
 	}
+	orders, err := s.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID, Open: true})
+	unfilled := map[fleet.Role]int{}
+	for _, o := range orders {
+		if cloud.IsUnfilled(o) {
+			unfilled[o.Role]++
+			values["type"], values["location"] = []string{o.Type}, o.Locations
+		}
+	}
+	if err != nil || len(unfilled) > 0 {
+		values.Set("controlPlanes", strconv.Itoa(unfilled[fleet.ControlPlane]))
+		values.Set("workers", strconv.Itoa(unfilled[fleet.Worker]))
+		return values, err
+	}
+
 	values["controlPlanes"], values["workers"] = []string{"0"}, []string{"1"}
 	servers, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true, Sort: "role"})
 	for _, v := range servers {
@@ -162,6 +177,14 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 		form.Title = "Create the cluster " + q.Cluster + " with " + servers
 	}
 	return createView(form, quotePage(form, n, q, choicesOf(r.PostForm)), createCommands(n, q)...), nil
+}
+
+func describeReplaced(orders []client.Order) string {
+	var names []string
+	for _, o := range orders {
+		names = append(names, fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location))
+	}
+	return "This drops " + page.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
 }
 
 // formatNet returns "107.97 EUR". parseNet is its inverse.

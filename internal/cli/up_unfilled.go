@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+func isUnfilled(o client.Order) bool { return o.Unfilled }
+
+func orderNames(orders []client.Order) []string {
+	return mapSlice(orders, func(o client.Order) string { return o.Name })
+}
+
+// replaceUnfilled takes the unfilled orders out of the cluster's size, so that only the flags decide what is bought.
+func (w *orderWork) replaceUnfilled() {
+	w.replaced = slices.DeleteFunc(slices.Clone(w.orders), func(o client.Order) bool { return !o.Unfilled })
+	w.orders = slices.DeleteFunc(slices.Clone(w.orders), isUnfilled)
+	if len(w.unfinished()) == 0 {
+		w.operation = client.Operation{}
+	}
+}
+
+// heldControlPlane returns the order of a second control plane that waits for a third one.
+func (w orderWork) heldControlPlane() (order client.Order, found bool) {
+	if i := slices.IndexFunc(w.orders, func(o client.Order) bool { return o.AwaitsControlPlane }); i >= 0 {
+		return w.orders[i], true
+	}
+	return order, false
+}
+
+// checkNoSecondControlPlane refuses a --count that would drop the third control plane, and install the second.
+func (u *upRun) checkNoSecondControlPlane(w upWork) error {
+	held, found := w.heldControlPlane()
+	if !found || w.countRole(client.ControlPlane) != 2 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "up: cluster %s would have two control planes, and stop if either is lost", u.cluster.Name).
+		WithHint("for one control plane, delete the unused server and run this again: %s\nFor three, use --count %d or more",
+			fleet.Command("server destroy", held.Name, "--wait"), w.size()+1)
+}
+
+// noteIgnoredFlags names the orders that may still get a server of another type or location than the flags name.
+func (u *upRun) noteIgnoredFlags(w upWork) {
+	f := u.flags.cloud
+	others := slices.DeleteFunc(withoutServer(w.unfinished()), func(o client.Order) bool {
+		sameType := f.serverType == "" || f.serverType == o.Type
+		return sameType && (len(f.locations) == 0 || slices.Contains(f.locations, o.Location))
+	})
+	if len(others) > 0 {
+		u.noteWrapped("note: --type and --location do not apply to orders that are in progress or belong to a node pool: " + summarizeNames(orderNames(others)))
+	}
+}
+
+func (u *upRun) dropReplaced(ctx context.Context, w upWork) error {
+	for _, o := range w.replaced {
+		if _, err := u.client.DropOrder(ctx, o.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeChoices lists the ways to continue after the order o and others were not filled.
+func (u *upRun) describeChoices(w upWork, o client.Order) string {
+	up := func(serverType, location string, count int) string {
+		command := fmt.Sprintf("talos-manager up %s --type %s --location %s --count %d", u.cluster.Name, serverType, location, count)
+		if account := u.flags.cloud.account; account != "" {
+			command += " --account " + quoteForShell(account)
+		}
+		return command
+	}
+	lines := []string{
+		"the missing servers are not bought until you choose. Servers that exist are billed.",
+		"For another type or location: " + up("TYPE", "LOCATION", w.size()),
+	}
+	w.replaceUnfilled()
+	if held, found := w.heldControlPlane(); found {
+		lines = append(lines, fmt.Sprintf("For one control plane and workers: %s && %s",
+			fleet.Command("server destroy", held.Name, "--wait"), up(o.Type, o.Location, w.size())))
+	} else if w.size() > 0 {
+		lines = append(lines, "To stay at "+formatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
+	}
+	return strings.Join(append(lines, "To delete the cluster and its servers: talos-manager down "+u.cluster.Name), "\n")
+}
+
+// saveKubeconfigOfPartialCluster makes a cluster usable that runs without some of its ordered servers.
+func (u *upRun) saveKubeconfigOfPartialCluster(ctx context.Context) (err error) {
+	if u.cluster, err = u.client.Cluster(ctx, u.cluster.ID); err != nil || u.cluster.BootstrappedAt.IsZero() {
+		return err
+	}
+	kubectl, err := u.ensureKubeconfig(ctx)
+	if err == nil {
+		u.notef("Cluster %s runs with the nodes that have joined: %s get nodes\n", u.cluster.Name, kubectl)
+	}
+	return err
+}
+
+func describeReplaced(orders []client.Order) string {
+	if len(orders) == 0 {
+		return ""
+	}
+	names := mapSlice(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
+	return "This drops " + formatCount(len(orders), "unfilled order") + ": " + summarizeNames(names) + "."
+}

@@ -1,0 +1,93 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// controlPlanes counts a cluster's control planes by their progress.
+type controlPlanes struct {
+	assigned int
+	created  int // the server exists, and is not assigned yet
+	ordering int // no server yet
+	failed   int // no server, and the order has failed
+}
+
+func (c controlPlanes) existing() int { return c.assigned + c.created }
+
+func (c controlPlanes) expected() int { return c.existing() + c.ordering }
+
+// countControlPlanes counts among servers, or among the saved servers if that is nil.
+func (o *Operations) countControlPlanes(ctx context.Context, clusterID string, servers []fleet.Server) (c controlPlanes, err error) {
+	orders, err := o.unfinishedOrders(ctx, clusterID) // first, or an order that joins meanwhile is in neither list
+	if err == nil && servers == nil {
+		servers, err = o.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, WithoutFacts: true})
+	}
+
+	var members []string
+	for _, s := range servers {
+		if a := s.Assignment; a.ClusterID == clusterID && !a.Draft && s.MissingAt.IsZero() {
+			members = append(members, s.ID)
+			if a.Role == fleet.ControlPlane {
+				c.assigned++
+			}
+		}
+	}
+	for _, order := range orders {
+		switch {
+		case order.Role != fleet.ControlPlane || order.Cancelled || slices.Contains(members, order.ServerID):
+		case order.State == fleet.OrderCreated:
+			c.created++
+		case isRunning(order):
+			c.ordering++
+		default:
+			c.failed++
+		}
+	}
+	return c, err
+}
+
+// checkHasControlPlane refuses a worker that would be billed while it has nothing to join.
+func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase) error {
+	if p.Role == fleet.ControlPlane || p.WithControlPlane {
+		return nil
+	}
+	c := p.Cluster
+	planes, err := o.countControlPlanes(ctx, c.ID, p.Servers)
+	lacksEndpoint := c.Endpoint == fleet.PendingEndpoint && c.Cloud.Balancer.Endpoint == ""
+	switch {
+	case err != nil:
+		return err
+	case planes.expected() == 0:
+		order := createCommand(c, fleet.ControlPlane, 1, p.Type, p.Locations[0])
+		err := fleet.Errorf(fleet.Refused, "cluster %s has no control plane, so no worker is ordered", c.Name)
+		if p.Records != nil {
+			return err.WithHint("add a Server with the role controlplane. Or apply the files without this node pool, and order one: %s", order)
+		}
+		return err.WithHint("assign a control plane first, or order one: %s", order)
+	case lacksEndpoint && planes.expected() == planes.assigned: // only the order of a control plane sets it
+		return fleet.Errorf(fleet.Refused, "cluster %s has no endpoint, so no worker is ordered", c.Name).
+			WithHint("set it first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
+	}
+	return nil
+}
+
+var errSecondControlPlane = errors.New("its server exists, but waits for a third control plane: with two, the loss of either stops the cluster")
+
+// mayAddControlPlane keeps a cluster at one control plane while the third one that was ordered has no server.
+func (o *Operations) mayAddControlPlane(ctx context.Context, clusterID string) (bool, error) {
+	planes, err := o.countControlPlanes(ctx, clusterID, nil)
+	isSecondOfTwo := planes.assigned == 1 && planes.created == 1
+	switch {
+	case err != nil, isSecondOfTwo && planes.ordering > 0:
+		return false, err
+	case isSecondOfTwo && planes.failed > 0:
+		return false, stopError{error: errSecondControlPlane}
+	}
+	return true, nil
+}

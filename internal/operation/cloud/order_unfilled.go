@@ -1,0 +1,93 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// IsUnfilled reports whether a user's order has failed without a server. Only a user retries it: after the failure
+// they may have bought elsewhere. A node pool retries its own orders, because its count still stands.
+func IsUnfilled(order fleet.Order) bool {
+	return order.GroupID == "" && order.State == fleet.OrderWanted && order.Problem != ""
+}
+
+// replacedOrders returns the unfilled orders that a request replaces: those with a role that it orders.
+func (o *Operations) replacedOrders(ctx context.Context, clusterID string, n client.NewServers) ([]fleet.Order, error) {
+	ordered := map[fleet.Role]int{fleet.ControlPlane: n.ControlPlanes, fleet.Worker: n.Workers}
+	orders, err := o.unfinishedOrders(ctx, clusterID)
+	return slices.DeleteFunc(orders, func(order fleet.Order) bool { return !IsUnfilled(order) || ordered[order.Role] == 0 }), err
+}
+
+// replaceOrders drops the orders that a quote replaces. A new control plane also resumes the one that waits for it.
+func (o *Operations) replaceOrders(ctx context.Context, e *store.Edit, actor string, q quote) error {
+	for _, order := range q.replaced {
+		err := manage.WithdrawOrder(ctx, e, order, o.Now())
+		if errors.Is(err, store.ErrStale) {
+			return fleet.Errorf(fleet.Conflict, "the order of %s has just changed, so nothing was ordered", order.Name).
+				WithHint("check the orders, and try again: %s", fleet.Command("server orders", ""))
+		}
+		if err != nil {
+			return err
+		}
+		if err := e.Audit(ctx, actor, "order.drop", "cluster", order.ClusterID, "replaced the unfilled order of "+order.Name); err != nil {
+			return err
+		}
+	}
+	if q.NewCluster || !slices.ContainsFunc(q.batches, func(b Batch) bool { return b.Role == fleet.ControlPlane }) {
+		return nil
+	}
+
+	orders, err := e.Orders(ctx, store.OrderFilter{ClusterID: q.clusterID, Open: true})
+	if i := slices.IndexFunc(orders, isSecondControlPlane); i >= 0 {
+		orders[i].Problem, orders[i].StoppedAt = "", time.Time{}
+		return e.UpdateOrder(ctx, orders[i].State, orders[i])
+	}
+	return err
+}
+
+func isSecondControlPlane(order fleet.Order) bool {
+	return order.State == fleet.OrderCreated && order.Problem == errSecondControlPlane.Error()
+}
+
+// settle looks for the server of a failed order whose outcome is unknown, without sending the order again.
+func (p *pass) settle(ctx context.Context, order *fleet.Order) error {
+	driver, err := p.CloudDriver(ctx, order.AccountID)
+	if err != nil {
+		return err
+	}
+	return p.findEarlierServer(ctx, driver, order)
+}
+
+// adviseOnUnfilled lists the choices after Hetzner has not filled some orders.
+func (o *Operations) adviseOnUnfilled(ctx context.Context, run *workflow.Run, orders []fleet.Order) (fleet.Advice, error) {
+	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
+	unfilled := slices.DeleteFunc(slices.Clone(orders), func(order fleet.Order) bool { return !IsUnfilled(order) })
+	first := unfilled[0]
+	sameRole := slices.DeleteFunc(unfilled, func(order fleet.Order) bool { return order.Role != first.Role })
+
+	advice := fleet.Advicef("the missing servers are not bought until you choose.\nTo try again: %s\nFor another type or location: %s\nTo drop an order: %s",
+		operation.RetryCommand(run), createCommand(c, first.Role, len(sameRole), "TYPE", "LOCATION"),
+		fleet.Command("server orders", "", "--drop", first.Name))
+	if i := slices.IndexFunc(orders, isSecondControlPlane); i >= 0 {
+		advice = fleet.Advicef("%s\nTo stay at one control plane: %s", advice, fleet.Command("server destroy", orders[i].Name))
+	}
+	if isNew := c.BootstrappedAt.IsZero() || c.BootstrappedAt.After(first.CreatedAt); isNew {
+		advice = fleet.Advicef("%s\nTo delete the cluster and its servers: %s", advice, fleet.Command("down", c.Name))
+	}
+	return advice, err
+}
+
+func createCommand(c fleet.Cluster, role fleet.Role, count int, serverType, location string) fleet.Remedy {
+	return fleet.Command("server create", "", "--cluster", c.Name, "--role", string(role),
+		"--count", strconv.Itoa(count), "--type", serverType, "--location", location)
+}
