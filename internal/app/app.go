@@ -41,7 +41,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Options lists all that a simulation overrides besides settings. serve sets only Version and Log.
+// Options lists all that a simulation overrides besides settings. In production, serve sets only Version and Log.
 type Options struct {
 	Version string // of this program
 	Log     *slog.Logger

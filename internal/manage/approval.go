@@ -11,11 +11,6 @@ import (
 // errNeedsApproval marks the refusal of a change that needs a second person's yes.
 var errNeedsApproval = errors.New("needs a second person's yes")
 
-// withApproval calls do unless the change lacks a second person's yes; see Manager.WithApproval.
-func (m *Manager) withApproval(ctx context.Context, actor, clusterID, action, what, loss string, do func(context.Context) error) error {
-	return m.WithApproval(ctx, actor, clusterID, action, what, loss, do)
-}
-
 func (m *Manager) checkNoApprovalRequired(ctx context.Context, clusterID, what string) error {
 	if required, err := m.Store.RequiresApproval(ctx, clusterID); err != nil || !required {
 		return err

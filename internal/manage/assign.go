@@ -23,6 +23,15 @@ import (
 // Clearing the cluster of a node frees the server for a new install. The machine, its Node object and etcd are not touched, so
 // removing a control plane of a running cluster requires Force.
 func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.AssignmentChange) (fleet.Server, error) {
+	assigned, err := m.AssignWithoutProbe(ctx, actor, ref, change)
+	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known {
+		assigned = m.ProbeNewlyAssigned(ctx, assigned)
+	}
+	return assigned, err
+}
+
+// AssignWithoutProbe is Assign for a server that cannot be a node yet. One that is off would make the probe time out.
+func (m *Manager) AssignWithoutProbe(ctx context.Context, actor, ref string, change client.AssignmentChange) (fleet.Server, error) {
 	assigned, err := m.assign(ctx, actor, ref, change, false)
 	if !errors.Is(err, errNeedsApproval) {
 		return assigned, err
@@ -32,7 +41,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		return s, err
 	}
 	loss := "From then on, one person can stop it and wipe its disks."
-	err = m.withApproval(ctx, actor, s.Assignment.ClusterID, "assign-server", describeRelease(s), loss, func(ctx context.Context) (err error) {
+	err = m.WithApproval(ctx, actor, s.Assignment.ClusterID, "assign-server", describeRelease(s), loss, func(ctx context.Context) (err error) {
 		assigned, err = m.assign(ctx, actor, s.ID, change, true)
 		return err
 	})
@@ -81,9 +90,6 @@ func (m *Manager) assign(ctx context.Context, actor, ref string, change client.A
 			return err
 		}}, nil
 	})
-	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.Hooks != nil {
-		assigned = m.ProbeNewlyAssigned(ctx, assigned)
-	}
 	if err == nil && assigned.IsNode() {
 		m.recordImageDrift(ctx, store.ServerFilter{IDs: []string{assigned.ID}})
 		assigned, err = m.Store.Server(ctx, assigned.ID)

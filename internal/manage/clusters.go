@@ -202,7 +202,7 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 				fleet.Command("down", c.Name), fleet.UnassignCommand(servers[0].Ref()))
 	}
 	loss := "Its secrets, patches and stored snapshots are deleted."
-	return m.withApproval(ctx, actor, c.ID, "delete-cluster", "deleting cluster "+c.Name, loss, func(ctx context.Context) error {
+	return m.WithApproval(ctx, actor, c.ID, "delete-cluster", "deleting cluster "+c.Name, loss, func(ctx context.Context) error {
 		if err := m.Store.RemoveCluster(ctx, c.ID); err != nil {
 			return err
 		}

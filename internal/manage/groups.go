@@ -49,7 +49,7 @@ func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name st
 		return m.Store.Edit(ctx, "set the "+p.title(), nil, func(e *store.Edit) error { return p.write(ctx, e, actor, m.Now()) })
 	}
 	if p.removesServers() {
-		err = m.withApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.describeRemovals(), strings.Join(p.describeMembers(), " "), save)
+		err = m.WithApproval(ctx, actor, p.cluster.ID, "set-worker-group", p.describeRemovals(), strings.Join(p.describeMembers(), " "), save)
 	} else {
 		err = save(ctx)
 	}

@@ -198,7 +198,7 @@ func (m *Manager) recordOfListed(ctx context.Context, a fleet.Account, listed pr
 		if i := slices.IndexFunc(all, func(s fleet.Server) bool { return s.ProviderID == listed.ProviderID }); i >= 0 {
 			return all[i], nil
 		}
-		if synced || m.SyncAccount == nil {
+		if synced {
 			return fleet.Server{}, fleet.Errorf(fleet.Unavailable, "account %s does not list server %s yet", a.Name, listed.Name).WithHint("try again in a minute")
 		}
 		if err := m.SyncAccount(ctx, a.ID); err != nil {

@@ -31,14 +31,6 @@ func New(runner *operation.Runner, m *manage.Manager, installs Installs) *Operat
 	return o
 }
 
-// KeepGroup implements manage.Hooks.
-func (o *Operations) KeepGroup(ctx context.Context, id string) error { return o.keepGroupNow(ctx, id) }
-
-// LocalVolumes implements manage.Hooks.
-func (o *Operations) LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
-	return o.localVolumes(ctx, clusterID)
-}
-
 // Account returns the Cloud project with this name or ID. For "" it returns the only one.
 func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, error) {
 	if ref != "" {

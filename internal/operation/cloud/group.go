@@ -38,9 +38,9 @@ func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) err
 	return errors.Join(errs...)
 }
 
-// keepGroupNow implements manage.Manager.KeepGroup. This is the manager's own work, so it has neither the caller nor the scope of the
+// KeepGroup implements manage.Hooks. This is the manager's own work, so it has neither the caller nor the scope of the
 // request, whose rights were checked when the change was saved.
-func (o *Operations) keepGroupNow(_ context.Context, id string) error {
+func (o *Operations) KeepGroup(_ context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	o.SyncRevisions(ctx)

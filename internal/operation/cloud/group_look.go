@@ -166,8 +166,8 @@ func (o *Operations) lookAtOperations(ctx context.Context, f *groupFacts) error 
 	return err
 }
 
-// localVolumes implements manage.Manager.LocalVolumes.
-func (o *Operations) localVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
+// LocalVolumes implements manage.Hooks.
+func (o *Operations) LocalVolumes(ctx context.Context, clusterID string) (map[string][]string, error) {
 	k, err := o.Kubernetes(ctx, clusterID)
 	if err != nil {
 		return nil, err

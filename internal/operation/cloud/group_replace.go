@@ -206,7 +206,7 @@ func (o *Operations) releaseDeadServer(ctx context.Context, run *workflow.Run, s
 		return o.WaitIfBusy(err, "another change of the group")
 	}
 	run.Log(ctx, "%s has left group %s, which orders a new server", s.Name, f.group.Name)
-	return o.keepGroupNow(ctx, s.groupID)
+	return o.KeepGroup(ctx, s.groupID)
 }
 
 func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, s deadServer) error {
@@ -237,7 +237,7 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 	if err != nil {
 		return err
 	}
-	volumes, err := o.localVolumes(ctx, s.Assignment.ClusterID)
+	volumes, err := o.LocalVolumes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return workflow.Wait("Kubernetes to list its volumes", o.Paced(replacePoll))
 	}

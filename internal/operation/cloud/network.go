@@ -28,7 +28,7 @@ func (o *Operations) useNetwork(ctx context.Context, order fleet.Order, s fleet.
 	if err != nil || attachment.IP == "" {
 		return err
 	}
-	if s, err = o.assigner().Assign(ctx, order.Actor, s.ID, client.AssignmentChange{PrivateIP: &attachment.IP}); err != nil {
+	if s, err = o.Manager.AssignWithoutProbe(ctx, order.Actor, s.ID, client.AssignmentChange{PrivateIP: &attachment.IP}); err != nil {
 		return err
 	}
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -130,17 +129,11 @@ func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, 
 		return err
 	}
 	change := client.AssignmentChange{Cluster: &c.ID, Role: new(string(order.Role)), PrivateIP: &attachment.IP}
-	assigned, err := p.assigner().Assign(ctx, order.Actor, s.ID, change)
+	assigned, err := p.Manager.AssignWithoutProbe(ctx, order.Actor, s.ID, change)
 	if err == nil {
 		*s = assigned
 	}
 	return err
-}
-
-// assigner returns the manager without its probe for a running node, which a server that is switched off never answers.
-func (o *Operations) assigner() *manage.Manager {
-	m := o.Manager
-	return &manage.Manager{Layers: m.Layers, Drivers: m.Drivers, Factory: m.Factory, Images: m.Images, Log: m.Log, Now: m.Now}
 }
 
 // ensureEndpoint replaces a pending endpoint with the balancer's, or else with the address of s if that is a control plane. It
