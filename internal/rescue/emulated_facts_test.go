@@ -114,6 +114,9 @@ func checkLeftoverFacts(t *testing.T, f fleet.Facts) {
 	if len(f.MissingTools) > 0 {
 		t.Errorf("the rescue system lacks %v", f.MissingTools)
 	}
+	if got := f.DiskSelector("serial:VAULT"); got != "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_VAULT" {
+		t.Errorf("a virtio-scsi disk is selected by %q", got)
+	}
 	for serial, wwid := range map[string]string{"MIRROR-A": "eui.002538b321c5527c", "GROUP-A": "naa.500a07511610dce0", "OLDTALOS": "naa.5000c500a1b2c3d4", "DEBIAN": "t10.ATA", "MIRROR-B": "nvme.1b36-"} {
 		if d := diskBySerial(t, f, serial); !strings.HasPrefix(d.WWID, wwid) {
 			t.Errorf("disk %s has WWID %q, want %s", serial, d.WWID, wwid)

@@ -53,7 +53,7 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 
 // stillMemberError returns the refusal to wipe an etcd member, with a hint on how to remove it. A running member must leave by itself.
 func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, memberID uint64) error {
-	hint := fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(memberID, 16)))
+	hint := removeMemberHint(cluster, memberID)
 	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
 		hint = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
 	}
@@ -63,10 +63,13 @@ func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s,
 
 // addressTakenError refuses a control plane that got the address of a deleted one. etcd rejects a second member with that peer URL.
 func addressTakenError(cluster fleet.Cluster, s fleet.Server, m talos.EtcdMember) error {
-	remove := fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(m.ID, 16))
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has the member %s at %s, which is now the address of %s",
 		cluster.Name, m.Hostname, m.Address, s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember}).WithHint("remove the member first: %s; then retry the operation", remove)
+		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember}).WithHint("%s; then retry the operation", removeMemberHint(cluster, m.ID))
+}
+
+func removeMemberHint(cluster fleet.Cluster, memberID uint64) fleet.Advice {
+	return fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(memberID, 16)))
 }
 
 func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.EtcdMember, err error) {
