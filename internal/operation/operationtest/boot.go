@@ -20,7 +20,14 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 		l.writeImage(t, l.Server(t, name))
 	}
 	for _, name := range names {
-		l.retry(t, name+" to take its config", func(ctx context.Context) error { return l.pushConfig(ctx, l.Server(t, name)) })
+		l.retry(t, name+" to take its config", func(ctx context.Context) error {
+			err := l.pushConfig(ctx, l.Server(t, name))
+			if err != nil && l.Ops.ProbeTalos(ctx, l.Server(t, name)).Configured {
+				return nil // on a busy machine, the node may take its config although the call fails
+			}
+			return err
+		})
+		l.SetState(t, name, fleet.Configured)
 	}
 
 	first := l.Server(t, names[0])
@@ -94,19 +101,19 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 	if err != nil {
 		return err
 	}
-	if _, err := node.ApplyAuto(ctx, rendered.YAML); err != nil {
-		return err
-	}
 
 	facts.At, facts.Architecture = l.Now(), s.Architecture
 	disk := facts.Disks[0]
-	return errors.Join(
+	err = errors.Join(
 		l.Store.SetFacts(ctx, s.ID, facts),
 		l.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: rendered.Cluster.ID, Cluster: rendered.Cluster.Name, At: l.Now()}),
 		l.Store.SetNodeVersions(ctx, s.ID, rendered.Input.TalosVersion, ""),
 		l.Store.SetLastNodeUUID(ctx, s.ID, facts.UUID),
-		l.Store.SetState(ctx, s.ID, s.State, fleet.Configured),
 	)
+	if err == nil {
+		_, err = node.ApplyAuto(ctx, rendered.YAML)
+	}
+	return err
 }
 
 func (l *Lab) bootstrap(ctx context.Context, s fleet.Server) error {
@@ -115,6 +122,10 @@ func (l *Lab) bootstrap(ctx context.Context, s fleet.Server) error {
 		return err
 	}
 	defer node.Close()
+	if _, err := node.BootID(ctx); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // the rest cannot be repeated, so the probe's timeout must not end it
 	if err := node.Bootstrap(ctx); err != nil {
 		return err
 	}
