@@ -12,7 +12,7 @@ const (
 	IdleServer    = "idle-server"    // the manager has created it, and it is in no cluster
 )
 
-// Leftover is something in a Cloud project that costs money and belongs to nobody.
+// Leftover is an orphaned resource: it is billed, and no cluster uses it.
 type Leftover struct {
 	Account  Ref    `json:"account"`
 	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster; server: an unassigned former node that the manager has not created"`
@@ -38,7 +38,7 @@ type Leftovers struct {
 
 // LeftoverFilter selects leftovers.
 type LeftoverFilter struct {
-	Account string // ID or name; "" selects all Cloud accounts
+	Account string // ID or name; "" selects all Hetzner accounts
 }
 
 // LeftoverConsent is the request for TakeOverLeftover and DestroyLeftover.

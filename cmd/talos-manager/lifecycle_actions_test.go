@@ -32,6 +32,9 @@ func (c *clusterModel) upAtRandom() {
 	if c.dedicated != nil {
 		c.up(1, append(diskAnswer(c.dedicated), "--servers", c.dedicated.Name)...)
 	} else {
+		if c.rand.IntN(4) == 0 {
+			c.orderSoldOut(append([]string{"up", c.name, "--count", "3"}, flags...)...)
+		}
 		c.upInCloud(pick(c.rand, 1, 2, 3), flags...)
 	}
 	if pick(c.rand, true, false) {
@@ -157,6 +160,9 @@ func (c *clusterModel) hasForeignServers() bool {
 }
 
 func (c *clusterModel) downAtRandom() {
+	if pick(c.rand, true, false) {
+		c.breakAnyNode()
+	}
 	switch way := c.rand.IntN(3); {
 	case way == 0 && !c.hasForeignServers():
 		c.destroy()
@@ -175,7 +181,8 @@ func (c *clusterModel) down(flags ...string) {
 		if out, code := c.start(binaryPath(c.t), command...)(); code != 6 || !strings.Contains(out, "--wipe") {
 			c.t.Fatalf("down exited with %d, want a refusal that names --wipe:\n%s", code, out)
 		}
-		c.revokeConsent()
+		c.checkConsent()
+		c.checkWipes()
 		command = append(command, "--wipe")
 	}
 	c.hasRecord = slices.Contains(flags, "--keep-record")
@@ -184,8 +191,9 @@ func (c *clusterModel) down(flags ...string) {
 
 // remove runs a command that ends all nodes of the cluster.
 func (c *clusterModel) remove(command ...string) {
-	for _, n := range c.nodes() {
-		c.allow(1, n.Machine.Name, deleted, wiped)
+	members := c.members()
+	for _, m := range members {
+		c.allow(1, m.Name, deleted, wiped)
 	}
 	c.size, c.poolSize, c.hasPool, c.hasSpare = 0, 0, false, false
 	c.change(func() error {
@@ -200,6 +208,19 @@ func (c *clusterModel) remove(command ...string) {
 	}, command...)
 
 	c.checkBilledResources()
+	orphans := c.cli("account", "leftovers")
+	for _, m := range members {
+		if !c.isDeleted(m) && !strings.Contains(orphans, " "+m.Name+" ") {
+			c.t.Fatalf("%s is still billed, but not listed:\n%s", m.Name, orphans)
+		}
+	}
+	firewalls, err := c.hcloud().Firewall.All(c.t.Context())
+	c.must(err)
+	for _, f := range firewalls {
+		if strings.Contains(f.Name, c.name) {
+			c.t.Fatalf("firewall %s still exists", f.Name)
+		}
+	}
 	for _, m := range c.machines(c.name + "-*") {
 		c.deleteAtProvider(m)
 	}

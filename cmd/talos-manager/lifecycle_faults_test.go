@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -83,8 +84,7 @@ func (c *clusterModel) awaitSuccessor(old *world.Machine) {
 // powerOffPoolMember checks that a server that somebody has powered off is kept, and that the offered remedy works.
 func (c *clusterModel) powerOffPoolMember() {
 	m := c.pickPoolMember()
-	c.note("%s is powered off", m.Name)
-	m.CutPower()
+	c.powerOff(m)
 	c.linger(replaceAfter + 2*time.Minute)
 
 	var remedy []string
@@ -99,16 +99,38 @@ func (c *clusterModel) powerOffPoolMember() {
 	c.cli("apply", "-f", "export", "--yes")
 }
 
-// orderSoldOutType abandons an order that failed. It must not buy once the type is back, in this or any later step.
-func (c *clusterModel) orderSoldOutType() {
-	const scarce = "cx23"
-	c.note("%s is sold out for the next command", scarce)
-	c.sim.Cloud.SetStock(scarce, pick(c.rand, hetzner.SoldOut, hetzner.SecretlySoldOut))
-	out, code := c.start(binaryPath(c.t),
-		"server", "create", "--cluster", c.name, "--type", scarce, "--location", "fsn1", "--yes", "--wait")()
-	if code == 0 || !strings.Contains(out, "sold out") {
-		c.t.Fatalf("the order exited with %d, want a failure that says sold out:\n%s", code, out)
+// breakAnyNode powers a node off, or deletes its server, and leaves it at that.
+func (c *clusterModel) breakAnyNode() {
+	m := pick(c.rand, c.members()...)
+	if m.Kind == world.Dedicated || pick(c.rand, true, false) {
+		c.powerOff(m)
+		return
 	}
-	c.sim.Cloud.SetStock(scarce, hetzner.InStock)
+	c.deleteAtProvider(m)
+	if isPoolMember, _ := filepath.Match(c.poolPattern(), m.Name); isPoolMember {
+		c.allow(1, c.poolPattern(), bought, deleted)
+	}
+}
+
+func (l *lifecycle) powerOff(m *world.Machine) {
+	l.note("%s is powered off", m.Name)
+	m.CutPower()
+}
+
+// abandonOrder leaves a failed order behind. It must not buy once its type is back, in this or any later step.
+func (c *clusterModel) abandonOrder() {
+	c.orderSoldOut("server", "create", "--cluster", c.name, "--wait")
 	c.linger(14 * time.Minute) // longer than the pause between the attempts of an order
+}
+
+// orderSoldOut runs a command with a type that is sold out until the command has failed.
+func (l *lifecycle) orderSoldOut(command ...string) {
+	const scarce = "cx23"
+	l.note("%s is sold out for the next command", scarce)
+	l.sim.Cloud.SetStock(scarce, pick(l.rand, hetzner.SoldOut, hetzner.SecretlySoldOut))
+	out, code := l.start(binaryPath(l.t), append(command, "--type", scarce, "--location", "fsn1", "--yes")...)()
+	if code == 0 || !strings.Contains(out, "sold out") {
+		l.t.Fatalf("the order exited with %d, want a failure that says sold out:\n%s", code, out)
+	}
+	l.sim.Cloud.SetStock(scarce, hetzner.InStock)
 }

@@ -83,7 +83,7 @@ func (l *lifecycle) checkNoPanic() {
 	}
 }
 
-// checkConsent fails if the manager has bought, deleted or wiped more than the user allowed.
+// checkConsent fails if the manager has bought or deleted more than the user allowed.
 func (l *lifecycle) checkConsent() {
 	once := func(h harm, e hetzner.LedgerEntry) {
 		if key := fmt.Sprint(h, e.ID); !l.seen[key] {
@@ -102,14 +102,20 @@ func (l *lifecycle) checkConsent() {
 	}
 }
 
-// revokeConsent checks the step's harms, and allows no more. Only here are disks at rest, so that they can be read.
-func (l *lifecycle) revokeConsent() {
-	l.checkConsent()
+// checkWipes fails if a node has lost its data without consent. Call it only while no operation writes to disks.
+func (l *lifecycle) checkWipes() {
 	for m, guid := range l.volumes {
 		if ephemeralGUID(m) != guid {
 			l.useConsent(wiped, m.Name)
+			delete(l.volumes, m)
 		}
 	}
+}
+
+// revokeConsent checks the step's harms, and allows no more.
+func (l *lifecycle) revokeConsent() {
+	l.checkConsent()
+	l.checkWipes()
 	l.consents, l.volumes = nil, map[*world.Machine]string{}
 	for _, n := range l.sim.Nodes() {
 		if l.volumes[n.Machine] = ephemeralGUID(n.Machine); l.volumes[n.Machine] == "" {

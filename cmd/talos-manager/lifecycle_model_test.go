@@ -68,6 +68,18 @@ func (l *lifecycle) machines(pattern string) []*world.Machine {
 	})
 }
 
+// members returns the cluster's servers, running or not.
+func (c *clusterModel) members() []*world.Machine {
+	all := c.machines(c.name + "-*")
+	if c.dedicated != nil {
+		all = append(all, c.dedicated)
+	}
+	if c.hasSpare {
+		all = append(all, c.spare)
+	}
+	return all
+}
+
 // isDeleted reports whether Hetzner has deleted a server. Its machine runs for some more seconds.
 func (l *lifecycle) isDeleted(m *world.Machine) bool {
 	return slices.ContainsFunc(l.sim.Cloud.Ledger(l.token), func(e hetzner.LedgerEntry) bool {

@@ -41,11 +41,16 @@ func databaseCopy(l *lifecycle, file string) func() {
 }
 
 func (c *clusterModel) restoreManagerAtRandom() {
-	meanwhile := pick(c.rand, c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply)
-	if !c.hasPool {
+	if !c.hasPoolMember() {
 		c.scale(1)
+		c.checkInvariants()
 	}
+	meanwhile := pick(c.rand,
+		c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply, c.switchFirewall, c.deletePoolMember, func() { c.down() })
 	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), meanwhile)
+	if c.isDown() { // its record is back
+		c.remove("down", c.name, "--yes", "--wipe")
+	}
 }
 
 // restoreManager takes the manager back to a backup that lacks what happened meanwhile.

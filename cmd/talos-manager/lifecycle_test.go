@@ -47,7 +47,7 @@ var actions = []action{
 	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
 	{"node off", 3, (*clusterModel).hasPoolMember, (*clusterModel).powerOffPoolMember},
 	{"deleted at the provider", 3, (*clusterModel).hasPoolMember, (*clusterModel).deletePoolMember},
-	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).orderSoldOutType},
+	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).abandonOrder},
 }
 
 func TestLifecycle(t *testing.T) {

@@ -20,8 +20,8 @@ func (p *program) accountLeftovers() *cobra.Command {
 	var yes bool
 	var w waitFlags
 	cmd := &cobra.Command{
-		Use: "leftovers [ACCOUNT]", Short: "List what costs money in Cloud projects and belongs to nobody",
-		Long: `List what costs money in Cloud projects and belongs to nobody, at today's prices: servers that the manager has created and that
+		Use: "leftovers [ACCOUNT]", Short: "List orphaned resources that are still billed",
+		Long: `List orphaned resources that are still billed, at today's prices: servers that the manager has created and that
 are in no cluster or have no order, as after a database was restored; unassigned former nodes; and the load balancers, volumes,
 addresses and snapshots that no cluster uses any more.
 

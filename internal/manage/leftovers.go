@@ -12,12 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Leftovers lists what costs money in Cloud projects and belongs to nobody. Unless f names an account, one that cannot be read
+// Leftovers lists the orphaned resources of Hetzner accounts. Unless f names an account, one that cannot be read
 // is reported in Problems.
 func (m *Manager) Leftovers(ctx context.Context, f client.LeftoverFilter) (client.Leftovers, error) {
 	out := client.Leftovers{Items: []client.Leftover{}}
 	accounts, err := m.Store.Accounts(ctx)
-	accounts = slices.DeleteFunc(accounts, func(a fleet.Account) bool { return a.Provider != fleet.HetznerCloud })
+	accounts = slices.DeleteFunc(accounts, func(a fleet.Account) bool { return a.Provider == fleet.Manual })
 	if f.Account != "" {
 		accounts = make([]fleet.Account, 1)
 		accounts[0], err = m.Store.Account(ctx, f.Account)
@@ -51,6 +51,9 @@ func (m *Manager) Leftovers(ctx context.Context, f client.LeftoverFilter) (clien
 }
 
 func (m *Manager) leftoversOf(ctx context.Context, a fleet.Account) (items []client.Leftover, err error) {
+	if a.Provider == fleet.HetznerRobot {
+		return m.formerDedicatedNodes(ctx, a)
+	}
 	p, err := OpenProject(ctx, m.Store, m.Drivers, a.ID)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/rights"
@@ -99,4 +100,17 @@ func (p *Project) formerNodes(ctx context.Context, catalog provider.Catalog, our
 		}
 	}
 	return former, err
+}
+
+// formerDedicatedNodes lists the unassigned dedicated servers that were nodes. Robot's API has no price for them.
+func (m *Manager) formerDedicatedNodes(ctx context.Context, a fleet.Account) (items []client.Leftover, err error) {
+	servers, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: a.ID, WithoutFacts: true})
+	for _, s := range servers {
+		if s.WasNode() && !s.Assignment.Assigned() && !s.Cancelled {
+			item := resourceLeftover(a, ServerResource(provider.Catalog{}, s))
+			item.Next = "it was a node; install it again, or cancel it at https://robot.hetzner.com/server"
+			items = append(items, item)
+		}
+	}
+	return items, err
 }

@@ -67,7 +67,7 @@ func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run
 	if _, err := run.Get(operation.PushSourceKey, &source); err != nil || !source.Address.IsValid() {
 		return err
 	}
-	if o.Now().Sub(run.StepStarted()) < o.Paced(pushSourceTimeout) {
+	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(pushSourceTimeout) {
 		return nil
 	}
 	if probe := o.ProbeTalos(ctx, s); probe.Err == nil || errors.Is(probe.Err, syscall.ECONNREFUSED) { // it passes the firewall

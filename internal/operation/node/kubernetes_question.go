@@ -72,8 +72,13 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 	return q, nil
 }
 
-// manifestsQuestion is the question for a cluster that runs the version already. It has no text if no object would change.
+// manifestsQuestion is the question for a cluster that runs the version already. It has no text if no object would
+// change, or without pruning: scripts repeat that command unconfirmed.
 func (o *Operations) manifestsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	upToDate := fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, req.Cluster.KubernetesVersion)
+	if !wantsPrune(req) {
+		return fleet.Question{Title: upToDate}, nil
+	}
 	var changed []string
 	err = o.syncManifests(ctx, req.Cluster, true, func(d kube.Drift, err error) {
 		if err == nil {
@@ -84,7 +89,6 @@ func (o *Operations) manifestsQuestion(ctx context.Context, req operation.Reques
 		return q, err
 	}
 	leftovers, deletes, err := o.describeLeftovers(ctx, req)
-	upToDate := fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, req.Cluster.KubernetesVersion)
 	if err != nil || len(changed) == 0 && !deletes {
 		return fleet.Question{Title: strings.TrimSpace(upToDate + " " + leftovers)}, err
 	}
