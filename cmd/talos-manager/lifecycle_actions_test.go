@@ -24,7 +24,8 @@ func (c *clusterModel) upAtRandom() {
 	case c.dedicated != nil:
 		c.cli(append(create, firewall, "--endpoint", "https://"+c.dedicated.IPv4.String()+":6443")...)
 	case pick(c.rand, true, false):
-		c.cli(append(create, firewall, "--load-balancer", "api")...)
+		c.network = pick(c.rand, "lan", "")
+		c.cli(append(create, firewall, "--load-balancer", "api", "--cloud-network="+c.network)...)
 	default:
 		flags = append(flags, firewall)
 	}
@@ -217,12 +218,15 @@ func (c *clusterModel) remove(command ...string) {
 	firewalls, err := c.hcloud().Firewall.All(c.t.Context())
 	c.must(err)
 	for _, f := range firewalls {
-		if strings.Contains(f.Name, c.name) {
-			c.t.Fatalf("firewall %s still exists", f.Name)
+		if len(f.AppliedTo) == 0 {
+			c.t.Fatalf("the unused firewall %s still exists", f.Name)
 		}
 	}
 	for _, m := range c.machines(c.name + "-*") {
 		c.deleteAtProvider(m)
 	}
 	c.inherited = false
+	if !c.hasRecord {
+		c.network = ""
+	}
 }

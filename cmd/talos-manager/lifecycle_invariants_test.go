@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
@@ -174,6 +175,12 @@ func (l *lifecycle) checkBilledResources() {
 	l.must(err)
 	for _, s := range servers {
 		check(s.Name, slices.ContainsFunc(nodes, func(n talosnode.State) bool { return n.Machine.Number == s.ID }))
+	}
+	for _, o := range orphans.Items {
+		exists := slices.ContainsFunc(servers, func(s *hcloud.Server) bool { return s.Name == o.Name })
+		if o.Account.Name == "hcloud" && strings.HasSuffix(o.Kind, "server") && !exists {
+			l.t.Fatalf("%s is listed as billed, but does not exist", o.Name)
+		}
 	}
 	volumes, err := api.Volume.All(ctx)
 	l.must(err)

@@ -18,7 +18,8 @@ type clusterModel struct {
 	dedicated *world.Machine // its control plane; nil if that is in the Cloud
 
 	hasRecord bool
-	size      int // nodes outside the pool, without the spare
+	network   string // a Cloud network, which the spare cannot join
+	size      int    // nodes outside the pool, without the spare
 	hasPool   bool
 	poolSize  int
 	hasSpare  bool
@@ -34,7 +35,7 @@ var (
 func (c *clusterModel) isUp() bool             { return c.size > 0 }
 func (c *clusterModel) isDown() bool           { return !c.isUp() }
 func (c *clusterModel) hasPoolMember() bool    { return c.poolSize > 0 }
-func (c *clusterModel) lacksSpare() bool       { return c.isUp() && !c.hasSpare }
+func (c *clusterModel) canTakeSpare() bool     { return c.isUp() && !c.hasSpare && c.network == "" }
 func (c *clusterModel) hasOldTalos() bool      { return c.isUp() && c.nextTalos() != "" }
 func (c *clusterModel) hasOldKubernetes() bool { return c.isUp() && c.nextKubernetes() != "" }
 func (c *clusterModel) nextTalos() string      { return nextVersion(talosVersions, c.nodes()[0].Talos) }

@@ -81,7 +81,7 @@ func (c *clusterModel) applyOnNewManager() {
 
 // resumeClusters follows the manual for a manager whose records are stale. That must buy and delete nothing.
 func (l *lifecycle) resumeClusters() {
-	l.cli("server", "sync")
+	l.start(binaryPath(l.t), "server", "sync")() // fails if a project has lost all its servers
 	l.linger(3 * time.Minute)
 	for _, c := range l.clusters {
 		if c.isUp() {

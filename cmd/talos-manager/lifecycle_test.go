@@ -42,7 +42,7 @@ var actions = []action{
 	{"recover etcd", 2, (*clusterModel).isUp, (*clusterModel).recoverEtcd},
 	{"restore the manager", 3, (*clusterModel).isUp, (*clusterModel).restoreManagerAtRandom},
 	{"apply on a new manager", 1, (*clusterModel).isUp, (*clusterModel).applyOnNewManager},
-	{"move a server", 3, (*clusterModel).lacksSpare, (*clusterModel).takeSpare},
+	{"move a server", 3, (*clusterModel).canTakeSpare, (*clusterModel).takeSpare},
 	{"down", 3, (*clusterModel).isUp, (*clusterModel).downAtRandom},
 	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
 	{"node off", 3, (*clusterModel).hasPoolMember, (*clusterModel).powerOffPoolMember},

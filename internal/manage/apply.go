@@ -162,7 +162,7 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 	if a.refuseRenamedClusters(docs.Servers) { // every server would be refused, too
 		return ctx.Err()
 	}
-	a.stageServers(ctx, docs.Servers)
+	a.stageServers(ctx, a.withoutReplacedMembers(docs.Servers, docs.WorkerGroups))
 	stageEach(ctx, a, docs.WorkerGroups, a.stageGroup)
 	a.stageRules(ctx, docs.Rules)
 	stageEach(ctx, a, docs.Notifiers, a.stageNotifier)

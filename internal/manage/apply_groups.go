@@ -3,7 +3,9 @@ package manage
 import (
 	"cmp"
 	"context"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -82,6 +84,35 @@ func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id
 	a.after.groups[p.group.ID] = p.group
 	a.addGroupPlan(p)
 	return p.group.ID, a.claim(kindWorkerGroup, doc.Name, p.group.ID)
+}
+
+// withoutReplacedMembers skips the documents of pool members that no longer exist. An export has a document for each
+// member with patches, and must still apply after auto-repair.
+func (a *applier) withoutReplacedMembers(servers []fleetfile.Server, pools []fleetfile.WorkerGroup) []fleetfile.Server {
+	if len(pools) == 0 {
+		return servers
+	}
+	known := a.after.serverNames()
+	prefixes := keyBy(pools, func(pool fleetfile.WorkerGroup) string { return strings.Replace(pool.Name, "/", "-", 1) })
+	return slices.DeleteFunc(slices.Clone(servers), func(doc fleetfile.Server) bool {
+		pool, isMember := prefixes[memberPrefix(path.Base(doc.Name))]
+		if !isMember || doc.Address != "" || known.ids[doc.Name] != nil {
+			return false
+		}
+		a.current = doc.Origin()
+		a.warn("name", fleet.Errorf(fleet.Invalid, "node pool %s has no server %s, so this document is ignored", pool.Name, doc.Name).
+			WithHint("if the server was replaced, remove the document"))
+		return true
+	})
+}
+
+// memberPrefix returns CLUSTER-POOL for a server named CLUSTER-POOL-N, and "" for a name without a number.
+func memberPrefix(name string) string {
+	i := strings.LastIndex(name, "-")
+	if _, err := strconv.Atoi(name[i+1:]); err != nil || i < 0 {
+		return ""
+	}
+	return name[:i]
 }
 
 // importHold pauses a new pool if its cluster may already run with its members, which files do not list.

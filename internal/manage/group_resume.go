@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
@@ -120,8 +118,8 @@ func (m *Manager) findFormerMembers(ctx context.Context, driver provider.Driver,
 	ordersByID := keyBy(orders, func(o fleet.Order) string { return o.ID })
 
 	for _, listed := range listing.Servers {
-		number, hasPrefix := strings.CutPrefix(listed.Name, c.Name+"-"+g.Name+"-")
-		if _, err := strconv.Atoi(number); err != nil || !hasPrefix || listed.Order == "" || slices.Contains(g.Hold.NonMembers, listed.Name) {
+		isNamedLikeMember := memberPrefix(listed.Name) == c.Name+"-"+g.Name
+		if !isNamedLikeMember || listed.Order == "" || slices.Contains(g.Hold.NonMembers, listed.Name) {
 			continue
 		}
 		s := records[listed.ProviderID]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -95,7 +96,10 @@ func (p *Project) formerNodes(ctx context.Context, catalog provider.Catalog, our
 	for _, s := range servers {
 		isOrdered := slices.ContainsFunc(ours.ordered, func(o orderedServer) bool { return o.ProviderID == s.ProviderID })
 		isUnknown := slices.ContainsFunc(ours.unknown, func(u provider.Server) bool { return u.ProviderID == s.ProviderID })
-		if s.WasNode() && !s.Assignment.Assigned() && !isOrdered && !isUnknown {
+		if !s.WasNode() || s.Assignment.Assigned() || isOrdered || isUnknown {
+			continue
+		}
+		if _, err := p.Driver.Server(ctx, s.ProviderID); fleet.KindOf(err) != fleet.NotFound { // the record may lag
 			former = append(former, ServerResource(catalog, s))
 		}
 	}
@@ -113,4 +117,10 @@ func (m *Manager) formerDedicatedNodes(ctx context.Context, a fleet.Account) (it
 		}
 	}
 	return items, err
+}
+
+// UnknownServers lists the servers that have this manager's label but no order, as after a restore. They have no IDs.
+func (p *Project) UnknownServers(ctx context.Context, now time.Time) ([]fleet.Server, error) {
+	c, err := p.compare(ctx, now)
+	return provider.Listing{Servers: c.unknown}.Records(fleet.HetznerCloud), err
 }

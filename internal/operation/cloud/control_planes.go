@@ -12,13 +12,13 @@ import (
 
 // controlPlanes counts a cluster's control planes by their progress.
 type controlPlanes struct {
-	assigned int
+	assigned []fleet.Server
 	created  int // the server exists, and is not assigned yet
 	ordering int // no server yet
 	failed   int // no server, and the order has failed
 }
 
-func (c controlPlanes) existing() int { return c.assigned + c.created }
+func (c controlPlanes) existing() int { return len(c.assigned) + c.created }
 
 func (c controlPlanes) expected() int { return c.existing() + c.ordering }
 
@@ -34,7 +34,7 @@ func (o *Operations) countControlPlanes(ctx context.Context, clusterID string, s
 		if a := s.Assignment; a.ClusterID == clusterID && !a.Draft && s.MissingAt.IsZero() {
 			members = append(members, s.ID)
 			if a.Role == fleet.ControlPlane {
-				c.assigned++
+				c.assigned = append(c.assigned, s)
 			}
 		}
 	}
@@ -60,6 +60,8 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase
 	c := p.Cluster
 	planes, err := o.countControlPlanes(ctx, c.ID, p.Servers)
 	lacksEndpoint := c.Endpoint == fleet.PendingEndpoint && c.Cloud.Balancer.Endpoint == ""
+	noneOrdered := planes.expected() == len(planes.assigned)
+	mayExist := func(s fleet.Server) bool { return !o.IsDeletedAtProvider(ctx, s) }
 	switch {
 	case err != nil:
 		return err
@@ -70,7 +72,10 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase
 			return err.WithHint("add a Server with the role controlplane. Or apply the files without this node pool, and order one: %s", order)
 		}
 		return err.WithHint("assign a control plane first, or order one: %s", order)
-	case lacksEndpoint && planes.expected() == planes.assigned: // only the order of a control plane sets it
+	case noneOrdered && !slices.ContainsFunc(planes.assigned, mayExist): // the records are stale, as after a restore
+		return fleet.Errorf(fleet.Refused, "the control planes of cluster %s no longer exist at Hetzner, so no worker is ordered", c.Name).
+			WithHint("recover it from a backup, or remove it: %s", fleet.Command("down", c.Name))
+	case lacksEndpoint && noneOrdered: // only the order of a control plane sets it
 		return fleet.Errorf(fleet.Refused, "cluster %s has no endpoint, so no worker is ordered", c.Name).
 			WithHint("set it first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
 	}
@@ -82,7 +87,7 @@ var errSecondControlPlane = errors.New("its server exists, but waits for a third
 // mayAddControlPlane keeps a cluster at one control plane while the third one that was ordered has no server.
 func (o *Operations) mayAddControlPlane(ctx context.Context, clusterID string) (bool, error) {
 	planes, err := o.countControlPlanes(ctx, clusterID, nil)
-	isSecondOfTwo := planes.assigned == 1 && planes.created == 1
+	isSecondOfTwo := len(planes.assigned) == 1 && planes.created == 1
 	switch {
 	case err != nil, isSecondOfTwo && planes.ordering > 0:
 		return false, err

@@ -13,7 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -198,5 +200,17 @@ func TestAFailedOrderEndsWithItsLastInstall(t *testing.T) {
 		if causes, err := manage.LoadCauses(t.Context(), s.Store, ""); len(causes) > 0 || err != nil {
 			t.Errorf("status still reports %+v, %v", causes, err)
 		}
+	})
+}
+
+func TestDestroyNamesServersAndBackupsThatTheRecordsLack(t *testing.T) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
+		ctx := t.Context()
+		s.WaitSuccess(t, s.buy(controlPlanes(1)).Operation.ID)
+		labels := map[string]string{provider.ManagerLabel: managetest.OK(s.Store.ManagerID(ctx))(t), provider.OrderLabel: "lost"}
+		s.Sim.Cloud.OrderServer(operationtest.CloudToken, "prod-web-3", labels)
+		s.check(s.Store.SetBackupPlan(ctx, fleet.BackupPlan{ClusterID: s.ClusterRecord(t).ID, Destination: "/backups"}))
+
+		s.WantLog(t, s.destroy(down), "server prod-web-3 (cx23) at 5.99 EUR", "backup files stay in /backups")
 	})
 }

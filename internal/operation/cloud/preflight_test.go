@@ -159,3 +159,24 @@ func TestAPoolThatCannotGrowSaysWhyAndContinuesAfterTheFix(t *testing.T) {
 		l.settle("2 of 2")
 	})
 }
+
+func TestNoWorkerIsBoughtForControlPlanesThatHetznerHasDeleted(t *testing.T) {
+	inEmptyShop(t, func(t *testing.T, s *shop) {
+		s.WaitSuccess(t, s.buy(controlPlanes(1)).Operation.ID)
+		s.Sim.Cloud.DeleteServer(s.Machine(t, "prod-control-plane-1"))
+
+		_, err := s.Cloud.Quote(t.Context(), workersIn(1, "fsn1"))
+		managetest.AssertRefused(t, "the quote", err, fleet.Refused, "no longer exist at Hetzner", "down prod")
+	})
+}
+
+func TestFilesApplyAfterAPoolMemberWasReplaced(t *testing.T) {
+	inShop(t, func(t *testing.T, s *shop) {
+		if text := s.refusalsOf(poolDocument, "{kind: Server, name: prod-web-6, cluster: prod}"); text != "" {
+			t.Errorf("the document of a replaced member is refused: %s", text)
+		}
+		if s.refusalsOf(poolDocument, "{kind: Server, name: prod-db-6, cluster: prod}") == "" {
+			t.Error("the document of an unknown server outside the pool is accepted")
+		}
+	})
+}

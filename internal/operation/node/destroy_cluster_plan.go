@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -202,6 +203,16 @@ func (o *Operations) findStaying(ctx context.Context, c fleet.Cluster, d doomedC
 		stays = append(stays, orphaned...)
 		if catalogs[p.Account.ID], err = p.Driver.Catalog(ctx); err != nil {
 			return nil, err
+		}
+		unknown, err := p.UnknownServers(ctx, o.Now())
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range unknown {
+			isListed := slices.ContainsFunc(servers, func(known fleet.Server) bool { return known.ProviderID == s.ProviderID })
+			if strings.HasPrefix(s.Name, c.Name+"-") && !isListed {
+				stays = append(stays, manage.ServerResource(catalogs[p.Account.ID], s))
+			}
 		}
 	}
 	for _, s := range servers {

@@ -26,12 +26,16 @@ func (o *Operations) destroyClusterQuestion(ctx context.Context, req operation.R
 	if err != nil {
 		return q, err
 	}
+	plan, err := o.Store.BackupPlan(ctx, c.ID)
+	if err != nil {
+		return q, err
+	}
 
 	record := "The cluster record is kept, with its secrets and patches."
 	if req.Options.(verb.DestroyClusterOptions).DeleteRecord {
 		record = "The cluster record is deleted, with its secrets, patches and stored etcd snapshots."
 	}
-	lines := slices.Concat([]string{q.Title}, d.describe(), []string{record, describeBackupFiles(backups)})
+	lines := slices.Concat([]string{q.Title}, d.describe(), []string{record, describeBackupFiles(plan, backups)})
 	if len(stays) > 0 {
 		lines = append(lines, strings.TrimSpace(req.Warn(describeStaying(stays))))
 	}
@@ -60,13 +64,16 @@ func (d doomedCluster) describe() (lines []string) {
 	return append(lines, "etcd and all pods are lost for good. Node pools are removed, and installs are cancelled.")
 }
 
-func describeBackupFiles(backups []fleet.Backup) string {
-	if len(backups) == 0 {
-		return "It has no backup files."
-	}
+func describeBackupFiles(plan fleet.BackupPlan, backups []fleet.Backup) string {
 	var destinations []string
+	if plan.Destination != "" { // it may have files that the records lack
+		destinations = append(destinations, plan.Destination)
+	}
 	for _, b := range backups {
 		destinations = append(destinations, b.Destination)
+	}
+	if len(destinations) == 0 {
+		return "It has no backup files."
 	}
 	slices.Sort(destinations)
 	return "Its backup files stay in " + strings.Join(slices.Compact(destinations), " and ") + "."

@@ -67,6 +67,25 @@ func (d *Driver) viewFirewalls(ctx context.Context, owner string, ids []string) 
 	return v, nil
 }
 
+// superseded returns the firewalls that the servers have from another cluster record, as after apply -f on a new manager.
+// They would keep the old rules in effect. It includes unused ones, because deleting takes another call than detaching.
+func (v firewallView) superseded() (all []*hcloud.Firewall) {
+	for _, f := range v.others {
+		isOnServers := slices.ContainsFunc(v.servers, func(s *hcloud.Server) bool { return isAttached(f, s) })
+		if isManaged(f) && (isOnServers || len(f.AppliedTo) == 0) {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// isManaged reports whether any manager has created a firewall, and no user has renamed it since.
+func isManaged(f *hcloud.Firewall) bool {
+	return f.Name == firewallName(f.Labels[ownerLabel], f.Labels[rulesLabel])
+}
+
+func firewallName(owner, rulesHash string) string { return "talos-manager-" + owner + "-" + rulesHash }
+
 // isAttached reports whether a firewall is meant for a server. It may not be in effect yet.
 func isAttached(f *hcloud.Firewall, s *hcloud.Server) bool {
 	return slices.ContainsFunc(f.AppliedTo, func(r hcloud.FirewallResource) bool { return r.Server != nil && r.Server.ID == s.ID })
@@ -100,7 +119,7 @@ func (d *Driver) Firewalls(ctx context.Context, owner string, ids []string) (map
 			state.Pending = state.Pending || statusOn(f, s) == hcloud.FirewallStatusPending
 		}
 		for _, f := range v.others {
-			if statusOn(f, s) != "" && len(convertFirewall(f).In) > 0 {
+			if statusOn(f, s) != "" && len(convertFirewall(f).In) > 0 && !isManaged(f) {
 				state.Others = append(state.Others, f.Name)
 			}
 		}
@@ -126,7 +145,7 @@ func (d *Driver) SetFirewall(ctx context.Context, owner string, ids []string, f 
 		if err := d.attachFirewall(ctx, v.own[i], f, v.servers); err != nil {
 			return err
 		}
-		old = slices.Delete(old, i, i+1)
+		old = append(slices.Delete(old, i, i+1), v.superseded()...)
 	}
 	for _, firewall := range old {
 		if err := d.detachFirewall(ctx, firewall, v.servers); err != nil {
@@ -138,7 +157,7 @@ func (d *Driver) SetFirewall(ctx context.Context, owner string, ids []string, f 
 
 func (d *Driver) createFirewall(ctx context.Context, owner string, f provider.Firewall, servers []*hcloud.Server) error {
 	_, _, err := d.api.Firewall.Create(ctx, hcloud.FirewallCreateOpts{
-		Name: "talos-manager-" + owner + "-" + f.Hash(), Labels: map[string]string{ownerLabel: owner, rulesLabel: f.Hash()},
+		Name: firewallName(owner, f.Hash()), Labels: map[string]string{ownerLabel: owner, rulesLabel: f.Hash()},
 		Rules: apiRules(f), ApplyTo: firewallTargets(servers, func(*hcloud.Server) bool { return true }),
 	})
 	return d.pendingUnless(ctx, err, "create a firewall")

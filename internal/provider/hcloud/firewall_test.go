@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud"
+
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/wait"
@@ -33,7 +35,14 @@ func TestOnlyOwnFirewallsAreRepairedAndDeleted(t *testing.T) {
 		return states[ids[0]]
 	}
 
-	set("other", rules("80"))
+	_, _, err := d.api.Firewall.Create(ctx, hcloud.FirewallCreateOpts{
+		Name: "of-a-user", Rules: apiRules(rules("80")),
+		ApplyTo: firewallTargets([]*hcloud.Server{{ID: 4711}}, func(*hcloud.Server) bool { return true }),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set("former-manager", rules("50000"))
 	set("ours", rules("22"))
 	v, err := d.viewFirewalls(ctx, "ours", nil)
 	if err != nil {
