@@ -215,7 +215,7 @@
 # Environment: RESCUE_SSH_PORT.
 #rescue-ssh-port: 22
 
-# Divides every waiting time; only a simulator with a faster clock needs more than 1.
+# Divides waiting times, but leaves timeouts at least 30s; only a simulator with a faster clock needs more than 1.
 # Environment: PACE.
 #pace: 1
 

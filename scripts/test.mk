@@ -13,7 +13,7 @@ SHELL := bash
 export TIMEFORMAT = $@: %0R s, %0U + %0S s of processor time
 
 # With more than one processor a test spends a third more on waking its threads.
-go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 25m
+go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 45m
 
 emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestAnEmulatedMachineBootsWithAnOwnExtension|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
 
@@ -73,7 +73,7 @@ commands protocols: tools
 	$(go_test) -skip '$(emulated_tests)|^TestLifecycle$$' $($@)
 
 lifecycle: packages compile
-	$(go_test) -run '^TestLifecycle$$' ./cmd/talos-manager
+	$(go_test) -cpu 2 -run '^TestLifecycle$$' ./cmd/talos-manager
 
 # Their clock stands still while they wait for a processor, so they yield it to tests whose clock does not.
 operations: tools

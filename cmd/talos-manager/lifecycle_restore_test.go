@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
@@ -48,9 +49,25 @@ func (c *clusterModel) restoreManagerAtRandom() {
 	meanwhile := pick(c.rand,
 		c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply, c.switchFirewall, c.deletePoolMember, func() { c.down() })
 	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), meanwhile)
+	c.resumeClusters()
 	if c.isDown() { // its record is back
 		c.remove("down", c.name, "--yes", "--wipe")
 	}
+}
+
+// restoreAfterRenewal restores records that have a deleted pool member, and lack its running successor.
+func (c *clusterModel) restoreAfterRenewal() {
+	c.restoreManager(backupRestore, c.deletePoolMember)
+	if out, code := c.start(binaryPath(c.t), "down", c.name, "--yes")(); code != 6 || !strings.Contains(out, "--take-over") {
+		c.t.Fatalf("down exited with %d, want a refusal for the unknown node:\n%s", code, out)
+	}
+	c.resumeClusters()
+}
+
+// restoreAfterScaleDown restores records that want more servers than the user now does.
+func (c *clusterModel) restoreAfterScaleDown() {
+	c.restoreManager(backupRestore, func() { c.scale(c.poolSize - 1) })
+	c.resumeClusters()
 }
 
 // restoreManager takes the manager back to a backup that lacks what happened meanwhile.
@@ -63,7 +80,6 @@ func (l *lifecycle) restoreManager(backUp backupMethod, meanwhile func()) {
 	l.useEmptyDatabase()
 	restore()
 	l.manager.start()
-	l.resumeClusters()
 }
 
 func (c *clusterModel) applyOnNewManager() {
@@ -84,8 +100,9 @@ func (l *lifecycle) resumeClusters() {
 	l.start(binaryPath(l.t), "server", "sync")() // fails if a project has lost all its servers
 	l.linger(3 * time.Minute)
 	for _, c := range l.clusters {
-		if c.isUp() {
-			l.cli("cluster", "adopt", c.name)
+		const nothingToAdopt = 4
+		if out, code := l.start(binaryPath(l.t), "cluster", "adopt", c.name)(); code != 0 && code != nothingToAdopt {
+			l.t.Fatalf("adopt exited with %d:\n%s", code, out)
 		}
 	}
 	for _, c := range l.clusters {

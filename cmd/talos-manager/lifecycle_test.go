@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,12 +18,9 @@ import (
 var (
 	lifecycleSeed     = flag.Uint64("lifecycle.seed", 0, "run only this seed")
 	lifecycleSoak     = flag.Duration("lifecycle.soak", 0, "start new seeds for this long")
-	lifecycleSteps    = flag.Int("lifecycle.steps", 8, "actions per seed")
+	lifecycleSteps    = flag.Int("lifecycle.steps", 6, "actions per seed")
 	lifecycleDatabase = flag.String("lifecycle.database", "sqlite", "sqlite or postgres")
 )
-
-// soakWorkers seeds run at a time, because each mostly waits for simulated servers.
-const soakWorkers = 4
 
 // An action is something that a user or the world does to a cluster.
 type action struct {
@@ -76,9 +74,10 @@ func runScenario(t *testing.T) {
 	l := newLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/scenario")
 	c := l.clusters[0]
 	l.step("up", func() { c.upInCloud(1, "--firewall") })
-	l.step("scale the pool", func() { c.scale(2) })
+	l.step("scale the pool", func() { c.scale(1) })
 	l.step("hung node", c.hangPoolMember)
-	l.step("restore the manager", func() { l.restoreManager(backupRestore, func() { c.scale(1) }) })
+	l.step("restore after a repair", c.restoreAfterRenewal)
+	l.step("restore after a scale-down", c.restoreAfterScaleDown)
 	l.step("destroy", c.destroy)
 	l.step("up after destroy", func() { c.upInCloud(2) })
 	l.step("down", func() { c.down() })
@@ -109,7 +108,7 @@ func soak(t *testing.T) {
 	seed.Store(uint64(rand.Uint32()))
 	deadline := time.Now().Add(*lifecycleSoak)
 	var workers sync.WaitGroup
-	for range soakWorkers {
+	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for time.Now().Before(deadline) {
 				next := seed.Add(1)

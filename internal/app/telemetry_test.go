@@ -170,7 +170,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 			t.Errorf("%s asks for %d figures only", file, len(names))
 		}
 		for _, n := range names {
-			if !strings.Contains(text, "\n"+n+"{") {
+			if !strings.Contains(text, "\n"+n+"{") && !strings.Contains(text, "\n"+n+" ") {
 				t.Errorf("%s asks for %s, which nobody gives", file, n)
 			}
 		}

@@ -3,13 +3,11 @@ package cli
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) clusterAdopt() *cobra.Command {
@@ -44,7 +42,10 @@ certificates of the cluster become its nodes.`,
 				return err
 			}
 			if len(adoption.Nodes) == 0 {
-				return errors.Join(p.showAdoption(adoption), p.explainNothingAdopted(ctx, c, args[0]))
+				return errors.Join(p.showAdoption(adoption), &client.Error{
+					Kind: client.NotFound, Message: "nothing to adopt: no other server runs as a node of cluster " + args[0],
+					Hint: "are its servers in your accounts, and is port 50000 open to the manager? talos-manager server list shows them; talos-manager server add adds others",
+				})
 			}
 			return p.showAdoption(adoption)
 		}),
@@ -60,33 +61,6 @@ certificates of the cluster become its nodes.`,
 	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over even if differences remain")
 	addFlagAlias(f, "plan", "dry-run")
 	return cmd
-}
-
-// explainNothingAdopted returns an error unless all servers of the cluster already are its nodes, as after a restore.
-func (p *program) explainNothingAdopted(ctx context.Context, c *client.Client, cluster string) error {
-	servers, err := c.Servers(ctx, client.ServerFilter{Cluster: cluster})
-	if err != nil {
-		return err
-	}
-	nodes := 0
-	for _, s := range servers.Items {
-		if slices.Contains(fleet.NodeStates, fleet.State(s.State)) {
-			nodes++
-		}
-	}
-	if nodes > 0 && nodes == len(servers.Items) {
-		p.notef("Nothing to adopt: no other server answers as a node of cluster %s.", cluster)
-		return nil
-	}
-
-	subject := "no server"
-	if nodes > 0 {
-		subject = "no other server"
-	}
-	return &client.Error{
-		Kind: client.NotFound, Message: subject + " runs as a node of cluster " + cluster,
-		Hint: "are its servers in your accounts, and is port 50000 open to the manager? talos-manager server list shows them; talos-manager server add adds others",
-	}
 }
 
 // adoptAndAsk takes a cluster over. At a terminal, the user may accept the differences that otherwise need --yes.

@@ -28,6 +28,8 @@ type Cause struct {
 	Code  Code      // the condition that it gives its cluster; "" if the cluster stays healthy
 	Began time.Time // like Since, but also set if the sentence has no time
 
+	isPoolHold bool // a node pool needs input
+
 	Alarms []string // keys of its problems that have lasted long enough for an alert; a new key needs a new alert
 	Covers []string // keys of all faults, nodes and operations that it explains; an alert for one of them is not over
 	Urgent bool     // one of Alarms is failing now, and not on purpose

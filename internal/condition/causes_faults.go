@@ -3,6 +3,7 @@ package condition
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -68,6 +69,8 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has not answered", first.Since
 		c.Meaning = "The control planes answer, so the address does not lead to them. Check its DNS record or load balancer."
 		c.Remedies = []Remedy{newRemedy("Change the endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
+	case strings.HasPrefix(first.Check, fleet.FaultGroup+" "):
+		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultCordon:
 		d.describeCordons(&c, faults, nodes)
 	case detail.Code == fleet.Firewalled:

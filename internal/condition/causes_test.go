@@ -266,3 +266,15 @@ func TestEachStopOfAnOperationIsANewAlarm(t *testing.T) {
 	s.operation(fleet.Operation{Kind: verb.UpgradeCluster.Kind, State: fleet.Asking})
 	wantNewAlarm("its roll-out asks")
 }
+
+func TestAHealthyClusterShowsItsPausedPool(t *testing.T) {
+	s := newScene()
+	s.Faults = []fleet.Fault{{
+		ClusterID: s.Clusters[0].ID, Check: fleet.FaultGroup + " web", Reason: "node pool web needs input: paused",
+		Stage: fleet.StageSeen, Since: noon,
+	}}
+	got := condition.OfCluster(s.Clusters[0], parseNodes("cp+ w+")).WithCauses(condition.Causes(s.Snapshot), noon)
+	if got.Code != condition.Healthy || !strings.Contains(got.Reason, "paused") {
+		t.Errorf("got %+v, want a healthy cluster with the pause as its reason", got)
+	}
+}

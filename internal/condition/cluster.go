@@ -74,6 +74,9 @@ func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
 		c.Condition = c.work
 	}
 	if i < 0 {
+		if held := slices.IndexFunc(causes, func(cause Cause) bool { return cause.isPoolHold }); held >= 0 {
+			c.Reason = cmp.Or(c.Reason, causes[held].Fact)
+		}
 		return c
 	}
 

@@ -32,6 +32,8 @@ func labelRemedy(command fleet.Remedy) Remedy {
 		label = v.Heading(command.Target)
 	case command.Action == "cluster health":
 		label = "Check again"
+	case command.Action == "cluster workers":
+		label = "Review the node pool"
 	case command.Action == "server show":
 		label = "Look at " + command.Target
 	case command.Action != "":

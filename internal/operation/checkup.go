@@ -62,7 +62,7 @@ func (r *Runner) groupFaults(ctx context.Context, cluster fleet.Cluster) (all []
 	groups, err := r.Store.WorkerGroups(ctx, cluster.ID)
 	for _, g := range groups {
 		if g.Hold.NeedsPerson {
-			all = append(all, fleet.Fault{Check: fleet.FaultGroup + " " + g.Name, Reason: "the group " + g.Name + " waits for a person: " + g.Hold.Reason, Hint: g.Hold.Hint})
+			all = append(all, fleet.Fault{Check: fleet.FaultGroup + " " + g.Name, Reason: "node pool " + g.Name + " needs input: " + g.Hold.Reason, Hint: g.Hold.Hint})
 		}
 	}
 	return all, err

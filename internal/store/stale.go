@@ -62,6 +62,10 @@ func (e *Edit) stopStaleWork(ctx context.Context, cause string) error {
 	if err := e.stopOrders(ctx, cause); err != nil {
 		return err
 	}
+	// The list of servers is stale too, so make a sync due.
+	if _, err := e.t.ExecContext(ctx, `UPDATE accounts SET synced_at = 0`); err != nil {
+		return err
+	}
 	// No intent is left. That must not count as a change, or a trial restore would pause the original manager.
 	if _, err := e.t.ExecContext(ctx, `UPDATE settings SET value = '' WHERE name LIKE $1`, intentSetting+"%"); err != nil {
 		return err

@@ -144,7 +144,7 @@ func belongsTo(clusterID string, order fleet.Order, s fleet.Server) bool {
 	return order.State != fleet.OrderJoined
 }
 
-// projectsOf returns the Cloud projects of a cluster's orders, of its load balancer, and of these servers.
+// projectsOf returns the Cloud projects of a cluster's orders, node pools and load balancer, and of these servers.
 func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []fleet.Server) ([]*manage.Project, error) {
 	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: c.ID})
 	if err != nil {
@@ -153,6 +153,13 @@ func (o *Operations) projectsOf(ctx context.Context, c fleet.Cluster, servers []
 	used := map[string]bool{c.Cloud.Balancer.AccountID: true}
 	for _, order := range orders {
 		used[order.AccountID] = true
+	}
+	pools, err := o.Store.WorkerGroups(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range pools {
+		used[g.AccountID] = true
 	}
 	for _, s := range servers {
 		used[s.AccountID] = true
@@ -204,15 +211,14 @@ func (o *Operations) findStaying(ctx context.Context, c fleet.Cluster, d doomedC
 		if catalogs[p.Account.ID], err = p.Driver.Catalog(ctx); err != nil {
 			return nil, err
 		}
-		unknown, err := p.UnknownServers(ctx, o.Now())
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range unknown {
-			isListed := slices.ContainsFunc(servers, func(known fleet.Server) bool { return known.ProviderID == s.ProviderID })
-			if strings.HasPrefix(s.Name, c.Name+"-") && !isListed {
-				stays = append(stays, manage.ServerResource(catalogs[p.Account.ID], s))
-			}
+	}
+	unknown, err := o.findUnknownServers(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range unknown {
+		if strings.HasPrefix(s.Name, c.Name+"-") {
+			stays = append(stays, manage.ServerResource(catalogs[s.AccountID], s))
 		}
 	}
 	for _, s := range servers {

@@ -20,6 +20,12 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 	if err != nil {
 		return err
 	}
+	unknown, err := o.findUnknownServers(ctx, c)
+	if err != nil {
+		return err
+	}
+	candidates = slices.Concat(unknown, candidates)
+
 	runs := make([]bool, len(candidates))
 	operation.ForEachParallel(len(candidates), func(i int) {
 		s := candidates[i]
@@ -30,12 +36,41 @@ func (o *Operations) checkNoStrayNodes(ctx context.Context, c fleet.Cluster) err
 		}
 	})
 	if i := slices.Index(runs, true); i >= 0 {
+		include := fleet.Advicef("%s", fleet.Command("server assign", candidates[i].Ref(), "--cluster", c.Name))
+		if i < len(unknown) {
+			include = fleet.Advicef("%s && %s", fleet.Command("account leftovers", "", "--take-over", unknown[i].Name), include)
+		}
 		return fleet.Errorf(fleet.Refused, "%s still runs as a node of cluster %s, but is not assigned to it", candidates[i].Name, c.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("power it off or delete it, and repeat the command. To remove it with the cluster, assign it first: %s",
-				fleet.Command("server assign", candidates[i].Ref(), "--cluster", c.Name))
+			WithHint("power it off or delete it, and repeat the command. To remove it with the cluster, assign it first: %s", include)
 	}
 	return ctx.Err()
+}
+
+// findUnknownServers asks the provider for servers that were ordered after the backup that the records come from. It
+// omits those that have been assigned since.
+func (o *Operations) findUnknownServers(ctx context.Context, c fleet.Cluster) (all []fleet.Server, err error) {
+	servers, err := o.Store.Servers(rights.Unscoped(ctx), store.ServerFilter{WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+	projects, err := o.projectsOf(ctx, c, nil)
+	for _, p := range projects {
+		unknown, err := p.UnknownServers(ctx, o.Now())
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range unknown {
+			s.AccountID = p.Account.ID
+			isAssigned := slices.ContainsFunc(servers, func(known fleet.Server) bool {
+				return known.AccountID == s.AccountID && known.ProviderID == s.ProviderID && known.Assignment.Assigned()
+			})
+			if !isAssigned {
+				all = append(all, s)
+			}
+		}
+	}
+	return all, err
 }
 
 // findStrayCandidates returns the unassigned servers that were nodes, or are named like the cluster's ordered servers,

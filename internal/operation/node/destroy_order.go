@@ -158,15 +158,17 @@ func (o *Operations) deleteOrdered(ctx context.Context, run *workflow.Run, order
 	if err != nil {
 		return err
 	}
-	if !own.gone {
+	if own.gone {
+		run.Log(ctx, "%s no longer exists at Hetzner", order.Name)
+	} else {
 		if err := o.CheckNotStale(ctx, run, order.AccountID); err != nil {
 			return err
 		}
 		if err := o.sendDeletion(ctx, own, before); err != nil {
 			return err
 		}
+		run.Log(ctx, "deleted %s at Hetzner", order.Name)
 	}
-	run.Log(ctx, "%s no longer exists at Hetzner", order.Name)
 	return manage.CloseOrder(ctx, o.Store, run.Operation().Actor, order.ID, o.Now(), order.Name+" ("+order.ProviderID+") is deleted at Hetzner")
 }
 
