@@ -1,12 +1,14 @@
-# The jobs of make test, and what each needs. Jobs that wait much come first, and the others fill the end.
+# The jobs of make test, and what each needs. The first two run at a low priority, and use the CPU time that the others leave.
 # To run one job: bash scripts/test.sh JOB.
-jobs = lint operations lifecycle emulated race-demo tools web commands race protocols emulated-disks units mixed
+jobs = lint operations emulated race-demo tools web commands race protocols emulated-disks units mixed lifecycle
 .PHONY: all packages compile compile-race machine-parts $(jobs)
 all: $(jobs)
 
 # In a whole run, no test starts until everything is compiled: compilers starve tests that have real-time limits.
+# The lifecycle test runs four managers and their simulators, so it waits for the other tests with such limits.
 ifeq ($(MAKECMDGOALS),)
 $(filter-out lint tools,$(jobs)): tools compile-race
+lifecycle: $(filter-out lint operations lifecycle,$(jobs))
 endif
 
 SHELL := bash

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# make test: runs the jobs of scripts/test.mk. Four run at a time on two cores, because many tests wait for half of their time.
-# The fifth is the linter, which runs when they all wait.
+# make test: runs the jobs of scripts/test.mk. Three run at a time on two cores, because many tests wait for half of their time.
+# Two more have a low priority, and run when the others wait.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

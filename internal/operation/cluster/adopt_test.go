@@ -112,7 +112,7 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 		// Once assigned, the server is detected by the reconciler and not installed over.
 		boots := l.Machine(t, "metal-1").BootCount()
 		plane := fleet.ControlPlane
-		if _, err := l.Manager.Assign(t.Context(), "ada", "metal-1", client.AssignmentChange{Cluster: &c.Name, Role: new(string(plane)), InstallDisk: &l.Machine(t, "metal-1").Disks[0].WWN}); err != nil {
+		if _, err := l.Manager.AssignWithoutProbe(t.Context(), "ada", "metal-1", client.AssignmentChange{Cluster: &c.Name, Role: new(string(plane)), InstallDisk: &l.Machine(t, "metal-1").Disks[0].WWN}); err != nil {
 			t.Fatal(err)
 		}
 		if op := l.Wait(t, l.StartInstall(t, "metal-1").ID, 60e9); op.State != fleet.Failed || op.Cause.Code != fleet.CodeIsNode || !strings.Contains(op.Hint, "server adopt metal-1") {

@@ -82,6 +82,7 @@ func (p *plan) addWarnings(results ...operation.DryRunResult) {
 func withoutWarnings(text string, result operation.DryRunResult) string {
 	for _, warning := range result.Warnings {
 		text = strings.Replace(text, " "+warning, "", 1)
+		text = strings.TrimSuffix(text, "\n"+warning)
 	}
 	return strings.TrimSpace(text)
 }
