@@ -107,16 +107,21 @@ func (c *clusterModel) upgradeKubernetes() {
 		"cluster", "kubernetes", c.name, "--to", to, "--yes", "--wait")
 }
 
-func (c *clusterModel) switchFirewall() {
-	stranger := netip.MustParseAddr("203.0.113.7")
-	isOpen := func(n talosnode.State) bool { return c.sim.Reach(stranger, n.Machine, world.TCP, 10250) }
-	wasOpen, state := isOpen(c.nodes()[0]), "off"
-	if wasOpen {
+func (c *clusterModel) hasFirewall() bool { return blocksByDefault(c.nodes()[0]) }
+func (c *clusterModel) switchFirewall()   { c.setFirewall(!c.hasFirewall()) }
+
+func blocksByDefault(n talosnode.State) bool {
+	return n.Config.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock
+}
+
+func (c *clusterModel) setFirewall(on bool) {
+	state := "off"
+	if on {
 		state = "on"
 	}
 	c.change(c.allNodes("the firewall "+state, func(n talosnode.State) bool {
-		talosBlocks := n.Config.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock
-		return isOpen(n) != wasOpen && talosBlocks == wasOpen
+		isKubeletPublic := c.sim.Reach(netip.MustParseAddr("203.0.113.7"), n.Machine, world.TCP, 10250)
+		return blocksByDefault(n) == on && isKubeletPublic != on
 	}), "cluster", "firewall", c.name, state, "--yes", "--wait")
 }
 
@@ -192,6 +197,8 @@ func (c *clusterModel) down(flags ...string) {
 
 // remove runs a command that ends all nodes of the cluster.
 func (c *clusterModel) remove(command ...string) {
+	record, err := c.manager.client.Cluster(c.t.Context(), c.name)
+	c.must(err)
 	members := c.members()
 	for _, m := range members {
 		c.allow(1, m.Name, deleted, wiped)
@@ -218,8 +225,8 @@ func (c *clusterModel) remove(command ...string) {
 	firewalls, err := c.hcloud().Firewall.All(c.t.Context())
 	c.must(err)
 	for _, f := range firewalls {
-		if len(f.AppliedTo) == 0 {
-			c.t.Fatalf("the unused firewall %s still exists", f.Name)
+		if strings.Contains(f.Name, record.ID) {
+			c.t.Fatalf("firewall %s still exists", f.Name)
 		}
 	}
 	for _, m := range c.machines(c.name + "-*") {

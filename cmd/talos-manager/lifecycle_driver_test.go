@@ -156,11 +156,9 @@ func (l *lifecycle) cli(args ...string) string {
 	return l.exec(binaryPath(l.t), args...)
 }
 
-var retryHint = regexp.MustCompile(`talos-manager (operation retry \w+)`)
-
 // change runs a command that changes servers, and kills the manager meanwhile if that fault is injected. verify judges
 // the result by the simulator. If the command reports success, verify must agree at once. If it fails, change follows
-// its hint to retry, or else repeats it.
+// its hint, and repeats it if that was not enough.
 func (l *lifecycle) change(verify func() error, args ...string) {
 	l.t.Helper()
 	for range maxAttempts {
@@ -181,14 +179,30 @@ func (l *lifecycle) change(verify func() error, args ...string) {
 		if !killed {
 			l.t.Logf("%q needs a remedy: %s", args, l.history[len(l.history)-1])
 		}
-		if hint := retryHint.FindStringSubmatch(out); hint != nil {
-			l.start(binaryPath(l.t), append(strings.Fields(hint[1]), "--wait")...)()
-		}
+		l.followHint(out)
 		if l.settle(); verify() == nil {
 			return
 		}
 	}
 	l.t.Fatalf("%q failed, and no remedy worked: %v", args, verify())
+}
+
+var (
+	retryHint  = regexp.MustCompile(`talos-manager operation retry (\w+)`)
+	giveUpHint = regexp.MustCompile(`power it off and unassign it first: talos-manager server assign (\S+)`)
+)
+
+// followHint does what the output of a failed command recommends.
+func (l *lifecycle) followHint(out string) {
+	switch retry, giveUp := retryHint.FindStringSubmatch(out), giveUpHint.FindStringSubmatch(out); {
+	case retry != nil:
+		l.start(binaryPath(l.t), "operation", "retry", retry[1], "--wait")()
+	case giveUp != nil:
+		l.powerOff(l.machines(giveUp[1])[0])
+		l.cli("server", "assign", giveUp[1], "--cluster=", "--force")
+	case strings.Contains(out, "within 15 minutes"):
+		l.linger(15 * time.Minute)
+	}
 }
 
 // await polls until verify succeeds. Meanwhile the manager must not crash, or act without consent.

@@ -17,14 +17,18 @@ func (l *lifecycle) injectFaults() {
 		l.killAfter = time.Duration(100+l.rand.IntN(2000)) * time.Millisecond
 	}
 	if l.rand.IntN(4) == 0 {
-		l.note("the Cloud API loses its first response to each kind of change")
-		for _, route := range []string{
-			"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
-			"POST /firewalls", "DELETE /firewalls/*", "POST /firewalls/*/actions/*",
-		} {
-			method, path, _ := strings.Cut(route, " ")
-			l.sim.Cloud.Inject(hetzner.Fault{Method: method, Path: path, Body: hetzner.Dropped})
-		}
+		l.loseResponses()
+	}
+}
+
+func (l *lifecycle) loseResponses() {
+	l.note("the Cloud API loses its first response to each kind of change")
+	for _, route := range []string{
+		"POST /servers", "PUT /servers/*", "DELETE /servers/*", "POST /servers/*/actions/*",
+		"POST /firewalls", "DELETE /firewalls/*", "POST /firewalls/*/actions/*",
+	} {
+		method, path, _ := strings.Cut(route, " ")
+		l.sim.Cloud.Inject(hetzner.Fault{Method: method, Path: path, Body: hetzner.Dropped})
 	}
 }
 

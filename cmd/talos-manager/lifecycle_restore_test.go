@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -34,11 +36,16 @@ func backupRestore(l *lifecycle, file string) func() {
 // databaseCopy restores without the manager's knowledge.
 func databaseCopy(l *lifecycle, file string) func() {
 	if l.databaseURL != "" {
-		l.exec("pg_dump", "--format=custom", "--file", file, l.databaseURL)
-		return func() { l.exec("pg_restore", "--dbname", l.databaseURL, file) }
+		l.exec("pg_dump", "--format=custom", "--file", file, l.libpqURL())
+		return func() { l.exec("pg_restore", "--dbname", l.libpqURL(), file) }
 	}
 	l.cli("backup", "create", file)
 	return func() { l.exec("cp", file, filepath.Join(l.dataDir, "talos-manager.db")) }
+}
+
+// libpqURL returns the database's URL without the parameter that only pgx knows.
+func (l *lifecycle) libpqURL() string {
+	return regexp.MustCompile(`&pool_max_conns=\d+`).ReplaceAllString(l.databaseURL, "")
 }
 
 func (c *clusterModel) restoreManagerAtRandom() {
@@ -48,7 +55,14 @@ func (c *clusterModel) restoreManagerAtRandom() {
 	}
 	meanwhile := pick(c.rand,
 		c.scaleAtRandom, c.scaleAtRandom, c.patchAndApply, c.switchFirewall, c.deletePoolMember, func() { c.down() })
-	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), meanwhile)
+	hadFirewall, hasFirewall := c.hasFirewall(), false
+	c.restoreManager(pick(c.rand, backupRestore, databaseCopy), func() {
+		meanwhile()
+		hasFirewall = c.isUp() && c.hasFirewall()
+	})
+	if c.isUp() && hasFirewall != hadFirewall { // the restore has lost that change
+		c.setFirewall(hasFirewall)
+	}
 	c.resumeClusters()
 	if c.isDown() { // its record is back
 		c.remove("down", c.name, "--yes", "--wipe")
@@ -64,9 +78,20 @@ func (c *clusterModel) restoreAfterRenewal() {
 	c.resumeClusters()
 }
 
-// restoreAfterScaleDown restores records that want more servers than the user now does.
+// restoreAfterScaleDown restores records that want more servers than the user now does, and that lack the firewall.
 func (c *clusterModel) restoreAfterScaleDown() {
-	c.restoreManager(backupRestore, func() { c.scale(c.poolSize - 1) })
+	c.restoreManager(backupRestore, func() {
+		c.scale(c.poolSize - 1)
+		c.setFirewall(true)
+	})
+	c.await(func() error {
+		out, _ := c.start(binaryPath(c.t), "server", "create", "--type", serverType, "--location", "fsn1", "--dry-run")()
+		if !strings.Contains(out, "could not join") {
+			return fmt.Errorf("a server is offered that the firewall would block:\n%s", out)
+		}
+		return nil
+	})
+	c.setFirewall(true)
 	c.resumeClusters()
 }
 

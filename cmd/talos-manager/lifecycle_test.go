@@ -73,7 +73,11 @@ func runScenario(t *testing.T) {
 	t.Parallel()
 	l := newLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/scenario")
 	c := l.clusters[0]
-	l.step("up", func() { c.upInCloud(1, "--firewall") })
+	l.step("up after sold out", func() {
+		l.loseResponses()
+		l.orderSoldOut("up", c.name, "--count", "1")
+		c.upInCloud(1)
+	})
 	l.step("scale the pool", func() { c.scale(1) })
 	l.step("hung node", c.hangPoolMember)
 	l.step("restore after a repair", c.restoreAfterRenewal)

@@ -161,6 +161,9 @@ func (w upWork) missingRoles(count int, bootstrapped bool) (planes, workers int)
 // quoteMissingServers asks the manager what the servers cost that the cluster lacks.
 func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) {
 	f := &u.flags.cloud
+	if i := slices.IndexFunc(w.toRetry(), isUnanswered); i >= 0 {
+		return u.checkRepeatsOrders(*w, w.toRetry()[i])
+	}
 	if w.replaceUnfilled(); len(w.replaced) > 0 {
 		f.count = cmp.Or(f.count, w.size()+len(w.replaced))
 	}

@@ -44,13 +44,30 @@ func (u *upRun) checkNoSecondControlPlane(w upWork) error {
 			fleet.Command("server destroy", held.Name, "--wait"), w.size()+1)
 }
 
+// isUnanswered reports whether Hetzner may have created an order's server without saying so.
+func isUnanswered(o client.Order) bool { return o.State == string(fleet.OrderSent) }
+
+func (f cloudFlags) matches(o client.Order) bool {
+	sameType := f.serverType == "" || f.serverType == o.Type
+	return sameType && (len(f.locations) == 0 || slices.Contains(f.locations, o.Location))
+}
+
+// checkRepeatsOrders refuses new flags while a failed order is unanswered. That order cannot be replaced, and a retry
+// would buy its old type.
+func (u *upRun) checkRepeatsOrders(w upWork, unanswered client.Order) error {
+	f := u.flags.cloud
+	sameCount := f.count == 0 || f.count == w.size()
+	if others := slices.DeleteFunc(withoutServer(w.toRetry()), f.matches); sameCount && len(others) == 0 {
+		return nil
+	}
+	return fleet.Errorf(fleet.Conflict, "up: a response from Hetzner was lost, so %s (%s in %s) may exist and cannot be replaced yet",
+		unanswered.Name, unanswered.Type, unanswered.Location).
+		WithHint("nothing was ordered. The manager finds out within 15 minutes; then repeat this command")
+}
+
 // noteIgnoredFlags names the orders that may still get a server of another type or location than the flags name.
 func (u *upRun) noteIgnoredFlags(w upWork) {
-	f := u.flags.cloud
-	others := slices.DeleteFunc(withoutServer(w.unfinished()), func(o client.Order) bool {
-		sameType := f.serverType == "" || f.serverType == o.Type
-		return sameType && (len(f.locations) == 0 || slices.Contains(f.locations, o.Location))
-	})
+	others := slices.DeleteFunc(withoutServer(w.unfinished()), u.flags.cloud.matches)
 	if len(others) > 0 {
 		u.noteWrapped("note: --type and --location do not apply to orders that are in progress or belong to a node pool: " + summarizeNames(orderNames(others)))
 	}
@@ -82,7 +99,7 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 	if held, found := w.heldControlPlane(); found {
 		lines = append(lines, fmt.Sprintf("For one control plane and workers: %s && %s",
 			fleet.Command("server destroy", held.Name, "--wait"), up(o.Type, o.Location, w.size())))
-	} else if w.size() > 0 {
+	} else if w.size() > 0 && !slices.ContainsFunc(w.orders, isUnanswered) {
 		lines = append(lines, "To stay at "+formatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
 	}
 	return strings.Join(append(lines, "To delete the cluster and its servers: talos-manager down "+u.cluster.Name), "\n")

@@ -191,7 +191,7 @@ func refusalHold(c fleet.Cluster, g fleet.WorkerGroup, o fleet.Order) fleet.Grou
 		}
 	}
 	hold.Hint = fleet.Advicef("to try again now: %s\nFor another type or location: %s\nTo stop ordering, lower --count",
-		GroupCommand(c, g, "--count", fmt.Sprint(g.Count)), GroupCommand(c, g, "--type", "TYPE", "--location", "LOCATION"))
+		g.Command(c.Name, "--count", fmt.Sprint(g.Count)), g.Command(c.Name, "--type", "TYPE", "--location", "LOCATION"))
 	if hold.Reason == string(provider.LimitReached) {
 		hold.Hint = fleet.Advicef("%s. To raise the limit: %s", hold.Hint, LimitsURL)
 	}
@@ -212,7 +212,7 @@ func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) 
 		when = "in its place once this one is deleted, or an administrator agrees to pay for both"
 	}
 	return fmt.Sprintf("Its group %s is kept at %d, and orders another server %s. For one worker less: `%s`.",
-		g.Name, g.Count, when, GroupCommand(c, g, "--remove", s.Ref())), err
+		g.Name, g.Count, when, g.Command(c.Name, "--remove", s.Ref())), err
 }
 
 // groupOperation returns the ID of an active operation that orders, replaces or removes a member, or "".

@@ -87,11 +87,6 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 	return p, m.planPrice(ctx, p, account)
 }
 
-// GroupCommand returns the command that shows or changes a group.
-func GroupCommand(c fleet.Cluster, g fleet.WorkerGroup, args ...string) fleet.Remedy {
-	return g.Command(c.Name, args...)
-}
-
 func (p *groupPlan) title() string { return "group " + p.group.Name + " of " + p.cluster.Name }
 
 func (p *groupPlan) checkEnd() error {

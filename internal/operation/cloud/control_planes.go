@@ -82,6 +82,19 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase
 	return nil
 }
 
+// checkNoUnmanagedFirewall is for a cluster whose firewall is off in the records, as after a restore. If its control
+// planes still run the rules, nothing would add a new server to them.
+func (o *Operations) checkNoUnmanagedFirewall(ctx context.Context, c fleet.Cluster) error {
+	planes, err := o.Store.ControlPlanes(ctx, c, fleet.Ready)
+	for _, s := range planes {
+		if s.Observed != nil && s.Observed.Network != nil && s.Observed.Network.Ingress != "" {
+			return fleet.Errorf(fleet.Refused, "the firewall of %s is off, but %s still runs its rules, so a new server could not join", c.Name, s.Name).
+				WithHint("if it is being turned off, wait for that. Otherwise turn it on again: %s", fleet.Command("cluster firewall", c.Name, "on"))
+		}
+	}
+	return err
+}
+
 var errSecondControlPlane = errors.New("its server exists, but waits for a third control plane: with two, the loss of either stops the cluster")
 
 // mayAddControlPlane keeps a cluster at one control plane while the third one that was ordered has no server.

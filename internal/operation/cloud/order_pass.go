@@ -81,6 +81,9 @@ func (p *pass) noteResult(ctx context.Context, order *fleet.Order, err error) er
 		p.run.Log(ctx, "%s: %v", order.Name, err)
 	} else if stop, stops := asStop(*order, err); stops {
 		order.Problem, order.StoppedAt, order.RetryAt = stop.Error(), p.Now(), time.Time{}
+		if order.State == fleet.OrderSent && order.GroupID == "" { // the next pass only looks for its server
+			stop.pause = min(stop.pause, retryPause)
+		}
 		if stop.pause > 0 {
 			order.RetryAt = p.Now().Add(p.Paced(stop.pause))
 		}

@@ -65,6 +65,11 @@ func (o *Operations) preflight(ctx context.Context, p manage.Purchase) (imageRea
 		return false, err
 	}
 	records, err := o.stageServer(ctx, p, &s)
+	if err == nil && !records.Firewalls[p.Cluster.ID].Settings.On {
+		if err := o.checkNoUnmanagedFirewall(ctx, p.Cluster); err != nil {
+			return false, err
+		}
+	}
 	if err == nil {
 		imageReady, err = o.installs.Preflight(o.Renderer.WithRecords(ctx, records), s)
 	}

@@ -103,7 +103,7 @@ func (o *Operations) reachNodesToWipe(ctx context.Context, run *workflow.Run) er
 		case t.need == needsNothing:
 			run.Log(ctx, "%s does not run as a node, so its disks are left unchanged", t.Name)
 			err = o.releaseWiped(ctx, run, t.Server)
-		case t.need == needsRestart && o.Now().Sub(run.StepStarted()) > o.Paced(bootTimeout):
+		case t.need == needsRestart && o.Now().Sub(run.StepStarted()) > o.PacedTimeout(bootTimeout):
 			err = unwipeableError(t.Server, "its Talos API is unreachable, or rejects the cluster's credentials")
 		case t.need == needsRestart:
 			err = o.restartOnce(ctx, run, t.Server)
