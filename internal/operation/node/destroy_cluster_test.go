@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
@@ -49,5 +50,23 @@ func TestAMixedClusterWithBrokenNodesIsRemoved(t *testing.T) {
 		if _, err := l.Store.Cluster(ctx, "prod"); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("the record is not deleted: %v", err)
 		}
+	})
+}
+
+func TestAWorkerIsWipedThoughItsOnlyControlPlaneIsOff(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"control-plane-1", "worker-1"}
+		l := newCloudLab(t, names...)
+		l.BootNodes(t, names...)
+		l.own("control-plane-1")
+		l.StartEngine(t, workflow.Options{})
+		for _, name := range names {
+			l.Machine(t, name).CutPower()
+		}
+		time.Sleep(10 * l.WorldSecond()) // until they are off
+
+		l.WaitSuccess(t, l.Start(t, verb.DestroyCluster, "prod", `{"yes": true, "wipe": true}`).ID)
+		l.wantServers("worker-1")
 	})
 }

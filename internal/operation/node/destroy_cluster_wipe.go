@@ -97,6 +97,13 @@ func (o *Operations) reachNodesToWipe(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 
+	isUnreachableWorker := func(t wipeTarget) bool { return t.need == needsRestart && t.Assignment.Role == fleet.Worker }
+	if slices.ContainsFunc(targets, isUnreachableWorker) {
+		if err := o.restartDoomedControlPlanes(ctx, run, d); err != nil {
+			return o.WaitIfBusy(err, "the control planes")
+		}
+	}
+
 	var pause error
 	for _, t := range targets {
 		switch {
@@ -116,6 +123,21 @@ func (o *Operations) reachNodesToWipe(ctx context.Context, run *workflow.Run) er
 		}
 	}
 	return pause
+}
+
+// restartDoomedControlPlanes restarts the unreachable control planes that are deleted later. A restarted worker needs
+// one to issue its Talos API certificate.
+func (o *Operations) restartDoomedControlPlanes(ctx context.Context, run *workflow.Run, d doomedCluster) error {
+	members, err := o.members(ctx, run.Operation().ClusterID)
+	for _, s := range members {
+		if s.Assignment.Role != fleet.ControlPlane || !containsDoomed(d.Servers, s) || o.IsDeletedAtProvider(ctx, s) {
+			continue
+		}
+		if err := o.restartOnce(ctx, run, s); err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // restartOnce leaves a server alone if any Talos answers on it: it may be starting, or belong to another cluster by now.
