@@ -188,15 +188,15 @@ func (l *lifecycle) change(verify func() error, args ...string) {
 }
 
 var (
-	retryHint  = regexp.MustCompile(`talos-manager operation retry (\w+)`)
-	giveUpHint = regexp.MustCompile(`power it off and unassign it first: talos-manager server assign (\S+)`)
+	commandHint = regexp.MustCompile(`talos-manager (operation retry \w+|server rescue \S+)`)
+	giveUpHint  = regexp.MustCompile(`power it off and unassign it first: talos-manager server assign (\S+)`)
 )
 
 // followHint does what the output of a failed command recommends.
 func (l *lifecycle) followHint(out string) {
-	switch retry, giveUp := retryHint.FindStringSubmatch(out), giveUpHint.FindStringSubmatch(out); {
-	case retry != nil:
-		l.start(binaryPath(l.t), "operation", "retry", retry[1], "--wait")()
+	switch command, giveUp := commandHint.FindStringSubmatch(out), giveUpHint.FindStringSubmatch(out); {
+	case command != nil:
+		l.start(binaryPath(l.t), append(strings.Fields(command[1]), "--wait")...)()
 	case giveUp != nil:
 		l.powerOff(l.machines(giveUp[1])[0])
 		l.cli("server", "assign", giveUp[1], "--cluster=", "--force")
