@@ -108,6 +108,16 @@ type NodeNetwork struct {
 	Untainted  bool           `json:"untainted,omitempty"`  // a control plane that runs ordinary pods
 	Pods       []netip.Prefix `json:"pods,omitempty"`
 	Flannel    uint16         `json:"flannel,omitempty"` // the VXLAN port, if Talos installs Flannel
+	HostDNS    bool           `json:"hostDNS,omitempty"` // CoreDNS forwards to the node's DNS cache
+	Listeners  []Listener     `json:"listeners,omitempty"`
+}
+
+// Listener is a port on which an optional feature of a machine config expects traffic.
+type Listener struct {
+	Feature  string         `json:"feature"` // "etcd metrics"
+	Protocol Protocol       `json:"protocol"`
+	Port     uint16         `json:"port"`
+	From     []netip.Prefix `json:"from,omitempty"` // empty: the cluster's nodes and pods
 }
 
 // ClusterNetwork is what Kubernetes reports about the network of a cluster.
