@@ -64,6 +64,9 @@ type KubernetesHealth struct {
 	Version string           `json:"version,omitempty"`
 	Problem string           `json:"problem,omitempty" doc:"why it did not answer"`
 	Nodes   []KubernetesNode `json:"nodes" nullable:"false"`
+
+	Awaits            []string `json:"awaits,omitempty" doc:"what you must install before pods can start: CNI, cloud controller; absent while there are other problems"`
+	SchedulingWarning string   `json:"schedulingWarning,omitempty" doc:"why no node accepts pods without a toleration, and how to change that"`
 }
 
 // KubernetesNode is the status of a Kubernetes Node object.

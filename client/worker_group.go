@@ -15,6 +15,7 @@ type WorkerGroup struct {
 	Locations    []string `json:"locations" nullable:"false" doc:"of new servers"`
 	Count        int      `json:"count" doc:"the number that is kept"`
 	Ready        int      `json:"ready" doc:"members whose node is Ready, and that stay"`
+	AwaitingCNI  int      `json:"awaitingCNI,omitempty" doc:"members that are not Ready only because no CNI is installed"`
 	ReplaceAfter string   `json:"replaceAfter" doc:"how long a node may be dead before it is replaced, or never"`
 	Agreed       string   `json:"agreed,omitempty" doc:"the most that a new server may cost a month, in words"`
 

@@ -19,6 +19,7 @@ const (
 	FaultNode        = "node"    // Kubernetes reports a problem with a node
 	FaultDisk        = "disk"    // a file system is filling up
 	FaultCordon      = "cordon"
+	FaultTaint       = "taint"    // a node waits for a cloud controller
 	FaultDatabase    = "database" // etcd's size, alarms or lag
 	FaultCertificate = "certificate"
 	FaultBackup      = "backup"
@@ -68,6 +69,7 @@ const (
 	CutOff             FaultCode = "cut-off"        // nothing in the cluster answers
 	OtherCluster       FaultCode = "other-cluster"  // Talos answers with another cluster's certificates
 	NotRegistered      FaultCode = "not-registered" // Kubernetes has no node of this name
+	NoCNI              FaultCode = "no-cni"         // see NoCNIReason
 	ServiceDown        FaultCode = "service-down"   // Name, Text
 	DiskFilling        FaultCode = "disk-filling"   // Name, Percent
 	DatabaseLarge      FaultCode = "database-large" // Size, InUse

@@ -32,6 +32,8 @@ type ClusterHealth struct {
 	Etcd     HealthStatus `json:"Etcd"`     // etcd has its quorum
 	Talos    HealthStatus `json:"Talos"`    // the Talos API of any control plane answers
 	Members  []EtcdMember `json:"Members"`
+	// SchedulingWarning says why no node accepts ordinary pods, if the user has set the cluster up that way.
+	SchedulingWarning string `json:"SchedulingWarning,omitempty"`
 }
 
 // HasProblem reports whether any check is failing.

@@ -1,0 +1,29 @@
+package fleet
+
+// NoCNIReason is why a node is not Ready if its kubelet only lacks a pod network, and the cluster has no CNI.
+// It is stored as a server's StateReason.
+const NoCNIReason = "no CNI is installed"
+
+// AwaitsCNI reports whether the server's node works, and becomes Ready once the user installs a CNI.
+func (s *Server) AwaitsCNI() bool { return s.State == Unhealthy && s.StateReason == NoCNIReason }
+
+// StartupTaint keeps pods off a new node until the manager has replaced it with the taints of the rules.
+var StartupTaint = Taint{Key: "talos-manager/rules-pending", Effect: NoSchedule}
+
+// UninitializedTaint is the key of the taint that keeps pods off a node until a cloud controller has initialized it.
+const UninitializedTaint = "node.cloudprovider.kubernetes.io/uninitialized"
+
+// TaintingRules returns the rules that taint the node of s, or would if it had the right labels.
+func TaintingRules(s *Server, rules []Rule) (tainting []Rule) {
+	for _, r := range rules {
+		if !r.Off && len(r.Taints) > 0 && r.MayMatch(s) {
+			tainting = append(tainting, r)
+		}
+	}
+	return tainting
+}
+
+// ControlPlanePodsCommand returns the command that lets a cluster's control planes run ordinary pods.
+func ControlPlanePodsCommand(cluster string) Remedy {
+	return Command("recipe apply", "control-plane-workloads", "--layer", "cluster/"+cluster)
+}
