@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // document collects the problems of one YAML file while it is checked.
@@ -33,7 +34,7 @@ func (d *document) parse(text []byte) *yaml.Node {
 	var root, next yaml.Node
 	err := dec.Decode(&root)
 	switch {
-	case errors.Is(err, io.EOF), err == nil && (len(root.Content) == 0 || isNull(root.Content[0])):
+	case errors.Is(err, io.EOF), err == nil && (len(root.Content) == 0 || yamlnode.IsNull(root.Content[0])):
 		d.addProblem(Problem{Line: 1, Text: "there is nothing in it"})
 		return nil
 	case err != nil:
@@ -74,7 +75,7 @@ func (d *document) addWarning(n *yaml.Node, fieldPath, hint, format string, args
 // checkMapping runs the check of each known field and reports unknown fields, which Talos ignores. It returns the fields that
 // are present, or nil if n is not a mapping.
 func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) map[string]*yaml.Node {
-	if n = resolveAlias(n); n.Kind != yaml.MappingNode {
+	if n = yamlnode.Resolve(n); n.Kind != yaml.MappingNode {
 		d.addError(n, fieldPath, "write fields below it, one a line: "+known[0].name+": …", "%s is not a mapping of fields", describeValue(n))
 		return nil
 	}
@@ -97,7 +98,7 @@ func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) 
 
 // mergeFields adds the fields of the mappings that a << key refers to.
 func (d *document) mergeFields(fields map[string]*yaml.Node, from *yaml.Node, fieldPath string, known []field) {
-	from = resolveAlias(from)
+	from = yamlnode.Resolve(from)
 	if d.mergeCount++; d.mergeCount > 20 { // a mapping may contain itself
 		if d.mergeCount == 21 {
 			d.addError(from, fieldPath, "write the fields themselves", "there are too many << in the file")
@@ -121,7 +122,7 @@ func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []f
 	names := make([]string, 0, len(known))
 	for _, f := range known {
 		if f.name == key.Value {
-			if !isNull(value) {
+			if !yamlnode.IsNull(value) {
 				f.check(value, joinFieldPath(fieldPath, f.name))
 			}
 			return
@@ -138,13 +139,13 @@ func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []f
 // listCheck returns a check that applies check to each item of a list.
 func (d *document) listCheck(check func(n *yaml.Node, fieldPath string)) func(n *yaml.Node, fieldPath string) {
 	return func(n *yaml.Node, fieldPath string) {
-		if n = resolveAlias(n); n.Kind != yaml.SequenceNode {
+		if n = yamlnode.Resolve(n); n.Kind != yaml.SequenceNode {
 			d.addError(n, fieldPath, "begin each item in a line of its own with a dash: - …", "%s is not a list", describeValue(n))
 			return
 		}
 		for i, item := range n.Content {
 			fieldPath := fmt.Sprintf("%s[%d]", fieldPath, i)
-			if isNull(item) {
+			if yamlnode.IsNull(item) {
 				d.addError(item, fieldPath, "write something after the dash, or remove it", "the item is empty, so Talos leaves it out")
 				continue
 			}
@@ -156,7 +157,7 @@ func (d *document) listCheck(check func(n *yaml.Node, fieldPath string)) func(n 
 // stringCheck returns a check that passes a scalar's value to check. Talos accepts any scalar as a string.
 func (d *document) stringCheck(check func(n *yaml.Node, fieldPath, text string)) func(n *yaml.Node, fieldPath string) {
 	return func(n *yaml.Node, fieldPath string) {
-		if n = resolveAlias(n); n.Kind != yaml.ScalarNode {
+		if n = yamlnode.Resolve(n); n.Kind != yaml.ScalarNode {
 			d.addError(n, fieldPath, "write one value on the line, in quotes if it has special characters", "%s is not a text", describeValue(n))
 			return
 		}
@@ -168,7 +169,7 @@ func acceptAnyString(*yaml.Node, string, string) {}
 
 func (d *document) checkBool(n *yaml.Node, fieldPath string) {
 	var on bool
-	if n = resolveAlias(n); n.Decode(&on) != nil {
+	if n = yamlnode.Resolve(n); n.Decode(&on) != nil {
 		d.addError(n, fieldPath, "write true or false", "%s is neither true nor false", describeValue(n))
 	}
 }
@@ -205,22 +206,9 @@ func (d *document) requireField(mapping *yaml.Node, fields map[string]*yaml.Node
 	case fields == nil: // not a mapping; already reported
 	case n == nil:
 		d.addError(mapping, joinFieldPath(fieldPath, name), hint, "it is missing")
-	case isNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
+	case yamlnode.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
 		d.addError(n, joinFieldPath(fieldPath, name), hint, "there is nothing in it")
 	}
-}
-
-func resolveAlias(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
-}
-
-// isNull reports whether a value is omitted or written as null.
-func isNull(n *yaml.Node) bool {
-	n = resolveAlias(n)
-	return n.Kind == yaml.ScalarNode && n.Tag == "!!null"
 }
 
 // describeValue names a value for messages: its kind, or the quoted scalar.

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // ManifestFile is the name of an extension's manifest in its folder.
@@ -48,7 +49,7 @@ func (d *document) checkMetadata(n *yaml.Node, fieldPath string) {
 	d.requireField(n, fields, fieldPath, "name", "write name: NAME, which talosctl get extensions will show")
 	d.requireField(n, fields, fieldPath, "version", "write version: v1.0.0")
 	for _, name := range []string{"author", "description"} {
-		if fields != nil && (fields[name] == nil || isNull(fields[name])) {
+		if fields != nil && (fields[name] == nil || yamlnode.IsNull(fields[name])) {
 			d.addWarning(n, joinFieldPath(fieldPath, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
 		}
 	}

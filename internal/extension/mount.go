@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // checkMount checks an OCI runtime mount as Talos reads it. Talos' YAML decoder ignores JSON tags, so uidmappings and
@@ -31,7 +32,7 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 	d.requireField(n, fields, fieldPath, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
 	d.checkMountSource(fields["source"], fieldPath)
 	d.checkBindOption(n, fields, fieldPath)
-	if destination := fields["destination"]; destination != nil && strings.Trim(resolveAlias(destination).Value, "/") == "" && resolveAlias(destination).Value != "" {
+	if destination := fields["destination"]; destination != nil && strings.Trim(yamlnode.Resolve(destination).Value, "/") == "" && yamlnode.Resolve(destination).Value != "" {
 		d.addError(destination, joinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
 	}
 }
@@ -39,7 +40,7 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 func (d *document) checkIDMapping(n *yaml.Node, fieldPath string) {
 	number := func(n *yaml.Node, fieldPath string) {
 		var v uint32
-		if n = resolveAlias(n); n.Decode(&v) != nil {
+		if n = yamlnode.Resolve(n); n.Decode(&v) != nil {
 			d.addError(n, fieldPath, "write a number from 0", "%s is not a number of a user or group", describeValue(n))
 		}
 	}
@@ -94,10 +95,10 @@ func (d *document) checkMountOption(n *yaml.Node, fieldPath, text string) {
 // checkMountSource checks the source of a mount. Talos creates a missing source as a directory, whatever the mount type, and
 // does not start the service if that fails.
 func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
-	if n == nil || resolveAlias(n).Kind != yaml.ScalarNode || resolveAlias(n).Value == "" {
+	if n == nil || yamlnode.Resolve(n).Kind != yaml.ScalarNode || yamlnode.Resolve(n).Value == "" {
 		return
 	}
-	n, fieldPath = resolveAlias(n), joinFieldPath(fieldPath, "source")
+	n, fieldPath = yamlnode.Resolve(n), joinFieldPath(fieldPath, "source")
 	if !strings.HasPrefix(n.Value, "/") {
 		d.addError(n, fieldPath, "write a path on the host that begins with a slash; for a tmpfs, /run",
 			"%q is not an absolute path, and Talos makes a folder of it on the host, whatever the type of the mount", n.Value)
@@ -115,12 +116,12 @@ func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
 func (d *document) checkBindOption(n *yaml.Node, fields map[string]*yaml.Node, fieldPath string) {
 	var kind string
 	if t := fields["type"]; t != nil {
-		kind = resolveAlias(t).Value
+		kind = yamlnode.Resolve(t).Value
 	}
 	bound := false
 	if o := fields["options"]; o != nil {
-		for _, option := range resolveAlias(o).Content {
-			bound = bound || slices.Contains([]string{"bind", "rbind"}, resolveAlias(option).Value)
+		for _, option := range yamlnode.Resolve(o).Content {
+			bound = bound || slices.Contains([]string{"bind", "rbind"}, yamlnode.Resolve(option).Value)
 		}
 	}
 	if kind == "bind" && !bound {

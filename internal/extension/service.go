@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // ServiceFileDir is the directory of the root file system in which Talos looks for service files. It only reads *.yaml.
@@ -68,13 +69,13 @@ func (d *document) checkService(root *yaml.Node) {
 	d.requireField(root, fields, "", "name", "write name: NAME; Talos will call the service ext-NAME")
 	d.requireField(root, fields, "", "container", "write container: and below it entrypoint: ./PROGRAM")
 	d.requireField(root, fields, "", "restart", "write restart: always, or never or untilSuccess for what ends by itself")
-	hostMode := fields["runnerMode"] != nil && strings.EqualFold(resolveAlias(fields["runnerMode"]).Value, services.RunnerModeHost.String())
+	hostMode := fields["runnerMode"] != nil && strings.EqualFold(yamlnode.Resolve(fields["runnerMode"]).Value, services.RunnerModeHost.String())
 	if mode := fields["runnerMode"]; mode != nil && hostMode {
 		if oldVersion := d.talos.describeIfOlder("1.14.0"); oldVersion != "" {
 			d.addVersionProblem(mode, "runnerMode", "use a container, or say in the manifest that it is for >= v1.14.1", "%s does not know it and runs a container instead", oldVersion)
 		}
 		if container := fields["container"]; container != nil {
-			d.checkHostMode(resolveAlias(container))
+			d.checkHostMode(yamlnode.Resolve(container))
 		}
 	}
 
@@ -82,7 +83,7 @@ func (d *document) checkService(root *yaml.Node) {
 		d.addError(hook, "preShutdown", "remove it, or write runnerMode: host", "Talos runs it only for services in runnerMode: host")
 	}
 	if name := fields["name"]; name != nil {
-		d.checkSelfDependency(resolveAlias(name).Value, fields["depends"])
+		d.checkSelfDependency(yamlnode.Resolve(name).Value, fields["depends"])
 	}
 }
 
@@ -139,7 +140,7 @@ func (d *document) checkEnvVar(n *yaml.Node, fieldPath, text string) {
 func (d *document) checkEnvironmentFile(n *yaml.Node, fieldPath string) {
 	before := len(d.problems)
 	d.checkAbsolutePath(n, fieldPath)
-	if len(d.problems) == before && resolveAlias(n).Value != "" {
+	if len(d.problems) == before && yamlnode.Resolve(n).Value != "" {
 		d.addWarning(n, fieldPath, "write depends: [{configuration: true}] and give the variables in an ExtensionServiceConfig document of the machine config",
 			"it is deprecated, and the service waits for ever for a file that nobody makes")
 	}
@@ -186,7 +187,7 @@ func (d *document) checkHostMode(container *yaml.Node) {
 		return
 	}
 	for i := 0; i+1 < len(container.Content); i += 2 {
-		key, value := container.Content[i], resolveAlias(container.Content[i+1])
+		key, value := container.Content[i], yamlnode.Resolve(container.Content[i+1])
 		fieldPath := "container." + key.Value
 		switch key.Value {
 		case "mounts", "security":
@@ -203,7 +204,7 @@ func (d *document) checkHostMode(container *yaml.Node) {
 
 // checkDependency checks one item of depends.
 func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
-	if n = resolveAlias(n); n.Kind != yaml.MappingNode {
+	if n = yamlnode.Resolve(n); n.Kind != yaml.MappingNode {
 		hint := "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true"
 		if n.Kind == yaml.ScalarNode {
 			hint = "write - service: " + n.Value
@@ -227,7 +228,7 @@ func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
 	)
 	var set []string
 	for _, name := range []string{"service", "path", "network", "time", "configuration"} {
-		if v := fields[name]; v != nil && isSet(resolveAlias(v)) {
+		if v := fields[name]; v != nil && isSet(yamlnode.Resolve(v)) {
 			set = append(set, name)
 		}
 	}
@@ -245,7 +246,7 @@ func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
 func isSet(n *yaml.Node) bool {
 	var on bool
 	switch {
-	case isNull(n), n.Kind == yaml.ScalarNode && n.Value == "", n.Kind == yaml.SequenceNode && len(n.Content) == 0:
+	case yamlnode.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "", n.Kind == yaml.SequenceNode && len(n.Content) == 0:
 		return false
 	case n.Tag == "!!bool" && n.Decode(&on) == nil:
 		return on
@@ -284,10 +285,10 @@ func (d *document) checkSelfDependency(name string, depends *yaml.Node) {
 	if depends == nil || name == "" {
 		return
 	}
-	for _, item := range resolveAlias(depends).Content {
-		item = resolveAlias(item)
+	for _, item := range yamlnode.Resolve(depends).Content {
+		item = yamlnode.Resolve(item)
 		for i := 0; i+1 < len(item.Content) && item.Kind == yaml.MappingNode; i += 2 {
-			if item.Content[i].Value == "service" && resolveAlias(item.Content[i+1]).Value == "ext-"+name {
+			if item.Content[i].Value == "service" && yamlnode.Resolve(item.Content[i+1]).Value == "ext-"+name {
 				d.addError(item, "depends", "remove the item", "the service waits for itself")
 			}
 		}

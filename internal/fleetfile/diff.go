@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Diff compares documents by kind and name, and returns the changes in that order. It ignores Secrets documents, Source and Was,
@@ -175,7 +176,7 @@ func (c *fieldChanges) diffSchematic(before, after YAML) {
 		docs, _ := parseText(formatSchematic(string(schematic)))
 		var value *yaml.Node
 		if len(docs) > 0 {
-			value = lookup(docs[0], key)
+			value = yamlnode.Get(docs[0], key)
 		}
 		if value == nil || isEmpty(value) {
 			return ""

@@ -6,20 +6,21 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // detectForeign returns an error that names the document if it belongs to another tool, and nil otherwise.
 func (r *reader) detectForeign(root *yaml.Node) error {
 	has := func(keys ...string) bool {
-		return !slices.ContainsFunc(keys, func(key string) bool { return lookup(root, key) == nil })
+		return !slices.ContainsFunc(keys, func(key string) bool { return yamlnode.Get(root, key) == nil })
 	}
 	text := func(key string) string {
-		if n := lookup(root, key); n != nil {
+		if n := yamlnode.Get(root, key); n != nil {
 			return n.Value
 		}
 		return ""
 	}
-	section := func(key string) bool { return has(key) && lookup(root, key).Kind == yaml.MappingNode }
+	section := func(key string) bool { return has(key) && yamlnode.Get(root, key).Kind == yaml.MappingNode }
 	named := func(what, hint string, args ...any) error {
 		return invalid("this is %s, not a document of the fleet", what).WithHint(hint, args...)
 	}
@@ -54,7 +55,7 @@ func (r *reader) detectForeign(root *yaml.Node) error {
 		return named("the configuration of SOPS", move)
 	case has("version", "machine", "cluster"):
 		return named("a Talos machine config", move+"; a cluster's machine configs are generated from its patches")
-	case section("machine"), section("cluster"), root.Kind == yaml.SequenceNode && len(root.Content) > 0 && lookup(root.Content[0], "op") != nil:
+	case section("machine"), section("cluster"), root.Kind == yaml.SequenceNode && len(root.Content) > 0 && yamlnode.Get(root.Content[0], "op") != nil:
 		return named("a Talos patch", asPatch)
 	}
 	return nil

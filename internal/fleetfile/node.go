@@ -2,12 +2,13 @@ package fleetfile
 
 import (
 	"bytes"
-	"iter"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // SameYAML reports whether a and b have the same meaning. The order of keys, comments, line ends and anchors do not count, and
@@ -35,16 +36,16 @@ func sameNode(a, b *yaml.Node) bool {
 	case a.Kind != b.Kind || a.Tag != b.Tag || len(a.Content) != len(b.Content):
 		return false
 	case a.Kind == yaml.ScalarNode:
-		return isNull(a) || a.Value == b.Value && takesTypeOfVariable(a) == takesTypeOfVariable(b)
+		return yamlnode.IsNull(a) || a.Value == b.Value && takesTypeOfVariable(a) == takesTypeOfVariable(b)
 	case a.Kind == yaml.SequenceNode:
 		return slices.EqualFunc(a.Content, b.Content, sameNode)
 	}
 
 	values := make(map[string]*yaml.Node, len(b.Content)/2)
-	for key, value := range pairs(b) {
+	for key, value := range yamlnode.Pairs(b) {
 		values[key.Value] = value
 	}
-	for key, value := range pairs(a) {
+	for key, value := range yamlnode.Pairs(a) {
 		if other := values[key.Value]; other == nil || !sameNode(value, other) {
 			return false
 		}
@@ -59,37 +60,16 @@ func takesTypeOfVariable(n *yaml.Node) bool {
 	return n.Style == 0 && strings.Contains(n.Value, "${") && numberLike.MatchString(variable.ReplaceAllString(n.Value, "1"))
 }
 
-func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
-
 // isEmpty reports whether n is null, {} or [].
-func isEmpty(n *yaml.Node) bool { return isNull(n) || n.Kind != yaml.ScalarNode && len(n.Content) == 0 }
-
-// pairs yields the keys and values of a mapping, and nothing for other nodes.
-func pairs(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
-	return func(yield func(key, value *yaml.Node) bool) {
-		for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
-			if !yield(n.Content[i], n.Content[i+1]) {
-				return
-			}
-		}
-	}
-}
-
-// lookup returns the value of a key of a mapping, or nil.
-func lookup(n *yaml.Node, name string) *yaml.Node {
-	for key, value := range pairs(n) {
-		if key.Value == name {
-			return value
-		}
-	}
-	return nil
+func isEmpty(n *yaml.Node) bool {
+	return yamlnode.IsNull(n) || n.Kind != yaml.ScalarNode && len(n.Content) == 0
 }
 
 // withoutKeys returns a copy of a mapping without the named keys.
 func withoutKeys(n *yaml.Node, names ...string) *yaml.Node {
 	rest := *n
 	rest.Content = nil
-	for key, value := range pairs(n) {
+	for key, value := range yamlnode.Pairs(n) {
 		if !slices.Contains(names, key.Value) {
 			rest.Content = append(rest.Content, key, value)
 		}
@@ -126,7 +106,7 @@ func blockCopy(n *yaml.Node, bare bool) *yaml.Node {
 	for _, child := range n.Content {
 		c.Content = append(c.Content, blockCopy(child, bare))
 	}
-	for key, value := range pairs(&c) {
+	for key, value := range yamlnode.Pairs(&c) {
 		if len(value.Content) > 0 && value.LineComment != "" { // in block style, the library writes it only from the key
 			key.LineComment, value.LineComment = value.LineComment, ""
 		}

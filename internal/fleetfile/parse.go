@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Limits on what Read accepts.
@@ -79,7 +80,7 @@ func (p *parser) documents(yield func(*yaml.Node) bool) {
 		}
 
 		root, _, ok := p.expand(doc.Content[0], 1)
-		if ok && !isNull(root) && !yield(root) {
+		if ok && !yamlnode.IsNull(root) && !yield(root) {
 			return
 		}
 	}
@@ -196,7 +197,7 @@ func (p *parser) followAlias(n *yaml.Node, depth int) (*yaml.Node, extent, bool)
 func (p *parser) merge(n *yaml.Node) bool {
 	var own, merged []*yaml.Node
 	lines := make(map[string]int, len(n.Content)/2)
-	for key, value := range pairs(n) {
+	for key, value := range yamlnode.Pairs(n) {
 		first, repeated := lines[key.Value]
 		switch {
 		case key.Kind != yaml.ScalarNode:
@@ -221,7 +222,7 @@ func (p *parser) merge(n *yaml.Node) bool {
 			p.report(n.Line, invalid("<< takes a mapping, or a list of mappings"))
 			return false
 		}
-		for key, value := range pairs(other) {
+		for key, value := range yamlnode.Pairs(other) {
 			if _, set := lines[key.Value]; !set {
 				lines[key.Value], own = key.Line, append(own, key, value)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Read parses files and returns their documents in their order. The error is Problems, with every mistake.
@@ -85,7 +86,7 @@ func (r *reader) readDocument(root *yaml.Node) {
 	doc := list.Index(list.Len() - 1)
 	r.fieldLines = make(map[string]int, len(root.Content)/2)
 	r.title = kind
-	if name := lookup(root, "name"); name != nil && name.Value != "" {
+	if name := yamlnode.Get(root, "name"); name != nil && name.Value != "" {
 		r.title += " " + showKey(name.Value)
 	}
 	header := headerOf(doc)
@@ -112,7 +113,7 @@ func (r *reader) readDocument(root *yaml.Node) {
 var schematicKeys = []string{"customization", "overlay", "owner"}
 
 func (r *reader) readKind(root *yaml.Node) (string, bool) {
-	kind := lookup(root, "kind")
+	kind := yamlnode.Get(root, "kind")
 	if kind != nil && r.lists[kind.Value].IsValid() {
 		return kind.Value, true
 	}
@@ -151,7 +152,7 @@ func sealedLine(root *yaml.Node) int {
 	if line := encryptedLine(root); line > 0 {
 		return line
 	}
-	for key := range pairs(root) {
+	for key := range yamlnode.Pairs(root) {
 		if key.Value == "sops" {
 			return key.Line
 		}

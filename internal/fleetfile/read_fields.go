@@ -11,13 +11,14 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // readField fills v from the value of a key, and records the key's line.
 func (r *reader) readField(key, n *yaml.Node, v reflect.Value, path string) {
 	r.fieldLines[path] = key.Line
 	comment := cmp.Or(n.LineComment, key.LineComment)
-	if _, isValue := v.Addr().Interface().(*Value); (isValue || v.Kind() == reflect.String) && isNull(n) && len(comment) > 1 && comment[1] != ' ' {
+	if _, isValue := v.Addr().Interface().(*Value); (isValue || v.Kind() == reflect.String) && yamlnode.IsNull(n) && len(comment) > 1 && comment[1] != ' ' {
 		r.report(key.Line, invalid("%s is empty, because # begins a comment", path).WithHint(quoteHint))
 	}
 	r.readValue(n, v, path, key.Line)
@@ -25,11 +26,11 @@ func (r *reader) readField(key, n *yaml.Node, v reflect.Value, path string) {
 
 // readValue fills v from n. Null leaves it empty. Mistakes are reported at line.
 func (r *reader) readValue(n *yaml.Node, v reflect.Value, path string, line int) {
-	if !strings.HasPrefix(n.Tag, "!!") || isNull(n) && n.Anchor != "" {
+	if !strings.HasPrefix(n.Tag, "!!") || yamlnode.IsNull(n) && n.Anchor != "" {
 		r.report(line, invalid("%s begins with ! or &, which YAML takes for a tag or an anchor", path).WithHint(quoteHint))
 		return
 	}
-	if isNull(n) {
+	if yamlnode.IsNull(n) {
 		return
 	}
 
@@ -91,10 +92,10 @@ func readScalar(n *yaml.Node, v reflect.Value) (want string) {
 }
 
 func readSecretValue(n *yaml.Node, v *Value) (want string) {
-	switch name := lookup(n, "secret"); {
+	switch name := yamlnode.Get(n, "secret"); {
 	case n.Kind == yaml.ScalarNode:
 		v.Text = textOf(n)
-	case len(n.Content) == 2 && name != nil && name.Value != "" && !isNull(name):
+	case len(n.Content) == 2 && name != nil && name.Value != "" && !yamlnode.IsNull(name):
 		v.Secret = textOf(name)
 	default:
 		return "a text or {secret: NAME}"
@@ -137,7 +138,7 @@ func (r *reader) readMapping(n *yaml.Node, v reflect.Value, path string, line in
 		r.readStruct(n, v.Elem(), path, line)
 	default:
 		v.Set(reflect.MakeMap(v.Type()))
-		for key, value := range pairs(n) {
+		for key, value := range yamlnode.Pairs(n) {
 			if r.isBareWord(n, value) {
 				r.report(key.Line, errBareWord)
 				continue
@@ -151,7 +152,7 @@ func (r *reader) readMapping(n *yaml.Node, v reflect.Value, path string, line in
 
 // isBareWord reports whether a key inside { } lacks its colon. YAML reads {a: b,c} and {a:b} that way, so it may be part of a secret.
 func (r *reader) isBareWord(mapping, value *yaml.Node) bool {
-	if mapping.Style&yaml.FlowStyle == 0 || !isNull(value) || value.Value != "" {
+	if mapping.Style&yaml.FlowStyle == 0 || !yamlnode.IsNull(value) || value.Value != "" {
 		return false
 	}
 	_, offset := r.offset(value)
@@ -164,7 +165,7 @@ var errBareWord = invalid("a word inside { } has no value").WithHint("put a text
 func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int, extra ...string) {
 	fields := structFields(v.Type())
 	var suggested []string // a misspelled field is not also reported as missing
-	for key, value := range pairs(n) {
+	for key, value := range yamlnode.Pairs(n) {
 		switch i := slices.IndexFunc(fields, func(f structField) bool { return f.name == key.Value }); {
 		case i >= 0:
 			r.readField(key, value, v.FieldByIndex(fields[i].index), joinPath(path, key.Value))
@@ -179,8 +180,8 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 		if !f.required || slices.Contains(suggested, f.name) {
 			continue
 		}
-		value, kind := lookup(n, f.name), v.FieldByIndex(f.index).Kind()
-		if value == nil || (kind == reflect.String || kind == reflect.Int) && isNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
+		value, kind := yamlnode.Get(n, f.name), v.FieldByIndex(f.index).Kind()
+		if value == nil || (kind == reflect.String || kind == reflect.Int) && yamlnode.IsNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
 			r.report(line, invalid("%s is missing in %s", joinPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
 		}
 	}
@@ -216,14 +217,14 @@ func (r *reader) readList(n *yaml.Node, v reflect.Value, path string) {
 	for i, item := range n.Content {
 		element := reflect.New(v.Type().Elem()).Elem()
 		itemPath := path + "[" + strconv.Itoa(i+1) + "]"
-		if name := lookup(item, "name"); name != nil && name.Value != "" && element.Kind() == reflect.Struct {
+		if name := yamlnode.Get(item, "name"); name != nil && name.Value != "" && element.Kind() == reflect.Struct {
 			itemPath = joinPath(path, textOf(name))
 			if first, ok := lines[itemPath]; ok {
 				r.report(item.Line, invalid("%s is already defined on line %d", itemPath, first).WithHint("remove or rename one of them"))
 			}
 			lines[itemPath], r.fieldLines[itemPath] = item.Line, item.Line
 		}
-		if isNull(item) {
+		if yamlnode.IsNull(item) {
 			r.report(item.Line, invalid("%s is empty", itemPath))
 		}
 		r.readValue(item, element, itemPath, item.Line)

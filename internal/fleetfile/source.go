@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // A source is a text with an index of its lines. It returns parts of the text as they were typed.
@@ -90,7 +92,7 @@ func (s *source) cutBody(root *yaml.Node) string {
 	}
 
 	var omit []int
-	for key := range pairs(root) {
+	for key := range yamlnode.Pairs(root) {
 		if key.Value == "kind" || key.Value == "name" {
 			omit = append(omit, key.Line)
 		}

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 const (
@@ -145,7 +146,7 @@ func formatSchematic(text string) string {
 
 	text = strings.TrimSuffix(normalizeLineEnds(text), "\n") + "\n"
 	together, ok := parseText("name: a\n" + text)
-	if ok && len(together) == 1 && lookup(together[0], "name").Value == "a" && sameNode(withoutKeys(together[0], "name"), docs[0]) {
+	if ok && len(together) == 1 && yamlnode.Get(together[0], "name").Value == "a" && sameNode(withoutKeys(together[0], "name"), docs[0]) {
 		return text
 	}
 	return encodeNode(docs[0])

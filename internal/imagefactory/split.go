@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // SplitKernelArgs rewrites a schematic's YAML so that each item of extraKernelArgs holds one argument. The kernel command line
@@ -14,7 +16,7 @@ func SplitKernelArgs(schematic string) string {
 	if !strings.Contains(schematic, "extraKernelArgs") || yaml.Unmarshal([]byte(schematic), &doc) != nil || len(doc.Content) != 1 {
 		return schematic
 	}
-	list := mappingValue(mappingValue(doc.Content[0], "customization"), "extraKernelArgs")
+	list := yamlnode.Get(doc.Content[0], "customization", "extraKernelArgs")
 	if list == nil || list.Kind != yaml.SequenceNode {
 		return schematic
 	}
@@ -47,13 +49,4 @@ func SplitKernelArgs(schematic string) string {
 		return schematic
 	}
 	return out.String()
-}
-
-func mappingValue(m *yaml.Node, key string) *yaml.Node {
-	for i := 0; m != nil && m.Kind == yaml.MappingNode && i+1 < len(m.Content); i += 2 {
-		if m.Content[i].Value == key {
-			return m.Content[i+1]
-		}
-	}
-	return nil
 }

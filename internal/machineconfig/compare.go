@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // originComparer carries the origins of values from one state of a config to the state after the next patch.
@@ -48,14 +50,14 @@ func (c *originComparer) compareNode(path string, old, n *yaml.Node) {
 func (c *originComparer) compareMapping(path string, old, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
-		if before := valueAt(old, key.Value); before != nil {
+		if before := yamlnode.Get(old, key.Value); before != nil {
 			c.compareNode(keyPath(path, key.Value), before, value)
 		} else {
 			c.markAll(value)
 		}
 	}
 	for i := 0; i+1 < len(old.Content); i += 2 {
-		if key := old.Content[i].Value; valueAt(n, key) == nil {
+		if key := old.Content[i].Value; yamlnode.Get(n, key) == nil {
 			c.markRemoved(keyPath(path, key))
 		}
 	}
@@ -115,7 +117,7 @@ func sameIdentity(a, b *yaml.Node) bool {
 		return false
 	}
 	for _, key := range []string{"interface", "deviceSelector", "vlanId", "name", "path", "network", "destination"} {
-		va, vb := valueAt(a, key), valueAt(b, key)
+		va, vb := yamlnode.Get(a, key), yamlnode.Get(b, key)
 		if va != nil && vb != nil {
 			return equalNodes(va, vb)
 		}

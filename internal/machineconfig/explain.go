@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Explanation is a rendered config with the origin of each value. An origin is the name of a user's patch, the name of a
@@ -135,31 +137,15 @@ func parseConfigText(text []byte) ([]*parsedDocument, error) {
 	}
 	var out []*parsedDocument
 	for _, root := range roots {
-		p := &parsedDocument{kind: scalarAt(root, "kind"), root: root, line: root.Line}
+		p := &parsedDocument{kind: yamlnode.Text(root, "kind"), root: root, line: root.Line}
 		if p.kind == "" {
 			p.kind = "v1alpha1"
 		} else {
-			p.name = scalarAt(root, "name")
+			p.name = yamlnode.Text(root, "name")
 		}
 		out = append(out, p)
 	}
 	return out, nil
-}
-
-func scalarAt(mapping *yaml.Node, key string) string {
-	if v := valueAt(mapping, key); v != nil && v.Kind == yaml.ScalarNode {
-		return v.Value
-	}
-	return ""
-}
-
-func valueAt(mapping *yaml.Node, key string) *yaml.Node {
-	for i := 0; i+1 < len(mapping.Content); i += 2 {
-		if mapping.Content[i].Value == key {
-			return mapping.Content[i+1]
-		}
-	}
-	return nil
 }
 
 // fillOrigins stores the origin of every value and line in out.

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // A JSON patch (RFC 6902) applies only to the document with machine: and cluster:. The library rejects JSON patches for
@@ -38,7 +39,7 @@ func parseJSONPatch(list *yaml.Node) ([]jsonPatchOp, error) {
 }
 
 func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
-	o := jsonPatchOp{node: n, op: scalarAt(n, "op"), path: scalarAt(n, "path"), from: scalarAt(n, "from")}
+	o := jsonPatchOp{node: n, op: yamlnode.Text(n, "op"), path: yamlnode.Text(n, "path"), from: yamlnode.Text(n, "from")}
 	if n.Kind != yaml.MappingNode {
 		return o, errorAtNode(n, "", "an operation of a JSON patch is a map").WithHint("write {op: add, path: /machine/…, value: …}")
 	}
@@ -62,11 +63,11 @@ func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
 
 // validate rejects operations that violate RFC 6902 or point outside the v1alpha1 document.
 func (o *jsonPatchOp) validate() error {
-	hasValue := valueAt(o.node, "value") != nil
+	hasValue := yamlnode.Get(o.node, "value") != nil
 	switch {
 	case !slices.Contains([]string{"add", "remove", "replace", "move", "copy", "test"}, o.op):
 		return errorAtNode(o.node, "", "a JSON patch has no operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
-	case valueAt(o.node, "path") == nil:
+	case yamlnode.Get(o.node, "path") == nil:
 		return errorAtNode(o.node, "", "operation %s without a path", o.op).WithHint("write path: /machine/…")
 	case !hasValue && slices.Contains([]string{"add", "replace", "test"}, o.op):
 		return errorAtNode(o.node, o.path, "operation %s without a value", o.op).WithHint("write value: beside it, or op: remove")
@@ -144,9 +145,9 @@ func (o *jsonPatchOp) diagnose(text []byte, cause error) error {
 		missing := needed[:len(existing)+1+strings.IndexByte(needed[len(existing)+1:]+"/", '/')]
 		e := errorAtNode(o.node, p, "%s does not exist in this config, which operation %s needs", missing, o.op)
 		if o.op == "add" && hasListIndex(p) { // the missing parent would contain lists too
-			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", FormatAsMergePatch(p, valueAt(o.node, "value")))
+			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", FormatAsMergePatch(p, yamlnode.Get(o.node, "value")))
 		}
-		merge := FormatAsMergePatch(p, valueAt(o.node, "value"))
+		merge := FormatAsMergePatch(p, yamlnode.Get(o.node, "value"))
 		if o.op == "add" {
 			return e.WithHint("add it first, {op: add, path: %s, value: {}}, or write a strategic merge patch, which makes what is missing: %s", missing, merge)
 		}

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // diagnoseLoadError maps an error of the library's loader to a line of the original patch. text is the YAML that the library
@@ -24,7 +25,7 @@ func diagnoseLoadError(cause error, text string, nodes []*yaml.Node) error {
 		doc = documentAt(nodes, lines.original(m[1]))
 	}
 
-	kind := scalarAt(doc, "kind")
+	kind := yamlnode.Text(doc, "kind")
 	switch {
 	case errors.Is(cause, configloader.ErrNoConfig):
 		return errorAtNode(doc, "", "a document with nothing but its kind changes nothing").WithHint("write apiVersion: v1alpha1 and what is to change, or leave the document out")
@@ -34,7 +35,7 @@ func diagnoseLoadError(cause error, text string, nodes []*yaml.Node) error {
 	case strings.HasSuffix(message, "missing apiVersion"):
 		return errorAtNode(doc, "", "document %s without apiVersion", kind).WithHint("write apiVersion: v1alpha1")
 	case strings.HasSuffix(message, "not registered"):
-		return errorAtNode(doc, "", "there is no document %s %s", scalarAt(doc, "apiVersion"), kind).WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
+		return errorAtNode(doc, "", "there is no document %s %s", yamlnode.Text(doc, "apiVersion"), kind).WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
 	case strings.Contains(message, unknownKeysFound):
 		return diagnoseUnknownKey(cause, doc)
 	case strings.Contains(message, "null value is not allowed"):
@@ -235,7 +236,7 @@ func findFirstUnknownKey(unknown, n *yaml.Node, path string) (*yaml.Node, string
 	case unknown.Kind == yaml.MappingNode && n.Kind == yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key := n.Content[i]
-			below := valueAt(unknown, key.Value)
+			below := yamlnode.Get(unknown, key.Value)
 			if below == nil {
 				continue
 			}

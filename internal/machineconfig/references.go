@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // References returns the variables that a patch uses, and whether it may copy or move a value of the machine config. A patch that
@@ -19,7 +21,7 @@ func References(patch string) (variables []string, copies bool) {
 		}
 	}
 	mayCopy := func(operation *yaml.Node) bool { // an alias or a variable could stand for copy
-		op := valueAt(operation, "op")
+		op := yamlnode.Get(operation, "op")
 		hasAlias := slices.ContainsFunc(operation.Content, func(n *yaml.Node) bool { return n.Kind == yaml.AliasNode })
 		return op == nil || hasAlias || !slices.Contains([]string{"add", "remove", "replace", "test"}, op.Value)
 	}

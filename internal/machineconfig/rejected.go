@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // diagnoseRejectedText replaces the library's error for a config or patch with an error that has a position and a hint. The
@@ -53,7 +54,7 @@ func CheckConfigOrPatch(text []byte) error {
 		return err
 	}
 	for _, d := range docs {
-		known := func(key string) bool { return valueAt(d, key) != nil }
+		known := func(key string) bool { return yamlnode.Get(d, key) != nil }
 		if d.Kind == yaml.MappingNode && !known("kind") && !slices.ContainsFunc(v1alpha1Keys(), known) {
 			return errorAtNode(d, "", "a document with neither kind nor machine: or cluster:").WithHint("%s", missingKindHint)
 		}
@@ -67,8 +68,8 @@ const missingKindHint = "begin it with apiVersion: v1alpha1 and kind, or put the
 func IsCompleteConfig(text []byte) bool {
 	docs, err := parseDocuments(string(text))
 	return err == nil && slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-		m := valueAt(d, "machine")
-		return m != nil && valueAt(m, "type") != nil && (valueAt(m, "token") != nil || valueAt(m, "ca") != nil)
+		m := yamlnode.Get(d, "machine")
+		return m != nil && yamlnode.Get(m, "type") != nil && (yamlnode.Get(m, "token") != nil || yamlnode.Get(m, "ca") != nil)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Since Talos 1.14 each Kubernetes component has its own document. Settings that exist only in the v1alpha1 section, such as the
@@ -48,11 +49,11 @@ func findLegacyOverrides(steps []step) map[string]string {
 func kindsReplacedBySections(docs []*yaml.Node) (kinds []string) {
 	for _, s := range legacySections {
 		deletes := slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-			return scalarAt(d, "kind") == s.kind && scalarAt(d, "$patch") == "delete"
+			return yamlnode.Text(d, "kind") == s.kind && yamlnode.Text(d, "$patch") == "delete"
 		})
 		writes := slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-			parent := valueAt(d, s.parent)
-			return parent != nil && valueAt(parent, s.name) != nil
+			parent := yamlnode.Get(d, s.parent)
+			return parent != nil && yamlnode.Get(parent, s.name) != nil
 		})
 		if deletes && writes {
 			kinds = append(kinds, s.kind)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Restore puts the secrets of config back into edited, an edited copy of its redacted form shown. Parts that are unchanged get
@@ -66,7 +67,7 @@ func parseDocuments(text []byte) (all []*yaml.Node, err error) {
 
 func sameDocumentID(a, b *yaml.Node) bool {
 	for _, key := range []string{"kind", "name"} {
-		if !reflect.DeepEqual(decodeNode(mapValue(a, key)), decodeNode(mapValue(b, key))) {
+		if !reflect.DeepEqual(decodeNode(yamlnode.Get(a, key)), decodeNode(yamlnode.Get(b, key))) {
 			return false
 		}
 	}
@@ -89,7 +90,7 @@ func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
 	case yaml.MappingNode:
 		for i := 1; i < len(edited.Content); i += 2 {
 			key := edited.Content[i-1].Value
-			edited.Content[i] = restoreNode(edited.Content[i], mapValue(shown, key), mapValue(original, key))
+			edited.Content[i] = restoreNode(edited.Content[i], yamlnode.Get(shown, key), yamlnode.Get(original, key))
 		}
 	case yaml.SequenceNode:
 		for i, e := range edited.Content {
@@ -104,7 +105,7 @@ func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
 // findOriginalIndex returns the index in list of the element that e came from, or -1. It matches by content, then by name, then
 // by position.
 func findOriginalIndex(e *yaml.Node, index int, list *yaml.Node) int {
-	for _, keyOf := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(mapValue(n, "name")) }} {
+	for _, keyOf := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(yamlnode.Get(n, "name")) }} {
 		for j, o := range list.Content {
 			if key := keyOf(e); key != nil && reflect.DeepEqual(key, keyOf(o)) {
 				return j
@@ -115,18 +116,6 @@ func findOriginalIndex(e *yaml.Node, index int, list *yaml.Node) int {
 		return index
 	}
 	return -1
-}
-
-func mapValue(n *yaml.Node, key string) *yaml.Node {
-	if n == nil || n.Kind != yaml.MappingNode {
-		return nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == key {
-			return n.Content[i+1]
-		}
-	}
-	return nil
 }
 
 func decodeNode(n *yaml.Node) (v any) {

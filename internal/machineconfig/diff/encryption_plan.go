@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // VolumeStatus describes how a node opened a system volume at its current boot.
@@ -77,7 +77,7 @@ func NextKeyStep(have, want []byte, status map[string]VolumeStatus) (config []by
 	for volume, keys := range keySets {
 		setKeys(volume, docs, keys)
 	}
-	config, err = encodeNodes(docs)
+	config, err = yamlnode.Encode(docs)
 	return config, dropsKey, err
 }
 
@@ -87,7 +87,7 @@ func WithEncryptionOf(have, want []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return encodeNodes(docs)
+	return yamlnode.Encode(docs)
 }
 
 // copyEncryptionWhere returns the documents of config, with the encryption settings of source for the selected volumes.
@@ -251,16 +251,16 @@ func setKeys(volume string, docs []*yaml.Node, keys []volumeKey) {
 	for _, k := range keys {
 		n := *k.node
 		n.Content = slices.Clone(n.Content)
-		setKey(&n, "slot", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.Itoa(k.slot)})
+		yamlnode.Set(&n, "slot", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.Itoa(k.slot)})
 		list.Content = append(list.Content, &n)
 	}
 	for _, d := range docs {
-		e := schema.Lookup(d, "machine", "systemDiskEncryption", strings.ToLower(volume))
+		e := yamlnode.Get(d, "machine", "systemDiskEncryption", strings.ToLower(volume))
 		if isVolumeDocument(d, volume) {
-			e = schema.Lookup(d, "encryption")
+			e = yamlnode.Get(d, "encryption")
 		}
 		if e != nil {
-			setKey(e, "keys", list)
+			yamlnode.Set(e, "keys", list)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // FatalReason returns why a node would not survive its next boot if its settings changed from current to next, or "". running is
@@ -54,14 +54,14 @@ func ExtractVolumes(config []byte) ([]byte, error) {
 		switch {
 		case strings.HasSuffix(documentKind(d), volumeKind):
 			all = append(all, d)
-		case schema.Lookup(d, "machine") != nil:
+		case yamlnode.Get(d, "machine") != nil:
 			only := &yaml.Node{Kind: yaml.MappingNode}
 			machine := ensureMapping(only, "machine")
-			if e := schema.Lookup(d, "machine", "systemDiskEncryption"); e != nil {
-				setKey(machine, "systemDiskEncryption", e)
+			if e := yamlnode.Get(d, "machine", "systemDiskEncryption"); e != nil {
+				yamlnode.Set(machine, "systemDiskEncryption", e)
 			}
 			all = append(all, only)
 		}
 	}
-	return encodeNodes(all)
+	return yamlnode.Encode(all)
 }

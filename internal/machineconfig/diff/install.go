@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 const installKind = "UnattendedInstallConfig"
@@ -43,19 +43,12 @@ func PreserveInstall(old, new []byte, hostName string) ([]byte, error) {
 	if !changed {
 		return new, nil
 	}
-	return encodeNodes(docs)
+	return yamlnode.Encode(docs)
 }
 
 func isInstallDocument(d *yaml.Node) bool { return documentKind(d) == installKind }
 
-func documentKind(d *yaml.Node) string { return nodeValue(schema.Lookup(d, "kind")) }
-
-func nodeValue(n *yaml.Node) string {
-	if n == nil {
-		return ""
-	}
-	return n.Value
-}
+func documentKind(d *yaml.Node) string { return yamlnode.Text(d, "kind") }
 
 const hostnameKind = "HostnameConfig"
 
@@ -64,8 +57,8 @@ const hostnameKind = "HostnameConfig"
 func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 	field, doc := findHostname(from)
 	newField, newDoc := findHostname(docs)
-	oldName, newName := cmp.Or(nodeValue(field), nodeValue(schema.Lookup(doc, "hostname"))), cmp.Or(nodeValue(newField), nodeValue(schema.Lookup(newDoc, "hostname")))
-	sameForm := nodeValue(field) == nodeValue(newField) && (doc == nil) == (newDoc == nil)
+	oldName, newName := cmp.Or(yamlnode.Text(field), yamlnode.Text(doc, "hostname")), cmp.Or(yamlnode.Text(newField), yamlnode.Text(newDoc, "hostname"))
+	sameForm := yamlnode.Text(field) == yamlnode.Text(newField) && (doc == nil) == (newDoc == nil)
 	if newName != name || oldName != "" && oldName != name || oldName != "" && sameForm {
 		return docs, false
 	}
@@ -79,11 +72,11 @@ func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool)
 	}
 	for _, d := range docs {
 		switch {
-		case documentKind(d) != "" || schema.Lookup(d, "machine") == nil:
+		case documentKind(d) != "" || yamlnode.Get(d, "machine") == nil:
 		case field != nil:
-			setKey(ensureMapping(ensureMapping(d, "machine"), "network"), "hostname", field)
+			yamlnode.Set(ensureMapping(ensureMapping(d, "machine"), "network"), "hostname", field)
 		case newField != nil:
-			deleteKey(schema.Lookup(d, "machine", "network"), "hostname")
+			yamlnode.Delete(yamlnode.Get(d, "machine", "network"), "hostname")
 		}
 	}
 	return docs, true
@@ -92,7 +85,7 @@ func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool)
 // registersFQDN reports whether the kubelet registers with the fully qualified hostname.
 func registersFQDN(docs []*yaml.Node) bool {
 	return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-		return nodeValue(cmp.Or(schema.Lookup(d, "registerWithFQDN"), schema.Lookup(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
+		return yamlnode.Text(cmp.Or(yamlnode.Get(d, "registerWithFQDN"), yamlnode.Get(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
 	})
 }
 
@@ -103,7 +96,7 @@ func findHostname(docs []*yaml.Node) (field, doc *yaml.Node) {
 			doc = d
 		}
 		if documentKind(d) == "" && field == nil {
-			field = schema.Lookup(d, "machine", "network", "hostname")
+			field = yamlnode.Get(d, "machine", "network", "hostname")
 		}
 	}
 	return field, doc
@@ -112,29 +105,29 @@ func findHostname(docs []*yaml.Node) (field, doc *yaml.Node) {
 // preserveMachineInstall copies the disk, wipe and image settings of machine.install from the node's config into d.
 func preserveMachineInstall(from []*yaml.Node, d *yaml.Node) (changed bool) {
 	i := slices.IndexFunc(from, func(f *yaml.Node) bool { return documentKind(f) == "" })
-	if i < 0 || documentKind(d) != "" || schema.Lookup(d, "machine") == nil {
+	if i < 0 || documentKind(d) != "" || yamlnode.Get(d, "machine") == nil {
 		return false
 	}
-	oldInstall, newInstall := schema.Lookup(from[i], "machine", "install"), schema.Lookup(d, "machine", "install")
+	oldInstall, newInstall := yamlnode.Get(from[i], "machine", "install"), yamlnode.Get(d, "machine", "install")
 	if oldInstall == nil && newInstall == nil {
 		return false
 	}
 
 	newInstall = ensureMapping(ensureMapping(d, "machine"), "install")
 	for _, key := range []string{"disk", "diskSelector", "wipe", "image"} {
-		a, b := schema.Lookup(oldInstall, key), schema.Lookup(newInstall, key)
+		a, b := yamlnode.Get(oldInstall, key), yamlnode.Get(newInstall, key)
 		switch {
 		case a == nil && b == nil:
 			continue
 		case a == nil:
-			deleteKey(newInstall, key)
+			yamlnode.Delete(newInstall, key)
 		default:
-			setKey(newInstall, key, a)
+			yamlnode.Set(newInstall, key, a)
 		}
 		changed = true
 	}
 	if len(newInstall.Content) == 0 {
-		deleteKey(schema.Lookup(d, "machine"), "install")
+		yamlnode.Delete(yamlnode.Get(d, "machine"), "install")
 	}
 	return changed
 }

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // WithoutFatalChanges returns the new config without the changes that a node running the old config would not survive. It
@@ -47,7 +47,7 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 		docs[slices.IndexFunc(docs, v.matchesDocument)] = from[slices.IndexFunc(from, v.matchesDocument)]
 	}
 
-	if config, err = encodeNodes(docs); err != nil {
+	if config, err = yamlnode.Encode(docs); err != nil {
 		return nil, "", err
 	}
 	if parsed, err := parseDocuments(config); err != nil || describeVolumeLosses(before, parsed) != "" {
@@ -60,13 +60,13 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 func copyEncryption(volume string, from, docs []*yaml.Node) []*yaml.Node {
 	field := strings.ToLower(volume)
 	for _, d := range docs {
-		if old := schema.Lookup(d, "machine", "systemDiskEncryption"); old != nil {
-			if deleteKey(old, field); len(old.Content) == 0 {
-				deleteKey(schema.Lookup(d, "machine"), "systemDiskEncryption")
+		if old := yamlnode.Get(d, "machine", "systemDiskEncryption"); old != nil {
+			if yamlnode.Delete(old, field); len(old.Content) == 0 {
+				yamlnode.Delete(yamlnode.Get(d, "machine"), "systemDiskEncryption")
 			}
 		}
 		if isVolumeDocument(d, volume) {
-			deleteKey(d, "encryption")
+			yamlnode.Delete(d, "encryption")
 		}
 	}
 	docs = slices.DeleteFunc(docs, func(d *yaml.Node) bool {
@@ -74,14 +74,14 @@ func copyEncryption(volume string, from, docs []*yaml.Node) []*yaml.Node {
 	})
 
 	for _, d := range from {
-		if e := schema.Lookup(d, "machine", "systemDiskEncryption", field); e != nil {
+		if e := yamlnode.Get(d, "machine", "systemDiskEncryption", field); e != nil {
 			for _, to := range docs {
-				if schema.Lookup(to, "kind") == nil {
-					setKey(ensureMapping(ensureMapping(to, "machine"), "systemDiskEncryption"), field, e)
+				if yamlnode.Get(to, "kind") == nil {
+					yamlnode.Set(ensureMapping(ensureMapping(to, "machine"), "systemDiskEncryption"), field, e)
 				}
 			}
 		}
-		e := schema.Lookup(d, "encryption")
+		e := yamlnode.Get(d, "encryption")
 		if !isVolumeDocument(d, volume) || e == nil {
 			continue
 		}
@@ -89,10 +89,10 @@ func copyEncryption(volume string, from, docs []*yaml.Node) []*yaml.Node {
 		if i < 0 {
 			i, docs = len(docs), append(docs, &yaml.Node{Kind: yaml.MappingNode})
 			for _, pair := range volumeHeader(volume) {
-				setKey(docs[i], pair[0], &yaml.Node{Kind: yaml.ScalarNode, Value: pair[1]})
+				yamlnode.Set(docs[i], pair[0], &yaml.Node{Kind: yaml.ScalarNode, Value: pair[1]})
 			}
 		}
-		setKey(docs[i], "encryption", e)
+		yamlnode.Set(docs[i], "encryption", e)
 	}
 	return docs
 }
@@ -103,7 +103,7 @@ func volumeHeader(volume string) [][2]string {
 }
 
 func isVolumeDocument(d *yaml.Node, name string) bool {
-	kind, docName := schema.Lookup(d, "kind"), schema.Lookup(d, "name")
+	kind, docName := yamlnode.Get(d, "kind"), yamlnode.Get(d, "name")
 	return kind != nil && docName != nil && kind.Value == volumeKind && docName.Value == name
 }
 
@@ -122,47 +122,11 @@ func parseNodes(config []byte) (docs []*yaml.Node, err error) {
 	}
 }
 
-func encodeNodes(docs []*yaml.Node) ([]byte, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	for _, d := range docs {
-		if err := enc.Encode(d); err != nil {
-			return nil, err
-		}
-	}
-	err := enc.Close()
-	return out.Bytes(), err
-}
-
-// keyIndex returns the index of a key in a mapping's Content, or -1.
-func keyIndex(n *yaml.Node, key string) int {
-	if n == nil || n.Kind != yaml.MappingNode {
-		return -1
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == key {
-			return i
-		}
-	}
-	return -1
-}
-
-func deleteKey(n *yaml.Node, key string) {
-	if i := keyIndex(n, key); i >= 0 {
-		n.Content = slices.Delete(n.Content, i, i+2)
-	}
-}
-
-func setKey(n *yaml.Node, key string, v *yaml.Node) {
-	deleteKey(n, key)
-	n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, v)
-}
-
 // ensureMapping returns the mapping under key, and creates it if necessary.
 func ensureMapping(n *yaml.Node, key string) *yaml.Node {
-	if v := schema.Lookup(n, key); v != nil && v.Kind == yaml.MappingNode {
+	if v := yamlnode.Get(n, key); v != nil && v.Kind == yaml.MappingNode {
 		return v
 	}
-	setKey(n, key, &yaml.Node{Kind: yaml.MappingNode})
-	return schema.Lookup(n, key)
+	yamlnode.Set(n, key, &yaml.Node{Kind: yaml.MappingNode})
+	return yamlnode.Get(n, key)
 }

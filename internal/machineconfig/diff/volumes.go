@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // dataVolume is a volume other than STATE and EPHEMERAL that has its own document.
@@ -81,5 +81,5 @@ func (v dataVolume) describeLoss() string {
 }
 
 func (v dataVolume) matchesDocument(d *yaml.Node) bool {
-	return documentKind(d) == v.kind && nodeValue(schema.Lookup(d, "name")) == v.name
+	return documentKind(d) == v.kind && yamlnode.Text(d, "name") == v.name
 }

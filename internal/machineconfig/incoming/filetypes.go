@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // fileType is a type of file that users mistake for a machine config, patch or secrets bundle. In hints, FILE stands for the file's name.
@@ -91,7 +92,7 @@ var nonTalosYAMLTypes = []fileType{
 	{description: "a Kubernetes manifest", hint: "apply it to the cluster: kubectl apply -f FILE", secretsHint: expectSecretsHint, matchDocs: matchAPIVersion("/", "")},
 	{description: "a Compose file of Docker", hint: "make Kubernetes manifests of it: kompose convert -f FILE", secretsHint: expectSecretsHint, matchDocs: firstDocHas("services")},
 	{description: "a netplan file", hint: "write the addresses as a patch: talos-manager recipe list shows one", secretsHint: expectSecretsHint, matchDocs: func(docs []*yaml.Node) bool {
-		return lookup(docs[0], "network", "ethernets") != nil || hasKeys(docs[0], "ethernets")
+		return yamlnode.Get(docs[0], "network", "ethernets") != nil || hasKeys(docs[0], "ethernets")
 	}},
 	{description: "a schematic", hint: "talos-manager schematic --help says what takes it", secretsHint: expectSecretsHint, matchDocs: firstDocHas("customization")},
 }
@@ -180,7 +181,7 @@ func (t *fileType) toError(wantSecrets bool) error {
 // looksLikeTalos reports whether any document may be a Talos config or patch.
 func looksLikeTalos(docs []*yaml.Node) bool {
 	return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-		return d.Kind == yaml.SequenceNode || hasKeys(d, "machine") || lookupScalar(d, "apiVersion") == "v1alpha1"
+		return d.Kind == yaml.SequenceNode || hasKeys(d, "machine") || yamlnode.Text(d, "apiVersion") == "v1alpha1"
 	})
 }
 
@@ -208,9 +209,9 @@ func firstDocHas(keys ...string) func([]*yaml.Node) bool {
 func matchAPIVersion(substring string, kinds ...string) func([]*yaml.Node) bool {
 	return func(docs []*yaml.Node) bool {
 		return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-			version := lookupScalar(d, "apiVersion")
+			version := yamlnode.Text(d, "apiVersion")
 			if substring == "" {
-				return version == "" && slices.Contains(kinds, lookupScalar(d, "kind"))
+				return version == "" && slices.Contains(kinds, yamlnode.Text(d, "kind"))
 			}
 			return hasKeys(d, "kind") && (strings.Contains(version, substring) || slices.Contains(kinds, "") && version == "v1")
 		})

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // ExtractTalosconfig returns the talosconfig in raw: the text itself, or a talosconfig embedded in Terraform or Pulumi state or
@@ -22,7 +23,7 @@ func ExtractTalosconfig(raw []byte) []byte {
 	var texts, built []string
 	for _, d := range docs {
 		anyNode(d, func(n *yaml.Node) bool {
-			if talosconfig := embeddedTalosconfig(n, lookupScalar(d, "kind") == "Secret"); talosconfig != "" {
+			if talosconfig := embeddedTalosconfig(n, yamlnode.Text(d, "kind") == "Secret"); talosconfig != "" {
 				texts = append(texts, talosconfig)
 			} else if talosconfig := talosconfigFromTerraform(n); talosconfig != "" {
 				built = append(built, talosconfig)
@@ -41,7 +42,7 @@ func ExtractTalosconfig(raw []byte) []byte {
 
 // isTalosconfig reports whether contexts is a map. In a kubeconfig it is a list.
 func isTalosconfig(d *yaml.Node) bool {
-	contexts := lookup(d, "contexts")
+	contexts := yamlnode.Get(d, "contexts")
 	return contexts != nil && contexts.Kind == yaml.MappingNode
 }
 
@@ -68,7 +69,7 @@ func embeddedTalosconfig(n *yaml.Node, isBase64 bool) string {
 // talosconfigFromTerraform builds a talosconfig from the three client values that the Terraform provider stores with a cluster's
 // secrets. It returns "" if n lacks them.
 func talosconfigFromTerraform(n *yaml.Node) string {
-	ca, crt, key := lookupScalar(n, "ca_certificate"), lookupScalar(n, "client_certificate"), lookupScalar(n, "client_key")
+	ca, crt, key := yamlnode.Text(n, "ca_certificate"), yamlnode.Text(n, "client_certificate"), yamlnode.Text(n, "client_key")
 	if ca == "" || crt == "" || key == "" {
 		return ""
 	}

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Normalize converts raw to UTF-8 with LF line endings and plain spaces, and blanks the prompts and fences that a terminal or
@@ -239,33 +240,9 @@ func anyNode(n *yaml.Node, match func(*yaml.Node) bool) bool {
 	return false
 }
 
-// lookup follows a path of keys from n. It returns nil if a key is missing.
-func lookup(n *yaml.Node, keys ...string) *yaml.Node {
-	for _, key := range keys {
-		if n == nil || n.Kind != yaml.MappingNode {
-			return nil
-		}
-		found := (*yaml.Node)(nil)
-		for i := 0; i+1 < len(n.Content); i += 2 {
-			if n.Content[i].Value == key {
-				found = n.Content[i+1]
-			}
-		}
-		n = found
-	}
-	return n
-}
-
-func lookupScalar(n *yaml.Node, keys ...string) string {
-	if n = lookup(n, keys...); n == nil || n.Kind != yaml.ScalarNode {
-		return ""
-	}
-	return n.Value
-}
-
 func hasKeys(n *yaml.Node, keys ...string) bool {
 	for _, key := range keys {
-		if lookup(n, key) == nil {
+		if yamlnode.Get(n, key) == nil {
 			return false
 		}
 	}

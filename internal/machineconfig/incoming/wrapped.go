@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // embeddedConfig is a machine config or patch found inside another file.
@@ -57,11 +59,11 @@ func findEmbeddedConfigs(text string) (found []embeddedConfig) {
 	}
 
 	for _, d := range docs {
-		switch lookupScalar(d, "metadata", "type") {
+		switch yamlnode.Text(d, "metadata", "type") {
 		case talosConfigType:
-			found = append(found, embeddedConfig{nodeText(lookup(d, "spec")), lookupScalar(d, "node"), lookupScalar(d, "metadata", "id")})
+			found = append(found, embeddedConfig{nodeText(yamlnode.Get(d, "spec")), yamlnode.Text(d, "node"), yamlnode.Text(d, "metadata", "id")})
 		case omniPatchType:
-			found = append(found, embeddedConfig{nodeText(lookup(d, "spec", "data")), "", lookupScalar(d, "metadata", "id")})
+			found = append(found, embeddedConfig{nodeText(yamlnode.Get(d, "spec", "data")), "", yamlnode.Text(d, "metadata", "id")})
 		default:
 			if isJSON && !hasKeys(d, "machine") && !hasKeys(d, "cluster") && !hasKeys(d, "kind") {
 				found = append(found, findConfigStrings(d)...)
@@ -132,7 +134,7 @@ func FindSecrets(raw []byte) (bundles, configs [][]byte) {
 		return nil, configs
 	case err != nil || len(docs) == 0:
 		return nil, nil
-	case lookup(docs[0], "machine") != nil:
+	case yamlnode.Get(docs[0], "machine") != nil:
 		return nil, [][]byte{text}
 	}
 
@@ -145,7 +147,7 @@ func FindSecrets(raw []byte) (bundles, configs [][]byte) {
 				bundles = append(bundles, bundle)
 				return false
 			}
-			b, c := findSecretsInString(n, lookupScalar(d, "kind") == "Secret")
+			b, c := findSecretsInString(n, yamlnode.Text(d, "kind") == "Secret")
 			bundles, configs = append(bundles, b...), append(configs, c...)
 			return false
 		})
@@ -179,17 +181,17 @@ func findSecretsInString(n *yaml.Node, isBase64 bool) (bundles, configs [][]byte
 // toSecretsBundle encodes n as a secrets bundle, or returns nil if it is not a bundle. canonical reports whether n already uses
 // the key names of talosctl.
 func toSecretsBundle(n *yaml.Node) (text []byte, canonical bool) {
-	if lookup(n, "certs") == nil {
+	if yamlnode.Get(n, "certs") == nil {
 		return nil, false
 	}
 	normalized := normalizeKeys(n)
-	if !hasKeys(normalized, "certs", "cluster", "secrets") || lookup(normalized, "certs", "os") == nil || lookup(normalized, "machine") != nil {
+	if !hasKeys(normalized, "certs", "cluster", "secrets") || yamlnode.Get(normalized, "certs", "os") == nil || yamlnode.Get(normalized, "machine") != nil {
 		return nil, false
 	}
-	canonical = lookup(n, "certs", "os", "crt") != nil && lookupScalar(n, "secrets", "bootstraptoken") != ""
+	canonical = yamlnode.Get(n, "certs", "os", "crt") != nil && yamlnode.Text(n, "secrets", "bootstraptoken") != ""
 	bundle := &yaml.Node{Kind: yaml.MappingNode}
 	for _, key := range []string{"cluster", "secrets", "trustdinfo", "certs"} {
-		if value := lookup(normalized, key); value != nil {
+		if value := yamlnode.Get(normalized, key); value != nil {
 			bundle.Content = append(bundle.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // ensureLinkAlias returns the name of a LinkAliasConfig for a device selector, and creates the document if necessary.
@@ -16,13 +18,13 @@ func (w *rewriter) ensureLinkAlias(f legacyField, selector *yaml.Node) (string, 
 		return "", false
 	}
 	for _, d := range w.newDocs { // two entries may select the same interface
-		if d.kind == "LinkAliasConfig" && childString(childNode(d.root, "selector"), "match") == match {
+		if d.kind == "LinkAliasConfig" && yamlnode.Text(d.root, "selector", "match") == match {
 			w.markWritten(d)
 			return d.name, true
 		}
 	}
 	name := w.nextAliasName()
-	w.ensureDocument("LinkAliasConfig", name, allNodes).set(nil, scalarNode(match), "selector", "match")
+	w.ensureDocument("LinkAliasConfig", name, allNodes).set(nil, yamlnode.String(match), "selector", "match")
 	w.addNote(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", name)
 	return name, true
 }
@@ -48,7 +50,7 @@ func (w *rewriter) linkSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	}
 	var terms []string
 	for _, c := range cel {
-		switch v := childString(n, c.key); {
+		switch v := yamlnode.Text(n, c.key); {
 		case v == "":
 		case strings.Contains(v, "*"):
 			terms = append(terms, fmt.Sprintf("glob(%s, %s)", strconv.Quote(v), c.expression))
@@ -57,7 +59,7 @@ func (w *rewriter) linkSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 		}
 	}
 
-	if physical, known := parseBool(childNode(n, "physical")); known && !physical {
+	if physical, known := parseBool(yamlnode.Get(n, "physical")); known && !physical {
 		w.addNote(ByHand, f, "a selector of cards that are not physical has no counterpart; the interface stays as it is")
 		return "", false
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // moveAPIServer splits the API server's section into the five documents that replace it.
@@ -12,7 +14,7 @@ func moveAPIServer(w *rewriter, f legacyField) {
 		return // restores the generated default
 	}
 	w.moveAdmission(f)
-	if key, policy := removeKey(f.val, "auditPolicy"); policy != nil {
+	if key, policy := yamlnode.Delete(f.val, "auditPolicy"); policy != nil {
 		if isDelete(policy) {
 			w.deleteGenerated("KubeAuditPolicyConfig", "", controlPlanes, key)
 		} else {
@@ -21,21 +23,21 @@ func moveAPIServer(w *rewriter, f legacyField) {
 	}
 
 	w.moveAuthorizers(f)
-	removeKey(f.val, "disablePodSecurityPolicy") // always disabled since Talos 1.12
-	if n := childNode(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
+	yamlnode.Delete(f.val, "disablePodSecurityPolicy") // always disabled since Talos 1.12
+	if n := yamlnode.Get(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
 		w.keepLegacySection(f, "KubeAPIServerConfig", "registry.k8s.io/kube-apiserver")
 		return
 	}
 
-	removeKey(f.val, "extraVolumes")
-	if args := childNode(f.val, "extraArgs"); args != nil {
+	yamlnode.Delete(f.val, "extraVolumes")
+	if args := yamlnode.Get(f.val, "extraArgs"); args != nil {
 		w.moveAuthentication(f, args)
 		if len(args.Content) == 0 {
-			removeKey(f.val, "extraArgs")
+			yamlnode.Delete(f.val, "extraArgs")
 		}
 	}
 
-	if i := keyIndex(f.val, "certSANs"); i >= 0 {
+	if i := yamlnode.KeyIndex(f.val, "certSANs"); i >= 0 {
 		f.val.Content[i] = renamedKey(f.val.Content[i], "certExtraSANs")
 	}
 	if len(f.val.Content) > 0 {
@@ -44,32 +46,32 @@ func moveAPIServer(w *rewriter, f legacyField) {
 }
 
 func (w *rewriter) moveAdmission(f legacyField) {
-	key, plugins := removeKey(f.val, "admissionControl")
+	key, plugins := yamlnode.Delete(f.val, "admissionControl")
 	if isDelete(plugins) {
 		w.deleteGenerated("KubeAdmissionControlConfig", "PodSecurity", controlPlanes, key)
 		return
 	}
-	for _, p := range sequenceItems(plugins) {
-		name := childString(p, "name")
+	for _, p := range yamlnode.Items(plugins) {
+		name := yamlnode.Text(p, "name")
 		if isDelete(p) {
 			w.deleteGenerated("KubeAdmissionControlConfig", name, controlPlanes, key)
 			continue
 		}
 		d := w.ensureDocument("KubeAdmissionControlConfig", name, controlPlanes)
 		d.adoptComments(p, legacyField{key: key, val: plugins})
-		if k, c := removeKey(p, "configuration"); c != nil {
+		if k, c := yamlnode.Delete(p, "configuration"); c != nil {
 			d.set(k, c, "configuration")
 		}
 	}
 }
 
 func (w *rewriter) moveAuthorizers(f legacyField) {
-	key, list := removeKey(f.val, "authorizationConfig")
-	for _, p := range sequenceItems(list) {
-		d := w.ensureDocument("KubeAuthorizerConfig", childString(p, "name"), controlPlanes)
+	key, list := yamlnode.Delete(f.val, "authorizationConfig")
+	for _, p := range yamlnode.Items(list) {
+		d := w.ensureDocument("KubeAuthorizerConfig", yamlnode.Text(p, "name"), controlPlanes)
 		d.adoptComments(p, legacyField{key: key, val: list})
 		for _, name := range []string{"type", "webhook"} {
-			if k, v := removeKey(p, name); v != nil {
+			if k, v := yamlnode.Delete(p, name); v != nil {
 				d.set(k, v, name)
 			}
 		}
@@ -90,7 +92,7 @@ func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 		default:
 			continue
 		}
-		removeKey(args, p[0].Value)
+		yamlnode.Delete(args, p[0].Value)
 	}
 
 	if len(flags) == 0 {
@@ -99,7 +101,7 @@ func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 	d := w.ensureDocument("KubeAuthenticationConfig", "", controlPlanes)
 	d.set(nil, anonymousAuthNode(flags["anonymous-auth"]), "configuration", "anonymous")
 
-	jwt := sequenceNode()
+	jwt := yamlnode.List()
 	if flags["oidc-issuer-url"] != "" {
 		jwt.Content = append(jwt.Content, w.oidcIssuerNode(f, flags))
 	}
@@ -108,7 +110,7 @@ func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 }
 
 func firstScalar(n *yaml.Node) string {
-	if l := sequenceItems(n); len(l) > 0 {
+	if l := yamlnode.Items(n); len(l) > 0 {
 		return l[0].Value
 	}
 	return n.Value
@@ -117,14 +119,14 @@ func firstScalar(n *yaml.Node) string {
 // anonymousAuthNode returns the generated default unless the patch sets the flag.
 func anonymousAuthNode(flag string) *yaml.Node {
 	if flag != "" {
-		enabled, _ := parseBool(scalarNode(flag))
-		return mappingNode(scalarNode("enabled"), boolNode(enabled))
+		enabled, _ := parseBool(yamlnode.String(flag))
+		return yamlnode.Mapping(yamlnode.String("enabled"), boolNode(enabled))
 	}
-	paths := sequenceNode()
+	paths := yamlnode.List()
 	for _, path := range []string{"/livez", "/readyz", "/healthz"} {
-		paths.Content = append(paths.Content, mappingNode(scalarNode("path"), scalarNode(path)))
+		paths.Content = append(paths.Content, yamlnode.Mapping(yamlnode.String("path"), yamlnode.String(path)))
 	}
-	return mappingNode(scalarNode("enabled"), boolNode(true), scalarNode("conditions"), paths)
+	return yamlnode.Mapping(yamlnode.String("enabled"), boolNode(true), yamlnode.String("conditions"), paths)
 }
 
 func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.Node {
@@ -142,17 +144,17 @@ func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.
 		prefix = url + "#"
 	}
 
-	mappings := mappingNode(scalarNode("username"), mappingNode(scalarNode("claim"), scalarNode(claim), scalarNode("prefix"), scalarNode(prefix)))
+	mappings := yamlnode.Mapping(yamlnode.String("username"), yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("prefix"), yamlnode.String(prefix)))
 	if groups := flags["oidc-groups-claim"]; groups != "" {
-		mergeKey(mappings, scalarNode("groups"), mappingNode(scalarNode("claim"), scalarNode(groups), scalarNode("prefix"), scalarNode(flags["oidc-groups-prefix"])))
+		mergeKey(mappings, yamlnode.String("groups"), yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(groups), yamlnode.String("prefix"), yamlnode.String(flags["oidc-groups-prefix"])))
 	}
-	out := mappingNode(
-		scalarNode("issuer"), mappingNode(scalarNode("url"), scalarNode(url), scalarNode("audiences"), sequenceNode(scalarNode(flags["oidc-client-id"]))),
-		scalarNode("claimMappings"), mappings,
+	out := yamlnode.Mapping(
+		yamlnode.String("issuer"), yamlnode.Mapping(yamlnode.String("url"), yamlnode.String(url), yamlnode.String("audiences"), yamlnode.List(yamlnode.String(flags["oidc-client-id"]))),
+		yamlnode.String("claimMappings"), mappings,
 	)
 
 	if claim, want, ok := strings.Cut(flags["oidc-required-claim"], "="); ok {
-		mergeKey(out, scalarNode("claimValidationRules"), sequenceNode(mappingNode(scalarNode("claim"), scalarNode(claim), scalarNode("requiredValue"), scalarNode(want))))
+		mergeKey(out, yamlnode.String("claimValidationRules"), yamlnode.List(yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("requiredValue"), yamlnode.String(want))))
 	}
 	if file := flags["oidc-ca-file"]; file != "" {
 		w.addNote(ByHand, f, "write the certificate of %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)
@@ -229,11 +231,11 @@ func (w *rewriter) moveProxyArgs(d *document, f legacyField, args *yaml.Node) {
 
 // proxyListFlagNode converts the value of nodeport-addresses to a list, and of feature-gates to a map.
 func proxyListFlagNode(name, text string) *yaml.Node {
-	list, gates := sequenceNode(), mappingNode()
+	list, gates := yamlnode.List(), yamlnode.Mapping()
 	for part := range strings.SplitSeq(text, ",") {
-		list.Content = append(list.Content, scalarNode(part))
+		list.Content = append(list.Content, yamlnode.String(part))
 		gate, value, _ := strings.Cut(part, "=")
-		mergeKey(gates, scalarNode(gate), inferScalarType(scalarNode(value)))
+		mergeKey(gates, yamlnode.String(gate), inferScalarType(yamlnode.String(value)))
 	}
 	if name == "feature-gates" {
 		return gates

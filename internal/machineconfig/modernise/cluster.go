@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func clusterRules() []rule {
@@ -53,7 +55,7 @@ func moveClusterNetwork(w *rewriter, f legacyField) {
 		w.addNote(ByHand, f, "a deleted network section has no counterpart: write a KubeNetworkConfig")
 		return
 	}
-	if _, cni := removeKey(f.val, "cni"); cni != nil {
+	if _, cni := yamlnode.Delete(f.val, "cni"); cni != nil {
 		w.moveCNI(f, cni)
 	}
 	first := f.key
@@ -74,9 +76,9 @@ func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 	if len(cni.Content) > 0 {
 		f.line = cni.Content[0].Line
 	}
-	_, cniName := removeKey(cni, "name")
-	key, settings := removeKey(cni, "flannel")
-	urlsKey, urls := removeKey(cni, "urls")
+	_, cniName := yamlnode.Delete(cni, "name")
+	key, settings := yamlnode.Delete(cni, "flannel")
+	urlsKey, urls := yamlnode.Delete(cni, "urls")
 	if cniName != nil && cniName.Value != "flannel" {
 		if w.vars.hasVariable(cniName.Value) {
 			w.addNote(ByHand, f, "which network plugin is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
@@ -88,12 +90,12 @@ func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 			w.ensureDocument("KubeFlannelCNIConfig", "", controlPlanes).set(p[0], p[1], p[0].Value)
 		}
 	}
-	w.addExternalManifests(legacyField{path: f.path, key: keyOrEmpty(urlsKey), val: urls}, "custom-cni", nodeAt(w.current.root, "cluster", "extraManifestHeaders"))
+	w.addExternalManifests(legacyField{path: f.path, key: keyOrEmpty(urlsKey), val: urls}, "custom-cni", yamlnode.Get(w.current.root, "cluster", "extraManifestHeaders"))
 }
 
 func keyOrEmpty(key *yaml.Node) *yaml.Node {
 	if key == nil {
-		return scalarNode("")
+		return yamlnode.String("")
 	}
 	return key
 }
@@ -121,11 +123,11 @@ func moveToggleTo(kind string) func(*rewriter, legacyField) {
 // moveComponentTo returns a mover for a component whose document has the same fields as its section, except for extraVolumes.
 func moveComponentTo(kind, image string) func(*rewriter, legacyField) {
 	return func(w *rewriter, f legacyField) {
-		if n := childNode(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
+		if n := yamlnode.Get(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
 			w.keepLegacySection(f, kind, image)
 			return
 		}
-		removeKey(f.val, "extraVolumes")
+		yamlnode.Delete(f.val, "extraVolumes")
 		if isDelete(f.val) {
 			return // restores the generated default
 		}
@@ -139,8 +141,8 @@ func (w *rewriter) keepLegacySection(f legacyField, kind, image string) {
 		return
 	}
 	w.deleteGenerated(kind, "", controlPlanes, nil)
-	if childNode(f.val, "image") == nil {
-		f.val.Content = append([]*yaml.Node{scalarNode("image"), scalarNode(w.kubernetesImage(image))}, f.val.Content...)
+	if yamlnode.Get(f.val, "image") == nil {
+		f.val.Content = append([]*yaml.Node{yamlnode.String("image"), yamlnode.String(w.kubernetesImage(image))}, f.val.Content...)
 	}
 	w.ensureDocument("", "", controlPlanes).set(f.key, f.val, strings.Split(f.path, ".")...)
 	w.addNote(Hint, f, "extraVolumes has no document: the older section stays, in place of the generated %s; what other patches say in one, the manager writes there, too", kind)
@@ -149,7 +151,7 @@ func (w *rewriter) keepLegacySection(f legacyField, kind, image string) {
 // moveEndpoint also sets the service account issuer, which the legacy form derives from the endpoint.
 func moveEndpoint(w *rewriter, f legacyField) {
 	w.ensureDocument("KubeClusterConfig", "", allNodes).set(f.key, f.val, "endpoint")
-	w.ensureDocument("KubeServiceAccountConfig", "", controlPlanes).set(nil, cloneNode(f.val), "issuer", "issuerURL")
+	w.ensureDocument("KubeServiceAccountConfig", "", controlPlanes).set(nil, yamlnode.Clone(f.val), "issuer", "issuerURL")
 }
 
 func moveAPIPort(w *rewriter, f legacyField) {
@@ -167,7 +169,7 @@ func moveScheduling(w *rewriter, f legacyField) {
 		w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, deleteDirective(), "taints", taint)
 		return
 	}
-	w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, scalarNode("NoSchedule"), "taints", taint)
+	w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, yamlnode.String("NoSchedule"), "taints", taint)
 }
 
 func moveSchedulingOnMasters(w *rewriter, f legacyField) {
@@ -179,18 +181,18 @@ func moveSchedulingOnMasters(w *rewriter, f legacyField) {
 }
 
 func moveDiscovery(w *rewriter, f legacyField) {
-	service, kubernetes := nodeAt(f.val, "registries", "service"), nodeAt(f.val, "registries", "kubernetes")
-	if off, known := parseBool(childNode(kubernetes, "disabled")); kubernetes != nil && known && !off {
+	service, kubernetes := yamlnode.Get(f.val, "registries", "service"), yamlnode.Get(f.val, "registries", "kubernetes")
+	if off, known := parseBool(yamlnode.Get(kubernetes, "disabled")); kubernetes != nil && known && !off {
 		w.addNote(ByHand, f, "discovery through Kubernetes has no document and does not work since Kubernetes 1.32: it is left out")
 	}
-	enabled, known := parseBool(childNode(f.val, "enabled"))
-	disabled, _ := parseBool(childNode(service, "disabled"))
+	enabled, known := parseBool(yamlnode.Get(f.val, "enabled"))
+	disabled, _ := parseBool(yamlnode.Get(service, "disabled"))
 	if isDelete(f.val) || known && !enabled || disabled {
 		w.deleteGenerated("DiscoveryServiceConfig", "default", allNodes, f.key)
 		return
 	}
-	key, endpoint := scalarNode("endpoint"), scalarNode("https://discovery.talos.dev/")
-	if i := keyIndex(service, "endpoint"); i >= 0 {
+	key, endpoint := yamlnode.String("endpoint"), yamlnode.String("https://discovery.talos.dev/")
+	if i := yamlnode.KeyIndex(service, "endpoint"); i >= 0 {
 		key, endpoint = service.Content[i], service.Content[i+1]
 	}
 	key.HeadComment = joinComments(f.key.HeadComment, key.HeadComment)
@@ -198,26 +200,26 @@ func moveDiscovery(w *rewriter, f legacyField) {
 }
 
 func moveTalosAccess(w *rewriter, f legacyField) {
-	enabled, known := parseBool(childNode(f.val, "enabled"))
+	enabled, known := parseBool(yamlnode.Get(f.val, "enabled"))
 	if isDelete(f.val) || known && !enabled {
 		return // the generated config has no such document
 	}
 	if !known {
 		w.addNote(ByHand, f, "access to the Talos API is on where there is a KubeTalosAPIAccessConfig")
 	}
-	removeKey(f.val, "enabled")
+	yamlnode.Delete(f.val, "enabled")
 	w.copyToRoot(w.ensureDocument("KubeTalosAPIAccessConfig", "", controlPlanes), f)
 }
 
 func moveInlineManifests(w *rewriter, f legacyField) {
-	for _, n := range sequenceItems(f.val) {
+	for _, n := range yamlnode.Items(f.val) {
 		if isDelete(n) {
-			w.deleteGenerated("KubeInlineManifestConfig", childString(n, "name"), controlPlanes, nil)
+			w.deleteGenerated("KubeInlineManifestConfig", yamlnode.Text(n, "name"), controlPlanes, nil)
 			continue
 		}
-		d := w.ensureDocument("KubeInlineManifestConfig", childString(n, "name"), controlPlanes)
+		d := w.ensureDocument("KubeInlineManifestConfig", yamlnode.Text(n, "name"), controlPlanes)
 		d.adoptComments(n, f)
-		if key, contents := removeKey(n, "contents"); contents != nil {
+		if key, contents := yamlnode.Delete(n, "contents"); contents != nil {
 			d.set(key, contents, "manifest")
 		}
 	}
@@ -230,7 +232,7 @@ func moveExtraManifests(w *rewriter, f legacyField) {
 
 // addExternalManifests creates one document for each manifest URL.
 func (w *rewriter) addExternalManifests(f legacyField, base string, headers *yaml.Node) {
-	for i, n := range sequenceItems(f.val) {
+	for i, n := range yamlnode.Items(f.val) {
 		name := numberedName(base, i+1)
 		if base == "" {
 			name = w.manifestName(n.Value)
@@ -239,7 +241,7 @@ func (w *rewriter) addExternalManifests(f legacyField, base string, headers *yam
 		d.adoptComments(n, f)
 		d.set(nil, n, "url")
 		if headers != nil {
-			d.set(nil, cloneNode(headers), "headers")
+			d.set(nil, yamlnode.Clone(headers), "headers")
 		}
 	}
 }
@@ -271,9 +273,9 @@ func dropBundleSecret(w *rewriter, f legacyField) {
 }
 
 func moveAcceptedCAs(w *rewriter, f legacyField) {
-	list := sequenceNode()
-	for _, n := range sequenceItems(f.val) {
-		if pem, ok := decodeBase64PEM(childString(n, "crt")); ok {
+	list := yamlnode.List()
+	for _, n := range yamlnode.Items(f.val) {
+		if pem, ok := decodeBase64PEM(yamlnode.Text(n, "crt")); ok {
 			list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: pem, Style: yaml.LiteralStyle})
 			continue
 		}

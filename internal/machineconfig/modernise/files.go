@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Paths in machine.files that documents have replaced.
@@ -25,15 +26,15 @@ func fileRules() []rule {
 }
 
 func moveFiles(w *rewriter, f legacyField) {
-	rest := sequenceNode()
-	for _, n := range sequenceItems(f.val) {
+	rest := yamlnode.List()
+	for _, n := range yamlnode.Items(f.val) {
 		if !w.moveFile(f, n) {
 			rest.Content = append(rest.Content, n)
 			continue
 		}
 		item, since := f, minorKubernetesDocs
 		item.line = n.Line
-		if strings.HasPrefix(childString(n, "path"), trustedRootsPrefix) {
+		if strings.HasPrefix(yamlnode.Text(n, "path"), trustedRootsPrefix) {
 			since = minorTrustedRoots
 		}
 		w.recordChange(item, "files below /etc are documents of their own", since)
@@ -48,8 +49,8 @@ func moveFiles(w *rewriter, f legacyField) {
 }
 
 func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
-	file := childString(n, "path")
-	key, content := removeKey(n, "content")
+	file := yamlnode.Text(n, "path")
+	key, content := yamlnode.Delete(n, "content")
 	moved := false
 	f.line = n.Line
 	switch {
@@ -75,11 +76,11 @@ func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 	case isUserEtcFile(file):
 		d := w.ensureDocument("EtcFileConfig", strings.TrimPrefix(path.Clean(file), "/etc/"), allNodes)
 		d.adoptComments(n, f)
-		if k, mode := removeKey(n, "permissions"); mode != nil && mode.Value != "0" {
+		if k, mode := yamlnode.Delete(n, "permissions"); mode != nil && mode.Value != "0" {
 			d.set(k, mode, "mode")
 		}
 		d.set(key, content, "contents")
-		if op := childString(n, "op"); op == "append" {
+		if op := yamlnode.Text(n, "op"); op == "append" {
 			w.addNote(ByHand, f, "%s was appended to; the document is the whole file", file)
 		}
 		moved = true

@@ -8,6 +8,8 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func installRules() []rule {
@@ -29,12 +31,12 @@ func moveKernelArguments(w *rewriter, f legacyField) {
 		return
 	}
 	logs := 0
-	for _, n := range sequenceItems(f.val) {
+	for _, n := range yamlnode.Items(f.val) {
 		if url, ok := strings.CutPrefix(n.Value, kernelLogArg); ok {
 			logs++
 			d := w.ensureDocument("KmsgLogConfig", numberedName("remote-log", logs), allNodes)
 			d.adoptComments(n, f)
-			d.set(nil, withLineComment(scalarNode(url), n), "url")
+			d.set(nil, withLineComment(yamlnode.String(url), n), "url")
 			continue
 		}
 		arg := w.vars.unmask(n.Value)
@@ -43,14 +45,14 @@ func moveKernelArguments(w *rewriter, f legacyField) {
 		item.line = n.Line
 		w.addNote(ToSchematic, item, "kernel arguments belong into the schematic: %s", arg)
 	}
-	if uki := nodeAt(w.current.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
+	if uki := yamlnode.Get(w.current.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
 		w.removeField([]string{"machine", "install", "grubUseUKICmdline"}) // it was only needed for the arguments
 	}
 }
 
 // kernelArgsRejectedSince returns the first minor version that rejects kernel arguments in this config.
 func kernelArgsRejectedSince(root *yaml.Node) int {
-	if uki := nodeAt(root, "machine", "install", "grubUseUKICmdline"); uki != nil && uki.Value == "false" {
+	if uki := yamlnode.Get(root, "machine", "install", "grubUseUKICmdline"); uki != nil && uki.Value == "false" {
 		return minorKubernetesDocs
 	}
 	return minorMultiDocument
@@ -67,8 +69,8 @@ func numberedName(base string, n int) string {
 var extensionImage = regexp.MustCompile(`^(?:[^/]+\.[^/]+/)?(.+?)(?::[^:/]+)?(?:@.*)?$`)
 
 func moveExtensions(w *rewriter, f legacyField) {
-	for _, n := range sequenceItems(f.val) {
-		image := w.vars.unmask(childString(n, "image"))
+	for _, n := range yamlnode.Items(f.val) {
+		image := w.vars.unmask(yamlnode.Text(n, "image"))
 		if m := extensionImage.FindStringSubmatch(image); m != nil {
 			image = m[1]
 		}
@@ -97,31 +99,31 @@ func moveInstall(w *rewriter, f legacyField) {
 		w.addNote(Hint, f, "the image is on the disk before the node boots: install settings are left out")
 		return
 	}
-	selector := childNode(f.val, "diskSelector")
+	selector := yamlnode.Get(f.val, "diskSelector")
 	for _, p := range keyValuePairs(f.val) {
 		switch p[0].Value {
 		case "image":
 			write(p[0], p[1], "installer", "image")
 		case "wipe":
 			wipe, known := parseBool(p[1])
-			if known && !wipe && selector == nil && childString(f.val, "disk") == "" {
+			if known && !wipe && selector == nil && yamlnode.Text(f.val, "disk") == "" {
 				continue // the generated default, if there is a document at all
 			}
 			write(p[0], p[1], "provisioning", "wipe")
 		case "disk":
 			if selector == nil && p[1].Value != "" { // a selector overrides the disk's name
-				write(p[0], withLineComment(scalarNode("disk.dev_path == "+strconv.Quote(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
+				write(p[0], withLineComment(yamlnode.String("disk.dev_path == "+strconv.Quote(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
 			}
 		case "diskSelector":
 			if match, ok := w.diskSelectorCEL(f, p[1]); ok {
-				write(p[0], scalarNode(match), "provisioning", "diskSelector", "match")
+				write(p[0], yamlnode.String(match), "provisioning", "diskSelector", "match")
 			}
 		default:
 			w.noteDroppedInstallField(f, p)
 		}
 	}
 
-	if d != nil && nodeAt(d.root, "provisioning", "diskSelector") == nil {
+	if d != nil && yamlnode.Get(d.root, "provisioning", "diskSelector") == nil {
 		w.addNote(Hint, f, "UnattendedInstallConfig needs a disk: this patch is for configs that were generated with an install disk")
 	}
 }
@@ -149,12 +151,12 @@ func (w *rewriter) noteDroppedInstallField(f legacyField, pair [2]*yaml.Node) {
 func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	var terms []string
 	glob := func(key, cel string) {
-		if v := childString(n, key); v != "" {
+		if v := yamlnode.Text(n, key); v != "" {
 			terms = append(terms, fmt.Sprintf("glob(%s, disk.%s)", strconv.Quote(v), cel))
 		}
 	}
 
-	if size := childString(n, "size"); size != "" {
+	if size := yamlnode.Text(n, "size"); size != "" {
 		term, ok := w.diskSizeCEL(size)
 		if !ok {
 			w.addNote(ByHand, f, "the disk size %q cannot be read: write provisioning.diskSelector.match of UnattendedInstallConfig", size)
@@ -169,7 +171,7 @@ func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	glob("serial", "serial")
 	glob("modalias", "modalias")
 	terms = append(terms, `disk.transport != ""`)
-	switch childString(n, "type") {
+	switch yamlnode.Text(n, "type") {
 	case "":
 	case "nvme":
 		terms = append(terms, `disk.transport == "nvme"`)
@@ -182,7 +184,7 @@ func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	}
 
 	glob("busPath", "bus_path")
-	if childString(n, "name") != "" {
+	if yamlnode.Text(n, "name") != "" {
 		w.addNote(ByHand, f, "a disk cannot be selected by its name any more: use its wwid or serial")
 		return "", false
 	}

@@ -12,13 +12,14 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // moveInterfaces converts machine.network.interfaces to link documents. The meaning of both forms comes from Talos' network
 // controllers (link_config.go, address_config.go, route_config.go, operator_config.go, operator_vip_config.go).
 func moveInterfaces(w *rewriter, f legacyField) {
-	rest := sequenceNode()
-	for _, n := range sequenceItems(f.val) {
+	rest := yamlnode.List()
+	for _, n := range yamlnode.Items(f.val) {
 		if !w.moveInterface(f, n) {
 			rest.Content = append(rest.Content, n)
 		}
@@ -36,14 +37,14 @@ func moveInterfaces(w *rewriter, f legacyField) {
 
 // convertCIDRFields converts an interface's cidr field, which strict validation rejects, to an addresses list.
 func (w *rewriter) convertCIDRFields() {
-	for _, n := range sequenceItems(nodeAt(w.current.root, "machine", "network", "interfaces")) {
-		for _, link := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
-			i := keyIndex(link, "cidr")
-			if i < 0 || childNode(link, "addresses") != nil {
+	for _, n := range yamlnode.Items(w.current.root, "machine", "network", "interfaces") {
+		for _, link := range append([]*yaml.Node{n}, yamlnode.Items(n, "vlans")...) {
+			i := yamlnode.KeyIndex(link, "cidr")
+			if i < 0 || yamlnode.Get(link, "addresses") != nil {
 				continue
 			}
 			line := link.Content[i].Line
-			link.Content[i], link.Content[i+1] = renamedKey(link.Content[i], "addresses"), sequenceNode(link.Content[i+1])
+			link.Content[i], link.Content[i+1] = renamedKey(link.Content[i], "addresses"), yamlnode.List(link.Content[i+1])
 			w.writtenDocs = nil
 			w.recordChange(legacyField{path: "machine.network.interfaces.cidr", line: line}, "deprecated; addresses is a list", oldestMinor)
 		}
@@ -64,10 +65,10 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) bool {
 		return false
 	}
 	f.line = n.Line
-	conv := &interfaceConverter{w: w, f: f, n: n, name: childString(n, "interface")}
+	conv := &interfaceConverter{w: w, f: f, n: n, name: yamlnode.Text(n, "interface")}
 	before := len(w.newDocs)
 
-	if selector := childNode(n, "deviceSelector"); selector != nil && conv.name == "" {
+	if selector := yamlnode.Get(n, "deviceSelector"); selector != nil && conv.name == "" {
 		alias, ok := w.ensureLinkAlias(f, selector)
 		if !ok {
 			return false
@@ -78,12 +79,12 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) bool {
 	conv.writeLink()
 	conv.writeDHCP(conv.name, n)
 	conv.writeVIP(conv.name, n)
-	for _, v := range sequenceItems(childNode(n, "vlans")) {
+	for _, v := range yamlnode.Items(n, "vlans") {
 		conv.writeVLAN(v)
 	}
 
-	if port := childString(childNode(n, "bridgePort"), "master"); port != "" {
-		w.ensureDocument("BridgeConfig", port, allNodes).set(nil, sequenceNode(scalarNode(conv.name)), "links")
+	if port := yamlnode.Text(n, "bridgePort", "master"); port != "" {
+		w.ensureDocument("BridgeConfig", port, allNodes).set(nil, yamlnode.List(yamlnode.String(conv.name)), "links")
 	}
 	if len(w.newDocs) > before {
 		w.newDocs[before].adoptComments(n, f)
@@ -94,30 +95,30 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) bool {
 // needsLegacyForm reports whether an interface has a setting that no document can express, and leaves a note if so.
 func (w *rewriter) needsLegacyForm(f legacyField, n *yaml.Node) bool {
 	f.line = n.Line
-	if ignored, _ := parseBool(childNode(n, "ignore")); ignored {
+	if ignored, _ := parseBool(yamlnode.Get(n, "ignore")); ignored {
 		w.addNote(Hint, f, "an interface to be ignored has no document; it stays as it is")
 		return true
 	}
 
-	if childString(childNode(n, "bond"), "primary") != "" {
+	if yamlnode.Text(n, "bond", "primary") != "" {
 		w.addNote(ByHand, f, "a bond's primary has no counterpart; the interface stays as it is")
 		return true
 	}
-	for _, link := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
-		if childNode(childNode(link, "vip"), "equinixMetal") != nil {
+	for _, link := range append([]*yaml.Node{n}, yamlnode.Items(n, "vlans")...) {
+		if yamlnode.Get(link, "vip", "equinixMetal") != nil {
 			w.addNote(ByHand, f, "an Equinix Metal address has no counterpart; the interface stays as it is")
 			return true
 		}
 	}
 
-	for _, link := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
-		if slices.ContainsFunc(sequenceItems(childNode(link, "routes")), isInexpressibleRoute) {
+	for _, link := range append([]*yaml.Node{n}, yamlnode.Items(n, "vlans")...) {
+		if slices.ContainsFunc(yamlnode.Items(link, "routes"), isInexpressibleRoute) {
 			w.addNote(ByHand, f, "a route has a destination that a document cannot name; the interface stays as it is")
 			return true
 		}
 	}
 
-	if l := sequenceItems(childNode(childNode(n, "bond"), "deviceSelectors")); len(l) > 1 {
+	if l := yamlnode.Items(yamlnode.Get(n, "bond", "deviceSelectors")); len(l) > 1 {
 		w.addNote(ByHand, f, "a bond of several selectors: make a LinkAliasConfig of each; the interface stays as it is")
 		return true
 	}
@@ -127,30 +128,30 @@ func (w *rewriter) needsLegacyForm(f legacyField, n *yaml.Node) bool {
 // isInexpressibleRoute reports whether a document cannot express the route's destination. Documents omit the destination of a
 // default route, and reject any other destination with an all-zero address.
 func isInexpressibleRoute(r *yaml.Node) bool {
-	p, err := netip.ParsePrefix(childString(r, "network"))
+	p, err := netip.ParsePrefix(yamlnode.Text(r, "network"))
 	if err != nil || !p.Addr().IsUnspecified() {
 		return false
 	}
-	return p.Bits() > 0 || p.Addr().Is6() && childString(r, "gateway") == ""
+	return p.Bits() > 0 || p.Addr().Is6() && yamlnode.Text(r, "gateway") == ""
 }
 
 func (c *interfaceConverter) writeLink() {
 	kind := "LinkConfig"
-	isDummy, _ := parseBool(childNode(c.n, "dummy"))
+	isDummy, _ := parseBool(yamlnode.Get(c.n, "dummy"))
 	switch {
-	case childNode(c.n, "bond") != nil:
+	case yamlnode.Get(c.n, "bond") != nil:
 		kind = "BondConfig"
-	case childNode(c.n, "bridge") != nil:
+	case yamlnode.Get(c.n, "bridge") != nil:
 		kind = "BridgeConfig"
-	case childNode(c.n, "wireguard") != nil:
+	case yamlnode.Get(c.n, "wireguard") != nil:
 		kind = "WireguardConfig"
 	case isDummy:
 		kind = "DummyLinkConfig"
 	}
 
-	dhcp, _ := parseBool(childNode(c.n, "dhcp"))
+	dhcp, _ := parseBool(yamlnode.Get(c.n, "dhcp"))
 	settings := []string{"mtu", "addresses", "routes"}
-	plain := !slices.ContainsFunc(settings, func(s string) bool { return childNode(c.n, s) != nil })
+	plain := !slices.ContainsFunc(settings, func(s string) bool { return yamlnode.Get(c.n, s) != nil })
 	if kind == "LinkConfig" && plain && dhcp && c.wantsDHCPv4(c.n) {
 		return // the DHCP document brings the link up
 	}
@@ -158,11 +159,11 @@ func (c *interfaceConverter) writeLink() {
 	doc := c.w.ensureDocument(kind, c.name, allNodes)
 	switch kind {
 	case "BondConfig":
-		c.writeBond(doc, childNode(c.n, "bond"))
+		c.writeBond(doc, yamlnode.Get(c.n, "bond"))
 	case "BridgeConfig":
-		c.writeBridge(doc, childNode(c.n, "bridge"))
+		c.writeBridge(doc, yamlnode.Get(c.n, "bridge"))
 	case "WireguardConfig":
-		c.writeWireguard(doc, childNode(c.n, "wireguard"))
+		c.writeWireguard(doc, yamlnode.Get(c.n, "wireguard"))
 	}
 	c.writeCommonFields(doc, c.n)
 }
@@ -176,9 +177,9 @@ func (c *interfaceConverter) writeCommonFields(doc *document, n *yaml.Node) {
 				doc.set(p[0], p[1], "mtu")
 			}
 		case "addresses":
-			list := sequenceNode()
-			for _, a := range sequenceItems(p[1]) {
-				entry := mappingNode(scalarNode("address"), c.withPrefixLength(a))
+			list := yamlnode.List()
+			for _, a := range yamlnode.Items(p[1]) {
+				entry := yamlnode.Mapping(yamlnode.String("address"), c.withPrefixLength(a))
 				entry.HeadComment, entry.Content[1].HeadComment = a.HeadComment, ""
 				list.Content = append(list.Content, entry)
 			}
@@ -213,9 +214,9 @@ func (c *interfaceConverter) withPrefixLength(n *yaml.Node) *yaml.Node {
 }
 
 func (c *interfaceConverter) writeRoutes(doc *document, pair [2]*yaml.Node) {
-	list := sequenceNode()
-	for _, r := range sequenceItems(pair[1]) {
-		route := mappingNode()
+	list := yamlnode.List()
+	for _, r := range yamlnode.Items(pair[1]) {
+		route := yamlnode.Mapping()
 		route.HeadComment = r.HeadComment
 		for _, f := range keyValuePairs(r) {
 			name := f[0].Value
@@ -238,13 +239,13 @@ func (c *interfaceConverter) writeRoutes(doc *document, pair [2]*yaml.Node) {
 
 // wantsDHCPv4 reports whether dhcpOptions leave DHCP for IPv4 enabled.
 func (c *interfaceConverter) wantsDHCPv4(n *yaml.Node) bool {
-	enabled, known := parseBool(childNode(childNode(n, "dhcpOptions"), "ipv4"))
+	enabled, known := parseBool(yamlnode.Get(n, "dhcpOptions", "ipv4"))
 	return enabled || !known
 }
 
 func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
-	key, dhcp := scalarNode("dhcp"), childNode(n, "dhcp")
-	if i := keyIndex(n, "dhcp"); i >= 0 {
+	key, dhcp := yamlnode.String("dhcp"), yamlnode.Get(n, "dhcp")
+	if i := yamlnode.KeyIndex(n, "dhcp"); i >= 0 {
 		key = n.Content[i]
 	}
 	enabled, known := parseBool(dhcp)
@@ -255,8 +256,8 @@ func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
 	if !enabled {
 		return
 	}
-	options := childNode(n, "dhcpOptions")
-	metric := childNode(options, "routeMetric")
+	options := yamlnode.Get(n, "dhcpOptions")
+	metric := yamlnode.Get(options, "routeMetric")
 	if metric != nil && metric.Value == "0" {
 		metric = nil
 	}
@@ -264,13 +265,13 @@ func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
 	if c.wantsDHCPv4(n) {
 		doc := c.w.ensureDocument("DHCPv4Config", link, allNodes)
 		doc.root.Content[0].HeadComment = joinComments(doc.root.Content[0].HeadComment, joinComments(key.HeadComment, dhcp.LineComment))
-		doc.set(nil, scalarNode("none"), "clientIdentifier") // as in the legacy form; the document defaults to the MAC address
+		doc.set(nil, yamlnode.String("none"), "clientIdentifier") // as in the legacy form; the document defaults to the MAC address
 		if metric != nil {
 			doc.set(nil, metric, "routeMetric")
 		}
 	}
 
-	if ipv6, _ := parseBool(childNode(options, "ipv6")); ipv6 {
+	if ipv6, _ := parseBool(yamlnode.Get(options, "ipv6")); ipv6 {
 		c.writeDHCPv6(link, options, metric)
 	}
 }
@@ -278,11 +279,11 @@ func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
 func (c *interfaceConverter) writeDHCPv6(link string, options, metric *yaml.Node) {
 	doc := c.w.ensureDocument("DHCPv6Config", link, allNodes)
 	if metric != nil {
-		doc.set(nil, cloneNode(metric), "routeMetric")
+		doc.set(nil, yamlnode.Clone(metric), "routeMetric")
 	}
-	duid := childString(options, "duidv6")
+	duid := yamlnode.Text(options, "duidv6")
 	if duid == "" {
-		doc.set(nil, scalarNode("none"), "clientIdentifier")
+		doc.set(nil, yamlnode.String("none"), "clientIdentifier")
 		return
 	}
 	if raw, err := hex.DecodeString(duid); err == nil { // the document needs colons
@@ -292,38 +293,38 @@ func (c *interfaceConverter) writeDHCPv6(link string, options, metric *yaml.Node
 		}
 		duid = strings.Join(parts, ":")
 	}
-	doc.set(nil, scalarNode("duid"), "clientIdentifier")
-	doc.set(nil, scalarNode(duid), "duidRaw")
+	doc.set(nil, yamlnode.String("duid"), "clientIdentifier")
+	doc.set(nil, yamlnode.String(duid), "duidRaw")
 }
 
 // writeVIP converts a shared address, which only control planes may have.
 func (c *interfaceConverter) writeVIP(link string, n *yaml.Node) {
-	v := childNode(n, "vip")
-	ip := childString(v, "ip")
+	v := yamlnode.Get(n, "vip")
+	ip := yamlnode.Text(v, "ip")
 	if ip == "" {
 		return
 	}
 	kind := "Layer2VIPConfig"
-	token := childNode(childNode(v, "hcloud"), "apiToken")
+	token := yamlnode.Get(v, "hcloud", "apiToken")
 	if token != nil {
 		kind = "HCloudVIPConfig"
 	}
 	doc := c.w.ensureDocument(kind, ip, controlPlanes)
-	doc.set(nil, scalarNode(link), "link")
+	doc.set(nil, yamlnode.String(link), "link")
 	if token != nil {
 		doc.set(nil, token, "apiToken")
 	}
 }
 
 func (c *interfaceConverter) writeVLAN(v *yaml.Node) {
-	id := childString(v, "vlanId")
+	id := yamlnode.Text(v, "vlanId")
 	name := c.vlanName(id)
 	doc := c.w.ensureDocument("VLANConfig", name, allNodes)
-	doc.adoptComments(v, legacyField{key: scalarNode(""), val: childNode(c.n, "vlans")})
-	if i := keyIndex(v, "vlanId"); i >= 0 {
+	doc.adoptComments(v, legacyField{key: yamlnode.String(""), val: yamlnode.Get(c.n, "vlans")})
+	if i := yamlnode.KeyIndex(v, "vlanId"); i >= 0 {
 		doc.set(v.Content[i], v.Content[i+1], "vlanID")
 	}
-	doc.set(nil, scalarNode(c.name), "parent")
+	doc.set(nil, yamlnode.String(c.name), "parent")
 	c.writeCommonFields(doc, v)
 	c.writeDHCP(name, v)
 	c.writeVIP(name, v)
@@ -349,7 +350,7 @@ func (c *interfaceConverter) writeBridge(doc *document, n *yaml.Node) {
 		case "stp":
 			doc.set(p[0], p[1], "stp")
 		case "vlan":
-			if i := keyIndex(p[1], "vlanFiltering"); i >= 0 {
+			if i := yamlnode.KeyIndex(p[1], "vlanFiltering"); i >= 0 {
 				doc.set(p[1].Content[i], p[1].Content[i+1], "vlan", "filtering")
 			}
 		}
@@ -379,15 +380,15 @@ func (c *interfaceConverter) writeBond(doc *document, n *yaml.Node) {
 
 // writeBondSelectors creates a link alias for each device selector of a bond.
 func (c *interfaceConverter) writeBondSelectors(doc *document, pair [2]*yaml.Node) {
-	for _, s := range sequenceItems(pair[1]) {
+	for _, s := range yamlnode.Items(pair[1]) {
 		match, ok := c.w.linkSelectorCEL(c.f, s)
 		if !ok {
 			continue
 		}
 		name := c.w.nextAliasName()
 		alias := c.w.ensureDocument("LinkAliasConfig", name, allNodes)
-		alias.set(nil, scalarNode(match), "selector", "match")
-		doc.set(pair[0], sequenceNode(scalarNode(name)), "links")
+		alias.set(nil, yamlnode.String(match), "selector", "match")
+		doc.set(pair[0], yamlnode.List(yamlnode.String(name)), "links")
 		c.w.addNote(ByHand, c.f, "a LinkAliasConfig matches one card: where the selector of bond %s found several, name each and list them in links", c.name)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	conf "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // networkView models what Talos' network controllers derive from a config, from both legacy interfaces and link documents.
@@ -130,13 +132,13 @@ func (n *networkView) addDevice(d conf.Device) {
 }
 
 func selectorNode(s conf.NetworkDeviceSelector) *yaml.Node {
-	m := mappingNode()
+	m := yamlnode.Mapping()
 	for key, v := range map[string]string{
 		"hardwareAddr": s.HardwareAddress(), "permanentAddr": s.PermanentAddress(), "pciID": s.PCIID(),
 		"driver": s.KernelDriver(), "busPath": s.Bus(),
 	} {
 		if v != "" {
-			mergeKey(m, scalarNode(key), scalarNode(v))
+			mergeKey(m, yamlnode.String(key), yamlnode.String(v))
 		}
 	}
 	return m

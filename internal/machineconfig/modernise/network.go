@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func networkRules() []rule {
@@ -36,7 +38,7 @@ func moveToRoot(kind string) func(*rewriter, legacyField) {
 // copyToRoot writes the keys of a field to the top level of a document. If the patch deletes the field, it deletes the document.
 func (w *rewriter) copyToRoot(d *document, f legacyField) {
 	if isDelete(f.val) {
-		mergeKey(d.root, renamedKey(f.key, "$patch"), scalarNode("delete"))
+		mergeKey(d.root, renamedKey(f.key, "$patch"), yamlnode.String("delete"))
 		return
 	}
 	first := true
@@ -56,7 +58,7 @@ func moveHostname(w *rewriter, f legacyField) {
 		w.addNote(ByHand, f, "a deleted hostname has no counterpart: the generated HostnameConfig names the node by itself")
 		return
 	}
-	d.set(nil, scalarNode("off"), "auto")
+	d.set(nil, yamlnode.String("off"), "auto")
 	d.set(f.key, f.val, "hostname")
 }
 
@@ -68,10 +70,10 @@ func moveStableHostname(w *rewriter, f legacyField) {
 }
 
 func moveNameservers(w *rewriter, f legacyField) {
-	list := sequenceNode()
-	for _, n := range sequenceItems(f.val) {
+	list := yamlnode.List()
+	for _, n := range yamlnode.Items(f.val) {
 		address := *n
-		entry := mappingNode(scalarNode("address"), &address)
+		entry := yamlnode.Mapping(yamlnode.String("address"), &address)
 		entry.HeadComment, address.HeadComment = n.HeadComment, ""
 		list.Content = append(list.Content, entry)
 	}
@@ -82,15 +84,15 @@ func moveNameservers(w *rewriter, f legacyField) {
 }
 
 func moveHosts(w *rewriter, f legacyField) {
-	for _, n := range sequenceItems(f.val) {
-		ip := childString(n, "ip")
+	for _, n := range yamlnode.Items(f.val) {
+		ip := yamlnode.Text(n, "ip")
 		if isDelete(n) {
 			w.deleteGenerated("StaticHostConfig", ip, allNodes, nil)
 			continue
 		}
 		d := w.ensureDocument("StaticHostConfig", ip, allNodes)
 		d.adoptComments(n, f)
-		key, aliases := removeKey(n, "aliases")
+		key, aliases := yamlnode.Delete(n, "aliases")
 		if aliases != nil {
 			d.set(key, aliases, "hostnames")
 		}
@@ -106,7 +108,7 @@ func (d *document) adoptComments(n *yaml.Node, f legacyField) {
 		n.Content[0].HeadComment = ""
 	}
 	n.HeadComment = ""
-	if l := sequenceItems(f.val); len(l) > 0 && l[0] == n {
+	if l := yamlnode.Items(f.val); len(l) > 0 && l[0] == n {
 		text = joinComments(f.key.HeadComment, text)
 	}
 	if len(d.root.Content) > 0 {
@@ -127,7 +129,7 @@ func moveTime(w *rewriter, f legacyField) {
 			w.writeInverted(d, f, p, "enabled")
 		case "servers":
 			path := []string{"ntp", "servers"}
-			if l := sequenceItems(p[1]); len(l) > 0 && strings.HasPrefix(l[0].Value, "/dev/") {
+			if l := yamlnode.Items(p[1]); len(l) > 0 && strings.HasPrefix(l[0].Value, "/dev/") {
 				path = []string{"ptp", "devices"}
 			}
 			d.set(p[0], p[1], path...)

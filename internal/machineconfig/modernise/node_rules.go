@@ -5,6 +5,8 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func nodeRules() []rule {
@@ -64,7 +66,7 @@ func moveKubelet(w *rewriter, f legacyField) {
 		w.addNote(ByHand, f, "a deleted kubelet section has no counterpart: say in a KubeletConfig what should be otherwise")
 		return
 	}
-	if n := childNode(f.val, extraMountsKey); n != nil && len(n.Content) > 0 {
+	if n := yamlnode.Get(f.val, extraMountsKey); n != nil && len(n.Content) > 0 {
 		w.keepLegacyKubelet(f)
 		return
 	}
@@ -96,13 +98,13 @@ func (w *rewriter) keepLegacyKubelet(f legacyField) {
 		return
 	}
 	w.deleteGenerated("KubeletConfig", "", allNodes, nil)
-	whole := mappingNode()
+	whole := yamlnode.Mapping()
 	for name, val := range map[string]*yaml.Node{
-		"image": scalarNode(w.kubernetesImage("ghcr.io/siderolabs/kubelet")), "defaultRuntimeSeccompProfileEnabled": boolNode(true),
+		"image": yamlnode.String(w.kubernetesImage("ghcr.io/siderolabs/kubelet")), "defaultRuntimeSeccompProfileEnabled": boolNode(true),
 		"disableManifestsDirectory": boolNode(true),
 	} {
-		if childNode(f.val, name) == nil {
-			mergeKey(whole, scalarNode(name), val)
+		if yamlnode.Get(f.val, name) == nil {
+			mergeKey(whole, yamlnode.String(name), val)
 		}
 	}
 	sortKeys(whole)
@@ -138,8 +140,8 @@ func sortKeys(m *yaml.Node) {
 }
 
 func movePods(w *rewriter, f legacyField) {
-	for _, pod := range sequenceItems(f.val) {
-		namespace, name := childString(childNode(pod, "metadata"), "namespace"), childString(childNode(pod, "metadata"), "name")
+	for _, pod := range yamlnode.Items(f.val) {
+		namespace, name := yamlnode.Text(pod, "metadata", "namespace"), yamlnode.Text(pod, "metadata", "name")
 		if namespace == "" {
 			namespace = "default"
 		}
@@ -153,7 +155,7 @@ func movePods(w *rewriter, f legacyField) {
 }
 
 func moveKubePrism(w *rewriter, f legacyField) {
-	enabled, known := parseBool(childNode(f.val, "enabled"))
+	enabled, known := parseBool(yamlnode.Get(f.val, "enabled"))
 	if isDelete(f.val) || known && !enabled {
 		w.deleteGenerated("KubePrismConfig", "", allNodes, f.key)
 		return
@@ -162,7 +164,7 @@ func moveKubePrism(w *rewriter, f legacyField) {
 	if !known {
 		w.addNote(ByHand, f, "KubePrism is on where there is a KubePrismConfig, and off where it is deleted")
 	}
-	key, port := removeKey(f.val, "port")
+	key, port := yamlnode.Delete(f.val, "port")
 	if port == nil {
 		key, port = f.key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: "7445"}
 	}
@@ -170,21 +172,21 @@ func moveKubePrism(w *rewriter, f legacyField) {
 }
 
 func moveImageCache(w *rewriter, f legacyField) {
-	if key, val := removeKey(f.val, "localEnabled"); val != nil {
+	if key, val := yamlnode.Delete(f.val, "localEnabled"); val != nil {
 		key.HeadComment = joinComments(f.key.HeadComment, key.HeadComment)
 		w.ensureDocument("ImageCacheConfig", "", allNodes).set(key, val, "local", "enabled")
 	}
 }
 
 func moveModules(w *rewriter, f legacyField) {
-	for _, m := range sequenceItems(f.val) {
+	for _, m := range yamlnode.Items(f.val) {
 		if isDelete(m) {
-			w.deleteGenerated("KernelModuleConfig", childString(m, "name"), allNodes, nil)
+			w.deleteGenerated("KernelModuleConfig", yamlnode.Text(m, "name"), allNodes, nil)
 			continue
 		}
-		d := w.ensureDocument("KernelModuleConfig", childString(m, "name"), allNodes)
+		d := w.ensureDocument("KernelModuleConfig", yamlnode.Text(m, "name"), allNodes)
 		d.adoptComments(m, f)
-		if key, parameters := removeKey(m, "parameters"); parameters != nil {
+		if key, parameters := yamlnode.Delete(m, "parameters"); parameters != nil {
 			d.set(key, parameters, "parameters")
 		}
 	}

@@ -7,12 +7,13 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // convertJSONPatch converts RFC 6902 operations to a strategic merge patch, because they cannot patch a multi-document config.
 // List indexes refer to the single document that older versions generate.
 func (w *rewriter) convertJSONPatch(ops []*yaml.Node) {
-	d := &document{root: mappingNode(), touched: true}
+	d := &document{root: yamlnode.Mapping(), touched: true}
 	w.docs = []*document{d}
 	w.current = d
 	base := legacyBaseTree()
@@ -25,9 +26,9 @@ func (w *rewriter) convertJSONPatch(ops []*yaml.Node) {
 }
 
 func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
-	opName, path := childString(op, "op"), childString(op, "path")
+	opName, path := yamlnode.Text(op, "op"), yamlnode.Text(op, "path")
 	f := legacyField{path: path, line: op.Line}
-	key, val := scalarNode(""), childNode(op, "value")
+	key, val := yamlnode.String(""), yamlnode.Get(op, "value")
 	key.Line = op.Line
 	if len(op.Content) > 0 {
 		key.HeadComment = joinComments(op.HeadComment, op.Content[0].HeadComment)
@@ -36,7 +37,7 @@ func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
 	switch opName {
 	case "add", "replace":
 		if val == nil {
-			val = scalarNode("")
+			val = yamlnode.String("")
 		}
 	case "remove":
 		val = deleteDirective()
@@ -85,7 +86,7 @@ func (w *rewriter) replacesGeneratedList(opName string, steps []pathStep, val, b
 		path = append(path, s.key)
 	}
 	last := path[len(path)-1]
-	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAt(base, path...))) > 0
+	return last != "podSubnets" && last != "serviceSubnets" && len(yamlnode.Items(base, path...)) > 0
 }
 
 // pathStep is one segment of a JSON pointer in merge terms: a map key, or a list element identified by its merge field.
@@ -124,7 +125,7 @@ func pointerToSteps(path string, base *yaml.Node) (steps []pathStep, reason stri
 			here = elem
 		default:
 			steps = append(steps, pathStep{key: part})
-			here = childNode(here, part)
+			here = yamlnode.Get(here, part)
 		}
 	}
 
@@ -133,12 +134,12 @@ func pointerToSteps(path string, base *yaml.Node) (steps []pathStep, reason stri
 
 // stepForElement returns the step that identifies an element of a generated list, and the element.
 func stepForElement(list *yaml.Node, index int) (pathStep, *yaml.Node, bool) {
-	all := sequenceItems(list)
+	all := yamlnode.Items(list)
 	if index < 0 || index >= len(all) {
 		return pathStep{}, nil, false
 	}
 	for _, name := range mergeFields() {
-		if v := childString(all[index], name); v != "" {
+		if v := yamlnode.Text(all[index], name); v != "" {
 			return pathStep{isListItem: true, mergeField: name, mergeValue: v}, all[index], true
 		}
 	}
@@ -152,15 +153,15 @@ func insertAtPath(m *yaml.Node, steps []pathStep, key, val *yaml.Node) bool {
 		return false
 	}
 
-	next := mappingNode()
+	next := yamlnode.Mapping()
 	if len(steps) > 1 && steps[1].isListItem {
-		next = sequenceNode()
+		next = yamlnode.List()
 	}
 	switch {
 	case len(steps) == 1 && s.isListItem:
 		val.HeadComment = joinComments(key.HeadComment, val.HeadComment)
 		if s.mergeField != "" {
-			merged := mappingNode(scalarNode(s.mergeField), scalarNode(s.mergeValue))
+			merged := yamlnode.Mapping(yamlnode.String(s.mergeField), yamlnode.String(s.mergeValue))
 			for _, p := range keyValuePairs(val) {
 				mergeKey(merged, p[0], p[1])
 			}
@@ -168,9 +169,9 @@ func insertAtPath(m *yaml.Node, steps []pathStep, key, val *yaml.Node) bool {
 		}
 		m.Content = append(m.Content, val)
 	case len(steps) == 1:
-		k := scalarNode(s.key)
+		k := yamlnode.String(s.key)
 		k.HeadComment, k.Line = key.HeadComment, key.Line
-		if i := keyIndex(m, s.key); i >= 0 {
+		if i := yamlnode.KeyIndex(m, s.key); i >= 0 {
 			m.Content[i+1] = val // a later operation wins
 			return true
 		}
@@ -178,12 +179,12 @@ func insertAtPath(m *yaml.Node, steps []pathStep, key, val *yaml.Node) bool {
 	case s.isListItem:
 		return insertAtPath(ensureElement(m, s), steps[1:], key, val)
 	default:
-		if childNode(m, s.key) == nil {
-			k := scalarNode(s.key)
+		if yamlnode.Get(m, s.key) == nil {
+			k := yamlnode.String(s.key)
 			k.Line = key.Line
 			m.Content = append(m.Content, k, next)
 		}
-		return insertAtPath(childNode(m, s.key), steps[1:], key, val)
+		return insertAtPath(yamlnode.Get(m, s.key), steps[1:], key, val)
 	}
 
 	return true
@@ -192,13 +193,13 @@ func insertAtPath(m *yaml.Node, steps []pathStep, key, val *yaml.Node) bool {
 // ensureElement returns the list element that a step identifies, and creates it if necessary.
 func ensureElement(list *yaml.Node, s pathStep) *yaml.Node {
 	for _, n := range list.Content {
-		if s.mergeField != "" && childString(n, s.mergeField) == s.mergeValue {
+		if s.mergeField != "" && yamlnode.Text(n, s.mergeField) == s.mergeValue {
 			return n
 		}
 	}
-	n := mappingNode()
+	n := yamlnode.Mapping()
 	if s.mergeField != "" {
-		n.Content = append(n.Content, scalarNode(s.mergeField), scalarNode(s.mergeValue))
+		n.Content = append(n.Content, yamlnode.String(s.mergeField), yamlnode.String(s.mergeValue))
 	}
 	list.Content = append(list.Content, n)
 	return n

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // rule moves one field of the v1alpha1 document to its place in newer Talos versions.
@@ -91,7 +92,7 @@ func (w *rewriter) mergeComponentSections() {
 	for _, path := range [][]string{{"machine", "kubelet"}, {"cluster", "apiServer"}, {"cluster", "controllerManager"}, {"cluster", "scheduler"}} {
 		var first *yaml.Node
 		for _, d := range w.docs {
-			switch section := nodeAt(d.root, path...); {
+			switch section := yamlnode.Get(d.root, path...); {
 			case d.kind != "" || section == nil || section.Kind != yaml.MappingNode || isDelete(section):
 			case first == nil:
 				first = section
@@ -144,7 +145,7 @@ func (w *rewriter) applyRule(r rule) {
 	notes := len(w.notes)
 	r.move(w, f)
 
-	if isDelete(val) && len(w.writtenDocs) == 0 && len(w.notes) == notes && nodeAt(w.current.root, strings.Split(r.path, ".")...) == nil {
+	if isDelete(val) && len(w.writtenDocs) == 0 && len(w.notes) == notes && yamlnode.Get(w.current.root, strings.Split(r.path, ".")...) == nil {
 		w.addNote(ByHand, f, "deleting %s has no counterpart: delete the documents by their names, or what set it", r.path)
 	}
 	for _, d := range w.docs {
@@ -157,7 +158,7 @@ func (w *rewriter) applyRule(r rule) {
 	if len(w.changes) > before { // the rule recorded more detailed changes
 		return
 	}
-	if nodeAt(w.current.root, strings.Split(r.path, ".")...) != nil && len(w.writtenDocs) == 0 { // the rule put everything back
+	if yamlnode.Get(w.current.root, strings.Split(r.path, ".")...) != nil && len(w.writtenDocs) == 0 { // the rule put everything back
 		return
 	}
 	w.recordChange(f, r.reason, r.since)
@@ -182,19 +183,19 @@ func formatMinor(minor int) string { return fmt.Sprintf("v1.%d", minor) }
 func (w *rewriter) removeField(path []string) (key, val *yaml.Node) {
 	parents := []*yaml.Node{w.current.root}
 	for _, name := range path[:len(path)-1] {
-		next := childNode(parents[len(parents)-1], name)
+		next := yamlnode.Get(parents[len(parents)-1], name)
 		if next == nil || next.Kind != yaml.MappingNode {
 			return nil, nil
 		}
 		parents = append(parents, next)
 	}
-	key, val = removeKey(parents[len(parents)-1], path[len(path)-1])
+	key, val = yamlnode.Delete(parents[len(parents)-1], path[len(path)-1])
 	if key == nil {
 		return nil, nil
 	}
 	for i := len(parents) - 1; i > 0 && len(parents[i].Content) == 0; i-- {
-		first := i == 1 && keyIndex(parents[0], path[0]) == 0
-		parent, _ := removeKey(parents[i-1], path[i-1])
+		first := i == 1 && yamlnode.KeyIndex(parents[0], path[0]) == 0
+		parent, _ := yamlnode.Delete(parents[i-1], path[i-1])
 		if !first { // a comment at the start describes the whole patch and goes to the top
 			key.HeadComment = joinComments(parent.HeadComment, key.HeadComment)
 		}
@@ -235,11 +236,11 @@ func (w *rewriter) ensureDocument(kind, name string, target audience) *document 
 		}
 	}
 	d := &document{kind: kind, name: name, touched: true, controlPlane: separate}
-	if d.root = mappingNode(); kind != "" {
-		d.root.Content = append(d.root.Content, scalarNode("apiVersion"), scalarNode("v1alpha1"), scalarNode("kind"), scalarNode(kind))
+	if d.root = yamlnode.Mapping(); kind != "" {
+		d.root.Content = append(d.root.Content, yamlnode.String("apiVersion"), yamlnode.String("v1alpha1"), yamlnode.String("kind"), yamlnode.String(kind))
 	}
 	if name != "" {
-		d.root.Content = append(d.root.Content, scalarNode("name"), scalarNode(name))
+		d.root.Content = append(d.root.Content, yamlnode.String("name"), yamlnode.String(name))
 	}
 	if target == controlPlanes && w.opts.Role == fleet.Worker {
 		return d // discarded: it has no effect on a worker, which may reject it
@@ -258,7 +259,7 @@ func (w *rewriter) markWritten(d *document) {
 // deleteGenerated adds a document that deletes the generated document of this kind and name.
 func (w *rewriter) deleteGenerated(kind, name string, target audience, key *yaml.Node) {
 	d := w.ensureDocument(kind, name, target)
-	mergeKey(d.root, renamedKey(key, "$patch"), scalarNode("delete"))
+	mergeKey(d.root, renamedKey(key, "$patch"), yamlnode.String("delete"))
 }
 
 // set writes val at a path of keys. key supplies the comments and may be nil.
@@ -267,7 +268,7 @@ func (d *document) set(key, val *yaml.Node, path ...string) {
 	for _, name := range path[:len(path)-1] {
 		m = ensureMapping(m, name)
 	}
-	if old := childNode(m, path[len(path)-1]); d.fromSource && old != nil && old.Kind == yaml.ScalarNode {
+	if old := yamlnode.Get(m, path[len(path)-1]); d.fromSource && old != nil && old.Kind == yaml.ScalarNode {
 		d.keptOwnValue = d.keptOwnValue || old.Value != val.Value // Talos also prefers the document
 		return
 	}
@@ -276,13 +277,13 @@ func (d *document) set(key, val *yaml.Node, path ...string) {
 
 // ensureMapping returns the mapping under a key, and creates it if necessary.
 func ensureMapping(m *yaml.Node, name string) *yaml.Node {
-	i := keyIndex(m, name)
+	i := yamlnode.KeyIndex(m, name)
 	if i < 0 {
-		m.Content = append(m.Content, scalarNode(name), mappingNode())
+		m.Content = append(m.Content, yamlnode.String(name), yamlnode.Mapping())
 		return m.Content[len(m.Content)-1]
 	}
 	if m.Content[i+1].Kind != yaml.MappingNode { // no version accepts the previous value
-		m.Content[i+1] = mappingNode()
+		m.Content[i+1] = yamlnode.Mapping()
 	}
 	return m.Content[i+1]
 }
@@ -303,7 +304,7 @@ func (w *rewriter) dropIfEmpty(d *document) {
 	if !d.touched {
 		return
 	}
-	if v := keyIndex(d.root, "version"); v >= 0 && len(d.root.Content) == 2 {
+	if v := yamlnode.KeyIndex(d.root, "version"); v >= 0 && len(d.root.Content) == 2 {
 		d.root.Content = nil
 	}
 	useBlockStyle(d.root)

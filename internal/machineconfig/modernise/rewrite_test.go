@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func mustRewrite(t *testing.T, text, version string, o Options) *Result {
@@ -224,10 +225,10 @@ func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
 	sections := loadTestSections(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 40 {
-		root := mappingNode()
+		root := yamlnode.Mapping()
 		for range 1 + random.IntN(5) {
 			s := sections[random.IntN(len(sections))]
-			insertSection(root, cloneNode(s))
+			insertSection(root, yamlnode.Clone(s))
 		}
 		text, err := (&document{root: root, touched: true}).encode()
 		if err != nil {
@@ -278,7 +279,7 @@ func loadTestSections(t *testing.T) []*yaml.Node {
 			for _, top := range keyValuePairs(d.root) {
 				for _, section := range keyValuePairs(top[1]) {
 					if !containsDelete(section[1]) {
-						out = append(out, unmaskNode(src, mappingNode(top[0], mappingNode(section[0], section[1]))))
+						out = append(out, unmaskNode(src, yamlnode.Mapping(top[0], yamlnode.Mapping(section[0], section[1]))))
 					}
 				}
 			}
@@ -299,7 +300,7 @@ func unmaskNode(src *parsedPatch, n *yaml.Node) *yaml.Node {
 // insertSection adds a section unless the patch has it, because merging two would concatenate their lists.
 func insertSection(root, section *yaml.Node) {
 	top, inner := section.Content[0], section.Content[1]
-	if nodeAt(root, top.Value, inner.Content[0].Value) == nil {
+	if yamlnode.Get(root, top.Value, inner.Content[0].Value) == nil {
 		mergeKey(root, top, inner)
 	}
 }

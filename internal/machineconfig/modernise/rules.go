@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // The Talos minor versions that introduced each new form. Older nodes reject it with "unknown keys".
@@ -38,11 +39,11 @@ func newestMinor() int {
 func legacyBaseTree() *yaml.Node {
 	b, err := getBase(minorMultiDocument-1, fleet.ControlPlane, defaultKubernetes)
 	if err != nil {
-		return mappingNode()
+		return yamlnode.Mapping()
 	}
 	root, err := parseDocument(string(b.text), 0)
 	if err != nil || root == nil {
-		return mappingNode()
+		return yamlnode.Mapping()
 	}
 	return root
 }

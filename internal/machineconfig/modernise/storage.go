@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func storageRules() []rule {
@@ -28,12 +30,12 @@ func keepDisks(w *rewriter, f legacyField) {
 func moveEncryptionOf(volume string) func(*rewriter, legacyField) {
 	return func(w *rewriter, f legacyField) {
 		d := w.ensureDocument("VolumeConfig", volume, allNodes)
-		if childNode(d.root, "encryption") != nil {
+		if yamlnode.Get(d.root, "encryption") != nil {
 			w.addNote(Hint, f, "the VolumeConfig %s of the same patch has the encryption; both at once are refused", volume)
 			return
 		}
-		if f.val.Kind == yaml.MappingNode && childNode(f.val, "provider") == nil && !isDelete(f.val) {
-			mergeKey(f.val, scalarNode("provider"), scalarNode("luks2")) // the legacy default; the document has none
+		if f.val.Kind == yaml.MappingNode && yamlnode.Get(f.val, "provider") == nil && !isDelete(f.val) {
+			mergeKey(f.val, yamlnode.String("provider"), yamlnode.String("luks2")) // the legacy default; the document has none
 		}
 		d.set(f.key, f.val, "encryption")
 	}
@@ -43,7 +45,7 @@ func moveEncryptionOf(volume string) func(*rewriter, legacyField) {
 func (w *rewriter) hasEncryptionDocument(path string) bool {
 	volume := strings.ToUpper(path[strings.LastIndexByte(path, '.')+1:])
 	return slices.ContainsFunc(w.docs, func(d *document) bool {
-		return d.kind == "VolumeConfig" && d.name == volume && childNode(d.root, "encryption") != nil
+		return d.kind == "VolumeConfig" && d.name == volume && yamlnode.Get(d.root, "encryption") != nil
 	})
 }
 
@@ -59,15 +61,15 @@ func moveMirrors(w *rewriter, f legacyField) {
 
 		d := w.ensureDocument("RegistryMirrorConfig", p[0].Value, allNodes)
 		d.adoptKeyComments(i, f.key, p[0])
-		_, override := removeKey(p[1], "overridePath")
-		key, endpoints := removeKey(p[1], "endpoints")
-		list := sequenceNode()
-		for _, e := range sequenceItems(endpoints) {
+		_, override := yamlnode.Delete(p[1], "overridePath")
+		key, endpoints := yamlnode.Delete(p[1], "endpoints")
+		list := yamlnode.List()
+		for _, e := range yamlnode.Items(endpoints) {
 			url := *e
-			entry := mappingNode(scalarNode("url"), &url)
+			entry := yamlnode.Mapping(yamlnode.String("url"), &url)
 			entry.HeadComment, url.HeadComment = e.HeadComment, ""
 			if override != nil {
-				entry.Content = append(entry.Content, scalarNode("overridePath"), cloneNode(override))
+				entry.Content = append(entry.Content, yamlnode.String("overridePath"), yamlnode.Clone(override))
 			}
 			list.Content = append(list.Content, entry)
 		}
@@ -78,7 +80,7 @@ func moveMirrors(w *rewriter, f legacyField) {
 			w.addNote(ByHand, f, "overridePath belongs to each endpoint now: write it beside the url of those of %s", p[0].Value)
 		}
 
-		if key, skip := removeKey(p[1], "skipFallback"); skip != nil {
+		if key, skip := yamlnode.Delete(p[1], "skipFallback"); skip != nil {
 			d.set(key, skip, "skipFallback")
 		}
 	}
@@ -116,13 +118,13 @@ func moveRegistries(w *rewriter, f legacyField) {
 			continue
 		}
 
-		if key, auth := removeKey(p[1], "auth"); auth != nil {
+		if key, auth := yamlnode.Delete(p[1], "auth"); auth != nil {
 			d := w.ensureDocument("RegistryAuthConfig", host, allNodes)
 			comment(d)
 			w.copyToRoot(d, legacyField{path: f.path, key: key, val: auth, line: key.Line})
 		}
 
-		if key, tls := removeKey(p[1], "tls"); tls != nil {
+		if key, tls := yamlnode.Delete(p[1], "tls"); tls != nil {
 			d := w.ensureDocument("RegistryTLSConfig", host, allNodes)
 			comment(d)
 			w.moveTLS(d, legacyField{path: f.path, key: key, val: tls, line: key.Line})

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 type parsedPatch struct {
@@ -120,7 +121,7 @@ func (p *parsedPatch) addDocument(c chunk, root *yaml.Node) error {
 		if root.Style&yaml.FlowStyle != 0 {
 			p.vars.dropQuotes(root)
 		}
-		doc.kind, doc.name, doc.fromSource = childString(root, "kind"), childString(root, "name"), true
+		doc.kind, doc.name, doc.fromSource = yamlnode.Text(root, "kind"), yamlnode.Text(root, "name"), true
 	}
 	p.docs = append(p.docs, doc)
 	return nil
@@ -263,7 +264,7 @@ func expandAliases(n *yaml.Node, lineOffset int, count *int, depth int) *yaml.No
 }
 
 func resolveMergeKeys(m *yaml.Node) {
-	_, from := removeKey(m, "<<")
+	_, from := yamlnode.Delete(m, "<<")
 	if from == nil {
 		return
 	}
@@ -273,7 +274,7 @@ func resolveMergeKeys(m *yaml.Node) {
 	}
 	for _, s := range sources {
 		for _, p := range keyValuePairs(s) {
-			if keyIndex(m, p[0].Value) < 0 {
+			if yamlnode.KeyIndex(m, p[0].Value) < 0 {
 				m.Content = append(m.Content, p[0], p[1])
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // rewriteTypedDocument handles a document that already has a kind. It completes incomplete documents, and converts the few that
@@ -42,11 +43,11 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		return
 	}
 
-	if d.kind == "HostnameConfig" && childNode(d.root, "hostname") != nil && childNode(d.root, "auto") == nil {
+	if d.kind == "HostnameConfig" && yamlnode.Get(d.root, "hostname") != nil && yamlnode.Get(d.root, "auto") == nil {
 		d.touched = true
-		i := keyIndex(d.root, "hostname")
+		i := yamlnode.KeyIndex(d.root, "hostname")
 		line := d.root.Content[i].Line
-		d.root.Content = append(d.root.Content[:i:i], append([]*yaml.Node{scalarNode("auto"), scalarNode("off")}, d.root.Content[i:]...)...)
+		d.root.Content = append(d.root.Content[:i:i], append([]*yaml.Node{yamlnode.String("auto"), yamlnode.String("off")}, d.root.Content[i:]...)...)
 		w.changes = append(w.changes, Change{
 			Line: line, Path: "HostnameConfig.auto", To: []string{"HostnameConfig"}, Since: formatMinor(minorMultiDocument),
 			Why: "the generated HostnameConfig names the node by itself, and both at once are refused",
@@ -61,15 +62,15 @@ func (w *rewriter) ensureV1Alpha1() *document {
 			return d
 		}
 	}
-	d := &document{root: mappingNode(), touched: true}
+	d := &document{root: yamlnode.Mapping(), touched: true}
 	w.docs = append([]*document{d}, w.docs...)
 	return d
 }
 
 func downgradeHostname(w *rewriter, d *document) bool {
-	i := keyIndex(d.root, "hostname")
+	i := yamlnode.KeyIndex(d.root, "hostname")
 	if i < 0 {
-		return childNode(d.root, "auto") != nil // older versions generate a name anyway
+		return yamlnode.Get(d.root, "auto") != nil // older versions generate a name anyway
 	}
 	w.putBack("machine.network.hostname", d.root.Content[i], d.root.Content[i+1])
 	return true
@@ -96,11 +97,11 @@ func downgradeKubeNode(w *rewriter, d *document) bool {
 		if path == "" {
 			continue
 		}
-		if roleValue := childNode(p[1], role); roleValue != nil { // older versions add these themselves
+		if roleValue := yamlnode.Get(p[1], role); roleValue != nil { // older versions add these themselves
 			if p[0].Value == "taints" && isDelete(roleValue) && w.opts.Role != fleet.Worker {
 				w.putBack("cluster.allowSchedulingOnControlPlanes", nil, boolNode(true))
 			}
-			removeKey(p[1], role)
+			yamlnode.Delete(p[1], role)
 		}
 		if len(p[1].Content) > 0 || p[1].Kind == yaml.ScalarNode {
 			w.putBack(path, p[0], p[1])
@@ -115,21 +116,21 @@ var (
 )
 
 func downgradeInstall(w *rewriter, d *document) bool {
-	match := nodeAt(d.root, "provisioning", "diskSelector", "match")
+	match := yamlnode.Get(d.root, "provisioning", "diskSelector", "match")
 	if match != nil {
 		if m := diskPathSelector.FindStringSubmatch(match.Value); m != nil {
-			w.putBack("machine.install.disk", nil, scalarNode(m[1]))
+			w.putBack("machine.install.disk", nil, yamlnode.String(m[1]))
 		} else if m := diskIDSelector.FindStringSubmatch(match.Value); m != nil {
-			w.putBack("machine.install.diskSelector."+m[1], nil, scalarNode(m[2]))
-			w.putBack("machine.install.disk", nil, scalarNode(""))
+			w.putBack("machine.install.diskSelector."+m[1], nil, yamlnode.String(m[2]))
+			w.putBack("machine.install.disk", nil, yamlnode.String(""))
 		} else {
 			return false
 		}
 	}
-	if image := nodeAt(d.root, "installer", "image"); image != nil {
+	if image := yamlnode.Get(d.root, "installer", "image"); image != nil {
 		w.putBack("machine.install.image", nil, image)
 	}
-	if wipe := nodeAt(d.root, "provisioning", "wipe"); wipe != nil {
+	if wipe := yamlnode.Get(d.root, "provisioning", "wipe"); wipe != nil {
 		w.putBack("machine.install.wipe", nil, wipe)
 	}
 	return true
@@ -137,7 +138,7 @@ func downgradeInstall(w *rewriter, d *document) bool {
 
 func downgradeField(from, to string) func(*rewriter, *document) bool {
 	return func(w *rewriter, d *document) bool {
-		if i := keyIndex(d.root, from); i >= 0 {
+		if i := yamlnode.KeyIndex(d.root, from); i >= 0 {
 			w.putBack("machine."+to, d.root.Content[i], d.root.Content[i+1])
 		}
 		return true

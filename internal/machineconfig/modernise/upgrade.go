@@ -6,6 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // argumentSections lists the sections with extraArgs for a Kubernetes component or etcd.
@@ -54,7 +55,7 @@ func RewriteForUpgrade(text, version string) (string, []Change, error) {
 func (w *rewriter) dropReservedArgs(version string) {
 	for _, s := range argumentSections {
 		path := append(strings.Split(s.path, "."), "extraArgs")
-		arguments := nodeAt(w.current.root, path...)
+		arguments := yamlnode.Get(w.current.root, path...)
 		if arguments == nil || arguments.Kind != yaml.MappingNode {
 			continue
 		}
@@ -76,8 +77,8 @@ func (w *rewriter) useCreateOpForCRIFile() {
 	if w.minor < minorKubernetesDocs {
 		return
 	}
-	for _, file := range sequenceItems(nodeAt(w.current.root, "machine", "files")) {
-		if op := childNode(file, "op"); op != nil && childString(file, "path") == criCustomizationPath && op.Value != "create" {
+	for _, file := range yamlnode.Items(w.current.root, "machine", "files") {
+		if op := yamlnode.Get(file, "op"); op != nil && yamlnode.Text(file, "path") == criCustomizationPath && op.Value != "create" {
 			op.Value = "create"
 			w.recordChange(legacyField{path: "machine.files", line: file.Line}, "there is no such file to change any more", minorKubernetesDocs)
 		}

@@ -5,13 +5,11 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // These helpers work on YAML nodes, because nodes preserve comments and the style of values.
-
-func scalarNode(value string) *yaml.Node {
-	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}
-}
 
 func boolNode(value bool) *yaml.Node {
 	text := "false"
@@ -21,20 +19,14 @@ func boolNode(value bool) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: text}
 }
 
-func mappingNode(pairs ...*yaml.Node) *yaml.Node {
-	return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: pairs}
-}
-
-func sequenceNode(items ...*yaml.Node) *yaml.Node {
-	return &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: items}
-}
-
 // deleteDirective returns {$patch: delete}.
-func deleteDirective() *yaml.Node { return mappingNode(scalarNode("$patch"), scalarNode("delete")) }
+func deleteDirective() *yaml.Node {
+	return yamlnode.Mapping(yamlnode.String("$patch"), yamlnode.String("delete"))
+}
 
 // isDelete reports whether n is a mapping with `$patch: delete`.
 func isDelete(n *yaml.Node) bool {
-	v := childNode(n, "$patch")
+	v := yamlnode.Get(n, "$patch")
 	return v != nil && v.Value == "delete"
 }
 
@@ -46,43 +38,6 @@ func containsDelete(n *yaml.Node) bool {
 	return isDelete(n) || slices.ContainsFunc(n.Content, containsDelete)
 }
 
-// keyIndex returns the index of a key in a mapping's Content, or -1.
-func keyIndex(m *yaml.Node, key string) int {
-	if m == nil || m.Kind != yaml.MappingNode {
-		return -1
-	}
-	for i := 0; i+1 < len(m.Content); i += 2 {
-		if m.Content[i].Value == key {
-			return i
-		}
-	}
-	return -1
-}
-
-// childNode returns the value of a key, or nil.
-func childNode(m *yaml.Node, key string) *yaml.Node {
-	if i := keyIndex(m, key); i >= 0 {
-		return m.Content[i+1]
-	}
-	return nil
-}
-
-// childString returns the scalar value of a key, or "".
-func childString(m *yaml.Node, key string) string {
-	if n := childNode(m, key); n != nil && n.Kind == yaml.ScalarNode && n.Tag != "!!null" {
-		return n.Value
-	}
-	return ""
-}
-
-// nodeAt follows a path of keys. It returns nil if a key is missing.
-func nodeAt(m *yaml.Node, path ...string) *yaml.Node {
-	for _, key := range path {
-		m = childNode(m, key)
-	}
-	return m
-}
-
 func keyValuePairs(m *yaml.Node) [][2]*yaml.Node {
 	if m == nil || m.Kind != yaml.MappingNode {
 		return nil
@@ -92,14 +47,6 @@ func keyValuePairs(m *yaml.Node) [][2]*yaml.Node {
 		out = append(out, [2]*yaml.Node{m.Content[i], m.Content[i+1]})
 	}
 	return out
-}
-
-// sequenceItems returns nil if n is not a sequence.
-func sequenceItems(n *yaml.Node) []*yaml.Node {
-	if n == nil || n.Kind != yaml.SequenceNode {
-		return nil
-	}
-	return n.Content
 }
 
 // parseBool parses a YAML boolean. ok is false for a variable or any other value.
@@ -118,7 +65,7 @@ func parseBool(n *yaml.Node) (value, ok bool) {
 
 // mergeKey sets a key in a mapping. It merges mappings, appends sequences and replaces other values.
 func mergeKey(m, key, val *yaml.Node) {
-	i := keyIndex(m, key.Value)
+	i := yamlnode.KeyIndex(m, key.Value)
 	if i < 0 {
 		m.Content = append(m.Content, key, val)
 		return
@@ -137,20 +84,9 @@ func mergeKey(m, key, val *yaml.Node) {
 	m.Content[i].HeadComment = joinComments(m.Content[i].HeadComment, key.HeadComment)
 }
 
-// removeKey removes a key from a mapping and returns the key and its value, or nils.
-func removeKey(m *yaml.Node, key string) (k, v *yaml.Node) {
-	i := keyIndex(m, key)
-	if i < 0 {
-		return nil, nil
-	}
-	k, v = m.Content[i], m.Content[i+1]
-	m.Content = slices.Delete(m.Content, i, i+2)
-	return k, v
-}
-
 // renamedKey returns a key node with the given name and the comments of key, which may be nil.
 func renamedKey(key *yaml.Node, name string) *yaml.Node {
-	k := scalarNode(name)
+	k := yamlnode.String(name)
 	if key != nil {
 		k.HeadComment, k.LineComment, k.FootComment = key.HeadComment, key.LineComment, key.FootComment
 	}
@@ -169,19 +105,6 @@ func joinComments(a, b string) string {
 		return a + strings.TrimPrefix(b, a)
 	}
 	return a + "\n" + b
-}
-
-// cloneNode returns a deep copy of n.
-func cloneNode(n *yaml.Node) *yaml.Node {
-	if n == nil {
-		return nil
-	}
-	c := *n
-	c.Content = nil
-	for _, child := range n.Content {
-		c.Content = append(c.Content, cloneNode(child))
-	}
-	return &c
 }
 
 // useBlockStyle switches n and its descendants to block style. Moved values must not depend on their parent's style, and a

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // reportUnavailable reports a kind or field that this release lacks, because it was removed or is added later.
@@ -207,7 +209,7 @@ func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath 
 // triggersConflict reports whether the replacing document rejects this value of the field.
 func triggersConflict(repl *replacement, v *yaml.Node) bool {
 	switch {
-	case isNull(v):
+	case yamlnode.IsNull(v):
 		return false
 	case v.Kind == yaml.ScalarNode && hasVariable(v):
 		return repl.conflictWhen == "set"
@@ -221,17 +223,17 @@ func triggersConflict(repl *replacement, v *yaml.Node) bool {
 
 // isEmptyValue reports whether v is null or an empty map or list, as generators write for unset fields.
 func isEmptyValue(v *yaml.Node) bool {
-	return isNull(v) || v.Kind != yaml.ScalarNode && v.Kind != yaml.AliasNode && len(v.Content) == 0
+	return yamlnode.IsNull(v) || v.Kind != yaml.ScalarNode && v.Kind != yaml.AliasNode && len(v.Content) == 0
 }
 
 // conflictsWith reports whether this document conflicts with the field. Some documents do so only with certain values.
 func (l *linter) conflictsWith(doc *yaml.Node, pattern string) bool {
 	switch pattern {
 	case "machine.systemDiskEncryption.state", "machine.systemDiskEncryption.ephemeral":
-		name := mapValue(doc, "name")
-		return l.table.minor(l.release) >= 11 && mapValue(doc, "encryption") != nil && name != nil && strings.HasSuffix(pattern, "."+strings.ToLower(name.Value))
+		name := yamlnode.Get(doc, "name")
+		return l.table.minor(l.release) >= 11 && yamlnode.Get(doc, "encryption") != nil && name != nil && strings.HasSuffix(pattern, "."+strings.ToLower(name.Value))
 	case "machine.features.hostDNS":
-		return mapValue(doc, "hostDNS") != nil
+		return yamlnode.Get(doc, "hostDNS") != nil
 	}
 	return true
 }
@@ -242,20 +244,20 @@ func (l *linter) checkFieldCombinations(doc *yaml.Node) {
 	case "HostnameConfig":
 		l.checkHostname(doc)
 	case V1Alpha1:
-		l.checkKernelArgs(lookup(doc, "machine", "install"))
+		l.checkKernelArgs(yamlnode.Get(doc, "machine", "install"))
 	}
 }
 
 // checkHostname reports `hostname` next to `auto`. Every version of the document rejects that, and the generated document has
 // `auto: stable`.
 func (l *linter) checkHostname(doc *yaml.Node) {
-	name, auto := mapValue(doc, "hostname"), mapValue(doc, "auto")
+	name, auto := yamlnode.Get(doc, "hostname"), yamlnode.Get(doc, "auto")
 	if name == nil || name.Value == "" || auto != nil && (auto.Value == "off" || hasVariable(auto)) {
 		return
 	}
 	p := (*path)(nil).field("hostname")
 	switch {
-	case auto != nil && !isNull(auto):
+	case auto != nil && !yamlnode.IsNull(auto):
 		l.addFinding(auto, (*path)(nil).field("auto"), Error, Conflict, "hostname and auto: "+auto.Value+" cannot be set at the same time", "write `auto: off`")
 	case !l.isCompleteConfig && !l.deletedKinds[l.kind]:
 		l.addFinding(name, p, Warning, Conflict, "the generated HostnameConfig has `auto: stable`, which refuses hostname beside it", "write `auto: off` too")
@@ -265,7 +267,7 @@ func (l *linter) checkHostname(doc *yaml.Node) {
 // checkKernelArgs reports extraKernelArgs next to grubUseUKICmdline, which Talos generates since v1.12. With that setting,
 // kernel arguments come only from the image.
 func (l *linter) checkKernelArgs(install *yaml.Node) {
-	args, uki := mapValue(install, "extraKernelArgs"), mapValue(install, "grubUseUKICmdline")
+	args, uki := yamlnode.Get(install, "extraKernelArgs"), yamlnode.Get(install, "grubUseUKICmdline")
 	if args == nil || len(args.Content) == 0 || l.table.minor(l.release) < 12 {
 		return
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // maxVisitedNodes stops the walk of a text whose aliases multiply. Real configs are far smaller.
@@ -78,14 +80,14 @@ func (l *linter) indexDocuments(docs []*yaml.Node) {
 			continue
 		}
 		l.docsByKind[kind] = append(l.docsByKind[kind], doc)
-		if kind == V1Alpha1 && lookup(doc, "machine", "type") != nil && (lookup(doc, "machine", "token") != nil || lookup(doc, "machine", "ca") != nil) {
+		if kind == V1Alpha1 && yamlnode.Get(doc, "machine", "type") != nil && (yamlnode.Get(doc, "machine", "token") != nil || yamlnode.Get(doc, "machine", "ca") != nil) {
 			l.isCompleteConfig = true
 		}
 	}
 }
 
 func documentKind(doc *yaml.Node) string {
-	if k := mapValue(doc, "kind"); k != nil && k.Value != "" {
+	if k := yamlnode.Get(doc, "kind"); k != nil && k.Value != "" {
 		return k.Value
 	}
 	return V1Alpha1
@@ -106,7 +108,7 @@ func (l *linter) checkDocuments(docs []*yaml.Node) {
 // checkDocument checks one document of a strategic merge patch or config.
 func (l *linter) checkDocument(doc *yaml.Node) {
 	l.kind, l.name = "", ""
-	if isNull(doc) {
+	if yamlnode.IsNull(doc) {
 		return
 	}
 	if doc.Kind != yaml.MappingNode {
@@ -153,7 +155,7 @@ func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 		return false
 	}
 	message, hint := "the document is empty, and is left out", ""
-	if kind := mapValue(doc, "kind"); kind != nil {
+	if kind := yamlnode.Get(doc, "kind"); kind != nil {
 		message, hint = "the document has no apiVersion and nothing but a name, and is left out", "write `apiVersion: v1alpha1` above `kind: "+unmask(kind.Value)+"`"
 	}
 	l.addFinding(doc, nil, Warning, MissingHeader, message, hint)
@@ -163,9 +165,9 @@ func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 
 // checkHeader determines the document's kind by the rules of Talos' decoder, and returns its entry or nil.
 func (l *linter) checkHeader(doc *yaml.Node) *entry {
-	kind, version := mapValue(doc, "kind"), mapValue(doc, "apiVersion")
-	legacy := mapValue(doc, "machine") != nil || mapValue(doc, "cluster") != nil || mapValue(doc, "debug") != nil || mapValue(doc, "persist") != nil
-	if n := mapValue(doc, "name"); n != nil {
+	kind, version := yamlnode.Get(doc, "kind"), yamlnode.Get(doc, "apiVersion")
+	legacy := yamlnode.Get(doc, "machine") != nil || yamlnode.Get(doc, "cluster") != nil || yamlnode.Get(doc, "debug") != nil || yamlnode.Get(doc, "persist") != nil
+	if n := yamlnode.Get(doc, "name"); n != nil {
 		l.name = unmask(n.Value)
 	}
 
@@ -260,7 +262,7 @@ func (l *linter) reportUnknownKind(doc, kind, version *yaml.Node) {
 		if e := l.table.findKind(near); !e.existsIn(l.release) {
 			hint = "did you mean " + near + ", known since Talos " + l.table.formatRelease(e.releases[0].from) + "?"
 		}
-	} else if version != nil && (mapValue(doc, "metadata") != nil || version.Value == "v1") {
+	} else if version != nil && (yamlnode.Get(doc, "metadata") != nil || version.Value == "v1") {
 		hint = "put Kubernetes manifests into a KubeInlineManifestConfig"
 		if k := l.table.findKind("KubeInlineManifestConfig"); !k.existsIn(l.release) {
 			hint = "put Kubernetes manifests into cluster.inlineManifests"
@@ -288,7 +290,7 @@ func (l *linter) checkDuplicateDocument(doc *yaml.Node) {
 		if other == doc {
 			return
 		}
-		if n := mapValue(other, "name"); l.kind == V1Alpha1 || (n == nil && l.name == "") || (n != nil && n.Value == l.name) {
+		if n := yamlnode.Get(other, "name"); l.kind == V1Alpha1 || (n == nil && l.name == "") || (n != nil && n.Value == l.name) {
 			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, "the document "+l.kind+" "+l.name+" is there already", "")
 			return
 		}
@@ -297,7 +299,7 @@ func (l *linter) checkDuplicateDocument(doc *yaml.Node) {
 
 // valueOrParent returns the node that a finding should point to: the key's value, or else the map.
 func valueOrParent(doc *yaml.Node, key string) *yaml.Node {
-	return orDefault(mapValue(doc, key), doc)
+	return orDefault(yamlnode.Get(doc, key), doc)
 }
 
 func (l *linter) addFinding(n *yaml.Node, p *path, s Severity, problem Problem, message, hint string) {

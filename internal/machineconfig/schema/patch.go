@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // isDelete reports whether n is a map with `$patch: delete`.
@@ -14,7 +16,7 @@ func isDelete(n *yaml.Node) bool {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return false
 	}
-	v := mapValue(n, "$patch")
+	v := yamlnode.Get(n, "$patch")
 	return v != nil && v.Kind == yaml.ScalarNode && v.Value == "delete"
 }
 
@@ -81,7 +83,7 @@ func (l *linter) checkJSONPatch(docs []*yaml.Node) {
 			"write it as a strategic merge patch: the fields that change, where they are in the config")
 	}
 	for _, op := range docs[0].Content {
-		l.checkOperation(resolveAlias(op))
+		l.checkOperation(yamlnode.Resolve(op))
 	}
 }
 
@@ -95,7 +97,7 @@ func (l *linter) checkOperation(op *yaml.Node) {
 
 	l.checkDuplicateKeys(op, nil)
 	l.checkDateKeys(op, nil)
-	name, pointer, value := mapValue(op, "op"), mapValue(op, "path"), mapValue(op, "value")
+	name, pointer, value := yamlnode.Get(op, "op"), yamlnode.Get(op, "path"), yamlnode.Get(op, "value")
 	known := []string{"add", "remove", "replace", "move", "copy", "test"}
 	switch {
 	case name == nil:
@@ -104,7 +106,7 @@ func (l *linter) checkOperation(op *yaml.Node) {
 		l.addFinding(name, nil, Error, BadPatch, fmt.Sprintf("RFC 6902 has no operation %q", name.Value), "write one of "+strings.Join(known, ", "))
 	case (name.Value == "add" || name.Value == "replace") && value == nil:
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no value", "")
-	case (name.Value == "move" || name.Value == "copy") && mapValue(op, "from") == nil:
+	case (name.Value == "move" || name.Value == "copy") && yamlnode.Get(op, "from") == nil:
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no from", "")
 	}
 
@@ -118,7 +120,7 @@ func (l *linter) checkOperation(op *yaml.Node) {
 		l.checkOperationValue(steps, pointer, value)
 	}
 
-	if from := mapValue(op, "from"); from != nil {
+	if from := yamlnode.Get(op, "from"); from != nil {
 		l.resolvePointer(from)
 	}
 }

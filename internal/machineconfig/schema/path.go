@@ -3,8 +3,6 @@ package schema
 import (
 	"strconv"
 	"strings"
-
-	"go.yaml.in/yaml/v4"
 )
 
 // path is a location in a document. Its steps are fields, list indexes and map keys.
@@ -115,46 +113,4 @@ func (e *entry) descend(s string) *entry {
 		return nil
 	}
 	return e.child(s)
-}
-
-// lookup follows a path of keys. It returns nil if a key is missing.
-func lookup(n *yaml.Node, keys ...string) *yaml.Node {
-	for _, k := range keys {
-		if n = mapValue(n, k); n == nil {
-			return nil
-		}
-	}
-	return n
-}
-
-// Lookup follows a path of keys from n, resolving aliases. It returns nil if a key is missing.
-func Lookup(n *yaml.Node, keys ...string) *yaml.Node {
-	for _, key := range keys {
-		n = mapValue(n, key)
-	}
-	return resolveAlias(n)
-}
-
-func mapValue(n *yaml.Node, key string) *yaml.Node {
-	n = resolveAlias(n)
-	if n == nil || n.Kind != yaml.MappingNode {
-		return nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == key {
-			return n.Content[i+1]
-		}
-	}
-	return nil
-}
-
-func resolveAlias(n *yaml.Node) *yaml.Node {
-	if n != nil && n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
-}
-
-func isNull(n *yaml.Node) bool {
-	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }

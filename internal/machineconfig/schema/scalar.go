@@ -14,6 +14,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // redactedMarker replaces a key in a redacted config. Talos' decoder accepts it.
@@ -71,7 +73,7 @@ func checkArgs(f fieldType, n *yaml.Node) error {
 		return fmt.Errorf("wants %s, not %s", describeType(f), describeNode(n))
 	}
 	for _, e := range n.Content {
-		if e = resolveAlias(e); e.Kind != yaml.ScalarNode {
+		if e = yamlnode.Resolve(e); e.Kind != yaml.ScalarNode {
 			return fmt.Errorf("wants a list of text, not of %s", describeNode(e))
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // checkValue checks a value against its entry's type in this release.
@@ -15,14 +17,14 @@ func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
 		return
 	}
 	if n.Anchor != "" || n.Kind == yaml.AliasNode {
-		if n = resolveAlias(n); n == nil || l.activeAnchors[n] {
+		if n = yamlnode.Resolve(n); n == nil || l.activeAnchors[n] {
 			return
 		}
 		l.activeAnchors[n] = true
 		defer delete(l.activeAnchors, n)
 	}
 
-	if isNull(n) || n.Kind == yaml.ScalarNode && hasVariable(n) {
+	if yamlnode.IsNull(n) || n.Kind == yaml.ScalarNode && hasVariable(n) {
 		return
 	}
 	f := e.typeIn(l.release)
@@ -60,7 +62,7 @@ func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
 // checkElement checks a list element or map value.
 func (l *linter) checkElement(e *entry, n *yaml.Node, p *path) {
 	inner := e.children[0]
-	if inner.typeIn(l.release).rejectsNull && isNull(orDefault(resolveAlias(n), n)) {
+	if inner.typeIn(l.release).rejectsNull && yamlnode.IsNull(orDefault(yamlnode.Resolve(n), n)) {
 		severity := Error
 		if l.table.minor(l.release) < 14 {
 			severity = Warning // Talos accepts it, but may crash
@@ -124,8 +126,8 @@ func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 	seen := make(map[string]*yaml.Node, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k := n.Content[i]
-		if resolveAlias(k).Kind != yaml.ScalarNode {
-			l.addFinding(k, p, Error, WrongType, "a key must be text, not "+describeNode(resolveAlias(k)), "")
+		if yamlnode.Resolve(k).Kind != yaml.ScalarNode {
+			l.addFinding(k, p, Error, WrongType, "a key must be text, not "+describeNode(yamlnode.Resolve(k)), "")
 			continue
 		}
 		if first := seen[k.Value]; first != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // DiffSettings returns the settings in which theirs differs from ours. Both are machine configs of one node in the same form; theirs
@@ -88,8 +88,8 @@ func documentSettings(d diff.Document, ours, theirs []document, allowSecrets boo
 
 	for _, c := range d.Changes {
 		path := truncateAtMissing(truncateAtReplacedSection(pathKeys(c.Path)), b)
-		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: schema.Lookup(b, path...), Text: formatChanges(d, c)}
-		s.adjustForMerge(schema.Lookup(a, path...))
+		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: yamlnode.Get(b, path...), Text: formatChanges(d, c)}
+		s.adjustForMerge(yamlnode.Get(a, path...))
 		s.SkipReason = s.classify(c, allowSecrets)
 		all = append(all, s)
 	}
@@ -118,7 +118,7 @@ func truncateAtReplacedSection(path []string) []string {
 // truncateAtMissing cuts path at the first section that theirs lacks. Deleting only its contents would leave the section behind.
 func truncateAtMissing(path []string, theirs *yaml.Node) []string {
 	for n := 1; n < len(path); n++ {
-		if schema.Lookup(theirs, path[:n]...) == nil {
+		if yamlnode.Get(theirs, path[:n]...) == nil {
 			return path[:n]
 		}
 	}

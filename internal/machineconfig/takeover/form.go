@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // DetectForm returns the Talos version whose form a config has: the form in which our config for the same node differs least.
@@ -51,7 +51,7 @@ func StructureKey(config []byte) (string, error) {
 	for _, d := range docs {
 		all = append(all, d.kind)
 		for _, path := range [][]string{{}, {"machine"}, {"machine", "features"}, {"cluster"}} {
-			if section := schema.Lookup(d.root, path...); d.kind == "" && section != nil && section.Kind == yaml.MappingNode {
+			if section := yamlnode.Get(d.root, path...); d.kind == "" && section != nil && section.Kind == yaml.MappingNode {
 				for i := 0; i < len(section.Content); i += 2 {
 					all = append(all, strings.Join(append(path, section.Content[i].Value), "."))
 				}

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Network is a private network that a machine config mentions.
@@ -29,12 +29,12 @@ func Networks(config []byte) (all []Network, err error) {
 			continue
 		}
 		walkMaps(d.root, func(n *yaml.Node) {
-			vlan, _ := strconv.Atoi(nodeValue(schema.Lookup(n, "vlanId")) + nodeValue(schema.Lookup(n, "vlanID")))
-			for _, a := range listItems(n, "addresses") {
-				if address := schema.Lookup(a, "address"); address != nil {
+			vlan, _ := strconv.Atoi(yamlnode.Text(n, "vlanId") + yamlnode.Text(n, "vlanID"))
+			for _, a := range yamlnode.Items(n, "addresses") {
+				if address := yamlnode.Get(a, "address"); address != nil {
 					a = address
 				}
-				if p, err := netip.ParsePrefix(a.Value); err == nil && schema.Lookup(n, "wireguard") == nil {
+				if p, err := netip.ParsePrefix(a.Value); err == nil && yamlnode.Get(n, "wireguard") == nil {
 					all = append(all, Network{p.Masked(), p.Addr(), vlan})
 				}
 			}
@@ -43,7 +43,7 @@ func Networks(config []byte) (all []Network, err error) {
 	for _, key := range []string{"validSubnets", "advertisedSubnets"} {
 		for _, d := range docs {
 			walkMaps(d.root, func(n *yaml.Node) {
-				for _, a := range listItems(n, key) {
+				for _, a := range yamlnode.Items(n, key) {
 					if p, err := netip.ParsePrefix(a.Value); err == nil {
 						all = append(all, Network{Prefix: p.Masked()})
 					}
@@ -69,7 +69,7 @@ func VIPs(config []byte) (all []netip.Addr, err error) {
 		if d.kind == "Layer2VIPConfig" || d.kind == "HCloudVIPConfig" {
 			add(d.name)
 		}
-		walkMaps(d.root, func(n *yaml.Node) { add(nodeValue(schema.Lookup(n, "vip", "ip"))) })
+		walkMaps(d.root, func(n *yaml.Node) { add(yamlnode.Text(n, "vip", "ip")) })
 	}
 	return all, nil
 }
@@ -81,11 +81,4 @@ func walkMaps(n *yaml.Node, visit func(*yaml.Node)) {
 	for _, child := range n.Content {
 		walkMaps(child, visit)
 	}
-}
-
-func listItems(n *yaml.Node, key string) []*yaml.Node {
-	if list := schema.Lookup(n, key); list != nil && list.Kind == yaml.SequenceNode {
-		return list.Content
-	}
-	return nil
 }

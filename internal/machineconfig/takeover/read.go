@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Cluster holds the cluster details in a machine config. Missing values are empty.
@@ -88,23 +88,16 @@ func parseDocuments(text []byte) (docs []document, err error) {
 		}
 		if len(n.Content) == 1 && n.Content[0].Kind == yaml.MappingNode {
 			root := n.Content[0]
-			docs = append(docs, document{nodeValue(schema.Lookup(root, "kind")), nodeValue(schema.Lookup(root, "name")), root})
+			docs = append(docs, document{yamlnode.Text(root, "kind"), yamlnode.Text(root, "name"), root})
 		}
 	}
-}
-
-func nodeValue(n *yaml.Node) string {
-	if n == nil {
-		return ""
-	}
-	return n.Value
 }
 
 // findValue returns the node at path in the first document of a kind, or nil.
 func findValue(docs []document, kind string, path ...string) *yaml.Node {
 	for _, d := range docs {
 		if d.kind == kind {
-			return schema.Lookup(d.root, path...)
+			return yamlnode.Get(d.root, path...)
 		}
 	}
 	return nil

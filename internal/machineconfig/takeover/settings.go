@@ -10,7 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Setting is one value in which a machine config differs from ours.
@@ -86,7 +86,7 @@ func ToNamedPatches(name string, settings []Setting) ([]fleet.Patch, error) {
 			continue
 		}
 		if s.value == nil || s.deleteFirst {
-			setAtPath(ensureDocument(&deletions, s), s.path, &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode("$patch"), stringNode("delete")}})
+			setAtPath(ensureDocument(&deletions, s), s.path, &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{yamlnode.String("$patch"), yamlnode.String("delete")}})
 		}
 		if s.value != nil {
 			setAtPath(ensureDocument(&additions, s), s.path, s.value)
@@ -113,16 +113,16 @@ func ToNamedPatches(name string, settings []Setting) ([]fleet.Patch, error) {
 // ensureDocument returns the patch document for a setting, and creates it if necessary.
 func ensureDocument(docs *[]*yaml.Node, s Setting) *yaml.Node {
 	for _, d := range *docs {
-		if nodeValue(schema.Lookup(d, "kind")) == s.kind && nodeValue(schema.Lookup(d, "name")) == s.name {
+		if yamlnode.Text(d, "kind") == s.kind && yamlnode.Text(d, "name") == s.name {
 			return d
 		}
 	}
 	d := &yaml.Node{Kind: yaml.MappingNode}
 	if s.kind != "" {
-		d.Content = []*yaml.Node{stringNode("apiVersion"), stringNode("v1alpha1"), stringNode("kind"), stringNode(s.kind)}
+		d.Content = []*yaml.Node{yamlnode.String("apiVersion"), yamlnode.String("v1alpha1"), yamlnode.String("kind"), yamlnode.String(s.kind)}
 	}
 	if s.name != "" {
-		d.Content = append(d.Content, stringNode("name"), stringNode(s.name))
+		d.Content = append(d.Content, yamlnode.String("name"), yamlnode.String(s.name))
 	}
 	*docs = append(*docs, d)
 	return d
@@ -132,27 +132,21 @@ func ensureDocument(docs *[]*yaml.Node, s Setting) *yaml.Node {
 func setAtPath(n *yaml.Node, path []string, value *yaml.Node) {
 	if len(path) == 0 {
 		for i := 0; i+1 < len(value.Content); i += 2 {
-			if key := value.Content[i].Value; schema.Lookup(n, key) == nil {
+			if key := value.Content[i].Value; yamlnode.Get(n, key) == nil {
 				n.Content = append(n.Content, value.Content[i], value.Content[i+1])
 			}
 		}
 		return
 	}
 	for _, key := range path[:len(path)-1] {
-		next := schema.Lookup(n, key)
+		next := yamlnode.Get(n, key)
 		if next == nil {
 			next = &yaml.Node{Kind: yaml.MappingNode}
-			n.Content = append(n.Content, stringNode(key), next)
+			n.Content = append(n.Content, yamlnode.String(key), next)
 		}
 		n = next
 	}
-	n.Content = append(n.Content, stringNode(path[len(path)-1]), value)
-}
-
-func stringNode(s string) *yaml.Node {
-	n := &yaml.Node{}
-	n.SetString(s)
-	return n
+	n.Content = append(n.Content, yamlnode.String(path[len(path)-1]), value)
 }
 
 // encodePatch encodes documents as a patch. It escapes ${, because the values contain no variables.
