@@ -38,17 +38,20 @@ func (c *Client) IssueCertificate(ctx context.Context, cluster string, n NewCert
 const (
 	ThroughKeys = "keys"
 	ThroughFile = "file"
+	// ThroughManifests marks a former holder of a Talos certificate, who could read the join token and inline Secrets. A CA
+	// rotation does not replace those.
+	ThroughManifests = "manifests"
 )
 
-// RemainingAccess is access to a cluster that does not end when its holder is removed. A CA rotation ends it.
+// RemainingAccess is access to a cluster that does not end when its holder is removed. A CA rotation ends keys and files.
 type RemainingAccess struct {
 	Cluster string    `json:"cluster"`
 	Holder  string    `json:"holder"`
-	Through string    `json:"through" enum:"keys,file" doc:"keys of the CAs that the holder could have copied, or a talosconfig or kubeconfig"`
+	Through string    `json:"through" enum:"keys,file,manifests" doc:"keys of the CAs that the holder could have copied, a talosconfig or kubeconfig, or the join token and Secrets in Talos' manifests"`
 	Opens   []string  `json:"opens" doc:"talos, kubernetes, or both"`
-	As      string    `json:"as" doc:"keys: the holder's role in the manager; file: its roles or groups"`
-	Left    time.Time `json:"left,omitzero" doc:"keys: when the holder lost the role"`
-	Until   time.Time `json:"until" doc:"when the file or the CA expires"`
+	As      string    `json:"as" doc:"keys: the holder's role in the manager; otherwise the certificate's roles or groups"`
+	Left    time.Time `json:"left,omitzero" doc:"keys: when the holder lost the role; manifests: when the last certificate expired"`
+	Until   time.Time `json:"until" doc:"when the file or the CA expires; zero for manifests, which never do"`
 }
 
 // RemainingAccessFilter selects remaining access. Zero fields match everything.

@@ -18,6 +18,8 @@ type Me struct {
 	Person string        `json:"person" doc:"the person, or the owner of the token"`
 	Roles  []RoleBinding `json:"roles" nullable:"false" doc:"rights of this request"`
 	Token  *Token        `json:"token,omitempty" doc:"absent: the request has no token"`
+
+	SSOExpiresAt time.Time `json:"ssoExpiresAt,omitzero" doc:"set if the SSO provider issued no refresh token: access stops then, until the user logs in again"`
 }
 
 // Token describes an API token. Its value is returned only once, by CreateToken or RenewToken.
@@ -72,6 +74,8 @@ type CreatedToken struct {
 	Token             string        `json:"token" doc:"tm_…; send it as Authorization: Bearer"`
 	Roles             []RoleBinding `json:"roles" nullable:"false"`
 	PreviousExpiresAt time.Time     `json:"previousExpiresAt,omitzero" doc:"after a renewal, when the previous secret stops working; absent: it has"`
+
+	SSOExpiresAt time.Time `json:"ssoExpiresAt,omitzero" doc:"set if the SSO provider issued no refresh token: access stops then, until the user logs in again"`
 }
 
 // Me returns who the manager takes the client for.

@@ -31,6 +31,9 @@ func (a *Access) checkRule(r *http.Request, action string) (context.Context, err
 	}
 	scope := caller.Rights.Scope(rule.Level)
 	if rule.Everywhere || len(caller.Rights) == 0 {
+		if rule.FirstStepOf != "" {
+			rule, _ = rights.RuleOf(rule.FirstStepOf)
+		}
 		return ctx, rights.Check(ctx, rule.Level)
 	}
 	if rule.Level == (rights.Level{Role: rights.Reader}) { // ctx has that scope already

@@ -164,8 +164,10 @@ func slackText(m Message, baseURL string) string {
 		}
 		return "<" + baseURL + n.Page + "|" + escape.Replace(n.Remedy) + ">"
 	})
+	// Mattermost and Discord also interpret @everyone and [text](URL). Slack would show a backslash, so a zero-width space breaks them.
+	breakMarkup := strings.NewReplacer("@", "@\u200b", "](", "]\u200b(")
 	for i, l := range lines {
-		lines[i].text = escape.Replace(l.text)
+		lines[i].text = breakMarkup.Replace(escape.Replace(l.text))
 	}
 	footer := ""
 	if m.needsFooter(baseURL) {

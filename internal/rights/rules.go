@@ -6,6 +6,8 @@ type Rule struct {
 	// Everywhere requires the level everywhere. Without it, the level counts in the clusters of the action's target, and an
 	// action without a target sees only the clusters in which the caller has the level.
 	Everywhere bool
+	// FirstStepOf names the action that this one prepares. A refusal asks for that action's role, which completes the job.
+	FirstStepOf string
 }
 
 // String returns "operator", "administrator with secrets everywhere", or "a login" if the rule needs no role.
@@ -111,7 +113,7 @@ var rules = map[string]Rule{
 	// Orders of Cloud servers. They spend the money of an account, which belongs to no cluster.
 	"list-orders":       read,
 	"list-server-types": readAll,
-	"quote-servers":     readAll,
+	"quote-servers":     {Level: read.Level, Everywhere: true, FirstStepOf: "create-servers"},
 	"create-servers":    administerAll,
 	"drop-order":        administerAll,
 
@@ -131,14 +133,14 @@ var rules = map[string]Rule{
 	"check-firewall":           operate,
 	"set-firewall":             administer,
 	"list-worker-groups":       read,
-	"preview-worker-group":     administer,
+	"preview-worker-group":     read,       // everywhere, if it costs money
 	"set-worker-group":         administer, // everywhere, if it costs money
 	"show-backup-plan":         read,
 	"list-backups":             read,
 	"list-drills":              read,
 	"list-access":              read,
 	"list-remaining-access":    read,
-	"issue-certificate":        read, // its rights are the caller's
+	"issue-certificate":        read, // its rights are the caller's; for Talos, it needs secrets
 	"show-approval":            read,
 	"forfeit-etcd":             operate,
 	"disarm-etcd":              operate,

@@ -135,6 +135,12 @@ func (s *Store) UseOnce(ctx context.Context, hash string, until time.Time) (firs
 	return first, err
 }
 
+// IsUsed reports whether UseOnce has recorded the hash.
+func (s *Store) IsUsed(ctx context.Context, hash string) (bool, error) {
+	found, err := queryAll(ctx, s.reader, scanText, `SELECT hash FROM ended_sessions WHERE hash = $1`, hash)
+	return len(found) > 0, s.wrapError("look up a one-time value", err)
+}
+
 // SealCookie encrypts a cookie's value for OpenCookie at any replica.
 func (s *Store) SealCookie(name string, value []byte) []byte {
 	return s.seal(value, "cookies", "value", name)

@@ -85,3 +85,12 @@ func (s *Store) DismissPrecaution(ctx context.Context, clusterID string, p fleet
 	}
 	return err
 }
+
+// RestorePrecaution undoes DismissPrecaution.
+func (s *Store) RestorePrecaution(ctx context.Context, clusterID string, p fleet.Precaution) error {
+	return s.write(ctx, "restore "+string(p), func(t *tx) error {
+		_, err := t.ExecContext(ctx, `DELETE FROM dismissed_precautions WHERE id = $1`, clusterID+"/"+string(p))
+		t.markChanged("dismissed_precautions", clusterID)
+		return err
+	})
+}

@@ -93,7 +93,7 @@ func ruleError(err error, r fleet.Rule) error {
 	return err
 }
 
-// Rule returns the rule with the given ID or name.
+// Rule returns the rule with the given ID or name. The suffix of rights.ScopedName is optional if only one rule matches.
 func (s *Store) Rule(ctx context.Context, ref string) (fleet.Rule, error) {
 	all, err := s.Rules(ctx, "")
 	if err != nil {
@@ -102,6 +102,10 @@ func (s *Store) Rule(ctx context.Context, ref string) (fleet.Rule, error) {
 	i := slices.IndexFunc(all, func(r fleet.Rule) bool { return r.ID == ref })
 	if i < 0 {
 		i = slices.IndexFunc(all, func(r fleet.Rule) bool { return r.Name == ref })
+	}
+	hasScopedName := func(r fleet.Rule) bool { return r.Name == rights.ScopedName(ctx, ref, r.ClusterID) }
+	if first := slices.IndexFunc(all, hasScopedName); i < 0 && !slices.ContainsFunc(all[first+1:], hasScopedName) {
+		i = first
 	}
 	if i < 0 {
 		return fleet.Rule{}, s.suggestSimilarNames(ctx, notFoundError("rule", ref), "rule", ref)

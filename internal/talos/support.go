@@ -2,6 +2,8 @@ package talos
 
 import (
 	"context"
+	"path"
+	"regexp"
 
 	"github.com/siderolabs/go-talos-support/support/collectors"
 )
@@ -9,8 +11,19 @@ import (
 // archiveFunc is a support archive that passes each file to a function.
 type archiveFunc func(name string, text []byte) error
 
-func (f archiveFunc) Write(name string, text []byte) error { return f(name, text) }
-func (archiveFunc) Close() error                           { return nil }
+// secretResources matches the files of resources that can hold secrets although some Talos versions do not mark them as sensitive.
+// Redaction is not enough: the manager does not know the Secrets in a manifest that a node downloaded.
+var secretResources = regexp.MustCompile(
+	`^(manifests|extramanifestsconfigs|uniquemachinetokens|etcfilespecs|registryconfigs|extensionserviceconfigs)\..*\.yaml$`)
+
+func (f archiveFunc) Write(name string, text []byte) error {
+	if secretResources.MatchString(path.Base(name)) {
+		text = []byte("# Omitted: this resource can contain secrets.\n")
+	}
+	return f(name, text)
+}
+
+func (archiveFunc) Close() error { return nil }
 
 // CollectSupportFiles gathers a node's support bundle: its logs, its resources without secrets, and what runs on it. It calls
 // write for each file, and onError for each item that could not be collected.

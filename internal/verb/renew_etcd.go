@@ -4,7 +4,7 @@ import "time"
 
 // RenewEtcd makes a control plane rejoin etcd with empty data.
 var RenewEtcd = Verb{
-	Kind: "server.renew-etcd", Title: "Renew etcd", ProgressTitle: "Renewing etcd", Noun: "renewal of etcd", Routine: true, StopsNode: true, Wipes: true, NodesOnly: true, ControlPlanesOnly: true, Part: "etcd",
+	Kind: "server.renew-etcd", Title: "Renew etcd", ProgressTitle: "Renewing etcd", Noun: "renewal of etcd", StopsNode: true, Wipes: true, NodesOnly: true, ControlPlanesOnly: true, Part: "etcd",
 	Short:   "Make control planes rejoin etcd with empty data",
 	Options: RenewEtcdOptions{},
 	Does: []string{

@@ -68,6 +68,9 @@ func (d *Driver) classifyError(err error) (fleet.Kind, string) {
 		}
 		return fleet.Unavailable, "the action failed at Hetzner: try again, and if it fails again ask Hetzner support"
 	}
+	if _, ok := errors.AsType[*fleet.Error](err); ok { // from the database, which counts calls for the rate limit
+		return fleet.Unavailable, fleet.HintOf(err)
+	}
 	if strings.ContainsFunc(d.token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return fleet.Unauthorized, tokenHint // hcloud-go refuses to send such a token
 	}
