@@ -33,6 +33,10 @@ type AuditEntry struct {
 	Cluster   string `json:"cluster,omitempty"`
 	ClusterID string `json:"clusterId,omitempty"`
 
+	Operation string            `json:"operation,omitempty" doc:"id of the operation that the entry belongs to"`
+	Outcome   string            `json:"outcome,omitempty" doc:"of the operation: requested; at its end succeeded, failed or cancelled"`
+	Options   map[string]string `json:"options,omitempty" doc:"of a requested operation, with secrets hidden"`
+
 	Text    string        `json:"text"`
 	Mark    string        `json:"mark,omitempty" doc:"who approved, or why nobody did"`
 	Changes []AuditChange `json:"changes,omitempty"`
@@ -52,7 +56,7 @@ type AuditFilter struct {
 	Cluster string    `query:"cluster" doc:"name or id, also of a deleted cluster"`
 	Way     string    `query:"way" enum:"page,api,command,kubeconfig,manager"`
 	Result  string    `query:"result" enum:"done,refused,failed,unknown"`
-	Search  string    `query:"search" maxLength:"200" doc:"part of the text, object, address, request, mark or changes"`
+	Search  string    `query:"search" maxLength:"200" doc:"part of the text, object, address, request, operation, options, mark or changes"`
 	Since   time.Time `query:"since" doc:"at or after this time"`
 	Until   time.Time `query:"until" doc:"before this time"`
 	Before  int64     `query:"before" minimum:"0" doc:"only entries with a lower seq"`

@@ -5,7 +5,7 @@ import "time"
 // Condition summarises the health of a server or cluster. The API, the web interface and the CLI all show the same condition.
 type Condition struct {
 	Level string    `json:"level,omitempty" enum:"ok,working,attention,broken" doc:"how urgently it needs attention; absent: no action is needed, and nothing is known to be healthy"`
-	Code  string    `json:"code" doc:"of servers: free, not-installed, runs-already, busy, joining, ready, not-ready, stopped, asks, in-rescue or missing; of clusters: empty, not-bootstrapped, runs-already, busy, healthy, degraded, stopped, asks, no-quorum or no-api"`
+	Code  string    `json:"code" doc:"of servers: free, not-installed, runs-already, busy, joining, ready, not-ready, stopped, asks, in-rescue or missing; of clusters: empty, not-bootstrapped, runs-already, busy, healthy, stale, degraded, stopped, asks, no-quorum or no-api"`
 	Word  string    `json:"word" doc:"the code as text, such as Install stopped"`
 	Why   string    `json:"why,omitempty"`
 	Since time.Time `json:"since,omitzero" doc:"absent: not known"`

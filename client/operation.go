@@ -103,6 +103,7 @@ type Step struct {
 	StartedAt  time.Time `json:"startedAt,omitzero"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 	Error      string    `json:"error,omitempty"`
+	Skipped    bool      `json:"skipped,omitempty" doc:"it did not run: a user skipped it, or it was not needed (state succeeded)"`
 }
 
 // LogLine is a line of an operation's log.

@@ -20,6 +20,8 @@ type OperationPreview struct {
 	Approval string       `json:"approval,omitempty" doc:"set if it would wait for a second person's yes: who can give it"`
 	Texts    []TextChange `json:"texts,omitempty" doc:"texts of the settings that it changes first, without their secrets"`
 	Problems []Problem    `json:"problems,omitempty" doc:"reasons why it would be refused"`
+
+	Unreachable []string `json:"unreachable,omitempty" doc:"nodes that a rollout would skip because they are unreachable"`
 }
 
 // TextChange holds a text of the settings before and after an operation.
@@ -33,6 +35,13 @@ type TextChange struct {
 // map that is encoded as JSON; /openapi.json describes the options of each kind.
 func (c *Client) StartOperation(ctx context.Context, kind, ref string, options any) (o Operation, err error) {
 	return o, c.call(ctx, http.MethodPost, operationPath(kind, ref), nil, options, &o)
+}
+
+// StartPreviewed is like StartOperation for a preview that the user has confirmed. A rollout then skips only the nodes that the
+// preview named as unreachable.
+func (c *Client) StartPreviewed(ctx context.Context, preview OperationPreview, ref string, options any) (o Operation, err error) {
+	query := url.Values{"previewed": {"true"}, "unreachable": preview.Unreachable}
+	return o, c.call(ctx, http.MethodPost, operationPath(preview.Kind, ref), query, options, &o)
 }
 
 // PreviewOperation returns what StartOperation would do, what would be lost, and why it would be rejected. It starts nothing.

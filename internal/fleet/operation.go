@@ -38,6 +38,8 @@ type Operation struct {
 	State     OperationState
 	Step      string // name of the current step
 	Steps     []OperationStep
+	// Unreachable names the nodes that a rollout's confirmed preview left out. It is nil if the request came without a preview.
+	Unreachable []string
 
 	WaitingFor string    // "rescue system to answer SSH"
 	WaitUntil  time.Time // time of the next check
@@ -112,6 +114,12 @@ type OperationStep struct {
 	StartedAt  time.Time
 	FinishedAt time.Time
 	Error      string
+	NotNeeded  bool // it succeeded without running, like the reboot of an apply that needs none
+}
+
+// WasSkipped reports whether the step did not run: a user skipped it, or it was not needed.
+func (s OperationStep) WasSkipped() bool {
+	return s.State == Skipped || s.State == Succeeded && s.NotNeeded
 }
 
 // LogLine is a line of an operation's log.

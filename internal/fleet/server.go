@@ -166,6 +166,14 @@ func (s *Server) IsUnadopted() bool {
 	return s.State == Known && s.Assignment.Assigned() && strings.HasPrefix(s.StateReason, unadoptedPrefix)
 }
 
+// ImportedReason is the StateReason of a server that an import lists as a node, but could not adopt.
+const ImportedReason = "It was imported as a node, and may be running. Adopt it; an install would wipe it"
+
+// IsImportedOnly reports whether s was imported as a node, and has not been reached since.
+func (s *Server) IsImportedOnly() bool {
+	return s.State == Known && s.Assignment.Assigned() && s.StateReason == ImportedReason
+}
+
 // NodeStates are the states of servers that run as nodes.
 var NodeStates = []State{Configured, Ready, Unhealthy}
 

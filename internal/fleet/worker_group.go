@@ -53,6 +53,7 @@ type GroupRemoval struct {
 	MemberID string    `json:"member"` // of its order, or else of its server
 	Actor    string    `json:"actor"`
 	At       time.Time `json:"at"`
+	By       Requester `json:"by,omitzero"`
 }
 
 // GroupSilence is the time for which the manager has watched one member being silent, without a gap.

@@ -23,7 +23,7 @@ func (s *Store) ServersNeedingAttention(ctx context.Context, clusterID string) (
 	return all, s.wrapError("list servers that need attention", err)
 }
 
-// ClusterHealths lists one cluster, or all for "", with only ID, name, endpoint, bootstrap time and health. It unseals nothing.
+// ClusterHealths lists one cluster, or all for "", with only the fields that causes need. It unseals nothing.
 // The bootstrap time is zero for a cluster without nodes, whose recorded health is outdated.
 func (s *Store) ClusterHealths(ctx context.Context, clusterID string) ([]fleet.Cluster, error) {
 	f := filter{}
@@ -35,6 +35,7 @@ func (s *Store) ClusterHealths(ctx context.Context, clusterID string) ([]fleet.C
 			{"id", &c.ID},
 			{"name", &c.Name},
 			{"endpoint", &c.Endpoint},
+			{"kubernetes_version", &c.KubernetesVersion},
 			{`CASE WHEN EXISTS (SELECT 1 FROM servers WHERE cluster_id = clusters.id AND ` + isNodeSQL + `) THEN bootstrapped_at ELSE 0 END`, timeAdapter{&c.BootstrappedAt}},
 			{"health", jsonAdapter{&c.Health}},
 		}

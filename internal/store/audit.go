@@ -35,6 +35,10 @@ type AuditEntry struct {
 	ObjectID, Object   string
 	ClusterID, Cluster string
 
+	Operation string            // the ID of the operation that the entry belongs to
+	Outcome   string            // of that operation; set only at its request and its end
+	Options   map[string]string // of a requested operation
+
 	Text    string // for people
 	Mark    string // see WithAuditMark
 	Changes []AuditChange
@@ -67,6 +71,15 @@ const (
 )
 
 func auditColumns(e *AuditEntry) columns {
+	return append(firstAuditColumns(e), columns{
+		{"operation", &e.Operation},
+		{"outcome", &e.Outcome},
+		{"options", jsonAdapter{&e.Options}},
+	}...)
+}
+
+// firstAuditColumns returns the columns that the audit log has in every schema version.
+func firstAuditColumns(e *AuditEntry) columns {
 	return columns{
 		{"seq", &e.Seq},
 		{"id", &e.ID},
@@ -113,6 +126,9 @@ func (s *Store) addAuditEntry(ctx context.Context, t *tx, e AuditEntry) error {
 	if err := t.takeChanges(ctx, &e); err != nil {
 		return err
 	}
+	if err := t.attributeToOperation(ctx, &e); err != nil {
+		return err
+	}
 	t.entries = append(t.entries, s.withCaller(ctx, e))
 	return nil
 }
@@ -121,7 +137,7 @@ func (s *Store) addAuditEntry(ctx context.Context, t *tx, e AuditEntry) error {
 func (s *Store) withCaller(ctx context.Context, e AuditEntry) AuditEntry {
 	s.fillIDAndTime(&e.ID, &e.At)
 	if c := rights.CallerOf(ctx); c != nil {
-		e.Person, e.PersonID, e.Role = c.Person, c.PersonID, c.Rights.In(e.ClusterID).String()
+		e.Person, e.PersonID, e.Role = c.Person, c.PersonID, auditRole(c.Rights, e.ClusterID)
 		e.Login, e.Token, e.Address, e.Way, e.Program, e.Request = c.Login, c.Token, c.Address, c.Way, c.Program, c.Request
 	}
 	mark, _ := ctx.Value(auditMarkKey{}).(string)
@@ -130,6 +146,20 @@ func (s *Store) withCaller(ctx context.Context, e AuditEntry) AuditEntry {
 	e.ObjectID, e.Object = shorten(e.ObjectID, maxAuditName), shorten(e.Object, maxAuditName)
 	e.Text, e.Mark = shorten(e.Text, maxAuditText), shorten(e.Mark, maxAuditText)
 	return e
+}
+
+// auditRole returns the role in an entry's cluster. Outside of clusters, it falls back to the highest role in any.
+func auditRole(set rights.Set, clusterID string) string {
+	level := set.In(clusterID)
+	if level.Role != "" || clusterID != "" || len(set) == 0 {
+		return level.String()
+	}
+	for _, b := range set {
+		if !level.Role.Includes(b.Role) {
+			level = b.Level
+		}
+	}
+	return level.String() + " in some clusters"
 }
 
 func shorten(text string, limit int) string {
@@ -176,11 +206,15 @@ func (s *Store) auditEvent(ctx context.Context, t *tx, e *fleet.Event) error {
 	if isNoise(e) {
 		return nil
 	}
+	return s.addAuditEntry(ctx, t, entryOf(e))
+}
+
+func entryOf(e *fleet.Event) AuditEntry {
 	entry := AuditEntry{ID: e.ID, At: e.At, Person: e.Actor, Action: e.Verb, Kind: e.Subject, ObjectID: e.TargetID, Text: e.Text}
 	if strings.HasSuffix(e.Verb, ".refused") {
 		entry.Result = AuditRefused
 	}
-	return s.addAuditEntry(ctx, t, entry)
+	return entry
 }
 
 // isNoise reports whether an event changes nothing, and can repeat without end: a server that flaps, or boots in a loop.

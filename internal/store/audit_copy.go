@@ -14,14 +14,22 @@ func mergeAuditLog(ctx context.Context, from queryer, t *tx) error {
 	if err := t.QueryRowContext(ctx, `SELECT COALESCE(MAX(seq), 0) FROM audit_log`).Scan(&last); err != nil {
 		return err
 	}
+	present, err := boolColumns(ctx, from, AuditTable)
+	if err != nil {
+		return err
+	}
+	columnsOf := auditColumns
+	if _, ok := present["outcome"]; !ok { // the backup before a migration has the old schema
+		columnsOf = firstAuditColumns
+	}
 	for {
-		batch, err := selectAll(ctx, from, auditColumns, `audit_log WHERE seq > $1 ORDER BY seq LIMIT $2`, after, auditCopyBatch)
+		batch, err := selectAll(ctx, from, columnsOf, `audit_log WHERE seq > $1 ORDER BY seq LIMIT $2`, after, auditCopyBatch)
 		if err != nil || len(batch) == 0 {
 			return err
 		}
 		for _, e := range batch {
 			after, e.Seq = e.Seq, max(e.Seq, last+1)
-			query, args := auditColumns(&e).insertInto(AuditTable)
+			query, args := columnsOf(&e).insertInto(AuditTable)
 			n, err := rowsAffected(t.ExecContext(ctx, query+` ON CONFLICT (id) DO NOTHING`, args...))
 			if err != nil {
 				return err

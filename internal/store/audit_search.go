@@ -15,7 +15,7 @@ type AuditFilter struct {
 	Cluster string // an ID, or the name at that time
 	Way     rights.Way
 	Result  AuditResult
-	Search  string    // substring of the text, object, address, request, mark or changes; case is ignored
+	Search  string    // substring of the text, object, address, request, operation, options, mark or changes; case is ignored
 	Since   time.Time // at or after
 	Until   time.Time // before
 
@@ -57,8 +57,8 @@ func (o AuditFilter) conditions() (f filter) {
 		f.and("result = $?", sanitize(string(o.Result)))
 	}
 	if o.Search != "" {
-		f.and(`LOWER(text || ' ' || object || ' ' || object_id || ' ' || address || ' ' || request || ' ' || mark || ' ' || changes)
-			LIKE $? ESCAPE '!'`, containsPattern(o.Search))
+		f.and(`LOWER(text || ' ' || object || ' ' || object_id || ' ' || address || ' ' || request || ' ' || mark || ' ' || changes
+			|| ' ' || operation || ' ' || options) LIKE $? ESCAPE '!'`, containsPattern(o.Search))
 	}
 
 	if !o.Since.IsZero() {

@@ -63,7 +63,7 @@ func (s *Store) markFinalBackup(ctx context.Context, t *tx, clusterID string) er
 
 func (s *Store) clearHealth(ctx context.Context, t *tx, clusterID string) error {
 	t.markChanged("clusters", clusterID)
-	if _, err := t.ExecContext(ctx, `UPDATE clusters SET health = '' WHERE id = $1`, clusterID); err != nil {
+	if _, err := t.ExecContext(ctx, `UPDATE clusters SET health = '', checked_at = 0, stale_at = 0 WHERE id = $1`, clusterID); err != nil {
 		return err
 	}
 	_, err := t.ExecContext(ctx, `UPDATE troubles SET until = $2 WHERE cluster_id = $1 AND until = 0`, clusterID, toMicros(s.now()))

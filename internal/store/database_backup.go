@@ -175,6 +175,11 @@ func (s *Store) failActiveOperations(ctx context.Context, t *tx, reason string) 
 			return err
 		}
 	}
+	for _, id := range ids {
+		if err := s.auditOutcome(ctx, t, id); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

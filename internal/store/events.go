@@ -34,12 +34,19 @@ func (s *Store) Audit(ctx context.Context, actor, verb, subject, id, text string
 }
 
 func (s *Store) addEvent(ctx context.Context, t *tx, e *fleet.Event) error {
+	if err := s.insertEvent(ctx, t, e); err != nil {
+		return err
+	}
+	return s.auditEvent(ctx, t, e)
+}
+
+func (s *Store) insertEvent(ctx context.Context, t *tx, e *fleet.Event) error {
 	s.fillIDAndTime(&e.ID, &e.At)
 	if err := t.insert(ctx, "events", append(eventColumns(e), column{"cluster_id", eventCluster(e)})); err != nil {
 		return err
 	}
 	t.markChanged("events", e.ID)
-	return s.auditEvent(ctx, t, e)
+	return nil
 }
 
 // eventCluster returns the cluster that an event's target is in now, or "".

@@ -54,6 +54,13 @@ func (h *writeHealth) lastResult(now time.Time) (err error, fresh bool) { //noli
 	return nil, now.Sub(h.lastSuccess).Abs() < writeSuccessTTL
 }
 
+// state returns when a write last failed, and whether none has succeeded since.
+func (h *writeHealth) state() (lastFailure time.Time, failing bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.lastFailure, h.err != nil
+}
+
 // recordWriteResult updates the write health. It logs when the database starts to reject writes, and when it recovers.
 func (s *Store) recordWriteResult(err error) {
 	h, now := &s.health, s.now()
@@ -76,5 +83,8 @@ func (s *Store) recordWriteResult(err error) {
 		s.log.Error("nothing can be written", "error", after, "hint", fleet.HintOf(after))
 	case before != nil && after == nil:
 		s.log.Info("the database takes writes again")
+	}
+	if (before == nil) != (after == nil) {
+		s.hub.send([]Change{{}}) // open pages show whether their state is stale
 	}
 }

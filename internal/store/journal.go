@@ -27,6 +27,9 @@ func (s *Store) CreateOperation(ctx context.Context, op fleet.Operation, input [
 		if err := t.insert(ctx, "operations", cols); err != nil {
 			return err
 		}
+		if err := t.recordRequester(ctx, op); err != nil {
+			return err
+		}
 		t.markChanged("operations", op.ID)
 		return writeSteps(ctx, t, op.ID, op.Steps)
 	})
@@ -318,6 +321,9 @@ func (s *Store) writeOperationDetails(ctx context.Context, t *tx, id string, seq
 			return err
 		}
 	}
+	if c.State.IsFinal() {
+		return s.auditOutcome(ctx, t, id)
+	}
 	return nil
 }
 
@@ -386,6 +392,9 @@ func (s *Store) UpdateAndFence(ctx context.Context, id string, change func(fleet
 			if _, err := t.update(ctx, "operations", id, resumed); err != nil {
 				return err
 			}
+		}
+		if err := t.recordApproval(ctx, id); err != nil {
+			return err
 		}
 		for _, e := range c.Events {
 			if err := s.addEvent(ctx, t, &e); err != nil {

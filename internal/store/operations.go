@@ -16,6 +16,7 @@ func operationInsertColumns(o *fleet.Operation) columns {
 		{"cluster_id", &o.ClusterID},
 		{"parent_id", &o.ParentID},
 		{"actor", &o.Actor},
+		{"unreachable", jsonAdapter{&o.Unreachable}},
 		{"state", &o.State},
 		{"step", &o.Step},
 		{"hint", &o.Hint},
@@ -50,6 +51,7 @@ func stepColumns(step *fleet.OperationStep) columns {
 		{"started_at", timeAdapter{&step.StartedAt}},
 		{"finished_at", timeAdapter{&step.FinishedAt}},
 		{"error", &step.Error},
+		{"not_needed", &step.NotNeeded},
 	}
 }
 

@@ -24,6 +24,8 @@ type Request struct {
 	Actor     string // the requester
 	Input     any    // stored as JSON; must hold no secrets
 	FirstStep string // if set, a replica that does not know this step leaves the operation to the others
+
+	Unreachable []string // see fleet.Operation
 }
 
 // Enqueue stores an operation and schedules it to start at once, on any replica. If the server is busy, it returns a
@@ -43,7 +45,7 @@ func (e *Engine) enqueue(ctx context.Context, id string, req Request) (fleet.Ope
 	now := e.now()
 	op := fleet.Operation{
 		ID: id, Kind: req.Kind, ServerID: req.ServerID, ClusterID: req.ClusterID, ParentID: req.ParentID, Actor: req.Actor,
-		State: fleet.Pending, Step: req.FirstStep, CreatedAt: now, UpdatedAt: now,
+		State: fleet.Pending, Step: req.FirstStep, CreatedAt: now, UpdatedAt: now, Unreachable: req.Unreachable,
 	}
 	if err := e.journal.CreateOperation(ctx, op, input); err != nil {
 		return fleet.Operation{}, err
@@ -144,14 +146,14 @@ func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values m
 		reached := false
 		for _, st := range op.Steps {
 			if reached = reached || st.Name == from; reached {
-				c.Steps = append(c.Steps, fleet.OperationStep{Name: st.Name, State: fleet.Pending, Attempts: st.Attempts})
+				c.Steps = append(c.Steps, fleet.OperationStep{Name: st.Name, State: fleet.Pending, Attempts: st.Attempts, NotNeeded: st.NotNeeded})
 			}
 		}
 		if reached {
 			return c, nil
 		}
 		for _, st := range op.Steps { // the step is not recorded, perhaps from an older version
-			c.Steps = append(c.Steps, fleet.OperationStep{Name: st.Name, State: fleet.Pending, Attempts: st.Attempts})
+			c.Steps = append(c.Steps, fleet.OperationStep{Name: st.Name, State: fleet.Pending, Attempts: st.Attempts, NotNeeded: st.NotNeeded})
 		}
 		return c, nil
 	})

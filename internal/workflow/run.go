@@ -31,6 +31,7 @@ type Run struct {
 	stepState stepState
 	staged    Change // sent with the next write
 	killed    bool   // by a test hook
+	notNeeded bool   // the current step has called NotNeeded
 }
 
 func newRun(e *Engine, c Claim, deadline time.Time, stop context.CancelCauseFunc) *Run {
@@ -156,6 +157,25 @@ func (r *Run) SetOutcome(text string) {
 	c := Change{Outcome: &text}
 	c.ApplyTo(&r.op)
 	r.staged = r.staged.merge(c)
+}
+
+// NotNeeded marks the current step as skipped, and returns err: a step that does not apply ends with "return run.NotNeeded(err)".
+// It has no effect with an error, or if an earlier call of the step may have done the work.
+func (r *Run) NotNeeded(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	st := r.stepRecord(r.op.Step)
+	isFirstCall := st.State == fleet.Running && st.Attempts <= 1
+	r.notNeeded = err == nil && (isFirstCall || st.NotNeeded)
+	return err
+}
+
+type operationIDKey struct{}
+
+// OperationID returns the ID of the operation whose step runs with ctx, or "".
+func OperationID(ctx context.Context) string {
+	id, _ := ctx.Value(operationIDKey{}).(string)
+	return id
 }
 
 // Attempt returns the number of the step's current consecutive attempt, starting at 1. A Wait or a manual retry resets it.

@@ -95,6 +95,7 @@ func (e *Engine) wakeParent(ctx context.Context, op fleet.Operation) {
 
 // advance runs the current and following steps until one does not succeed or the slice's budget ends.
 func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
+	ctx = context.WithValue(ctx, operationIDKey{}, r.op.ID)
 	steps, i, err := r.resolveSteps()
 	if isUnknownOperation(err) {
 		if check, deferred := r.deferToNewerReplica(ctx); deferred {
@@ -265,6 +266,7 @@ func (r *Run) tryCompleteStep(ctx context.Context, steps []Step, i int, keepRunn
 	now := r.engine.now()
 	r.mu.Lock()
 	st := r.stepRecord(steps[i].Name)
+	st.NotNeeded, r.notNeeded = r.notNeeded, false
 	r.mu.Unlock()
 	st.FinishedAt, st.Error = now, ""
 	if st.State != fleet.Skipped {

@@ -60,7 +60,8 @@ func (r *Run) outcomeChange(out outcome) Change {
 	waitedFor := r.op.WaitingFor
 	r.mu.Unlock()
 
-	if st.Error = ""; st.State != fleet.Skipped || out.state != fleet.Waiting { // a skipped step's replacement may wait
+	st.Error, st.NotNeeded = "", false
+	if st.State != fleet.Skipped || out.state != fleet.Waiting { // a skipped step's replacement may wait
 		st.State = out.state
 	}
 	c := Change{State: out.state, Release: true, WaitingFor: &out.waitingFor, Question: &out.question, Hint: &out.hint, Error: new(string)}

@@ -58,6 +58,7 @@ type Faults struct {
 	DiskFails              bool          // disk writes fail with an I/O error halfway through the image
 	HangingDisk            string        // name of a disk that blocks every request
 	TalosBootHangs         bool          // the installed image does not boot
+	TalosDelay             time.Duration // real time that each call of the Talos API waits, as on an overloaded node
 	WrongTalosVersion      string        // the image comes up as this version, whatever was written
 	ResetIgnored           int           // number of hardware resets that do nothing
 	RebootHangs            int           // number of self-initiated reboots that hang during shutdown

@@ -40,6 +40,9 @@ type Options struct {
 	// ClientCAs returns the CAs for client certificates. Maintenance mode does not call it.
 	ClientCAs func() *x509.CertPool
 
+	// Delay, if set, returns the real time that a call waits before it is served.
+	Delay func() time.Duration
+
 	// CanForward allows forwarding calls to other nodes. A worker answers only for itself.
 	CanForward bool
 

@@ -41,7 +41,7 @@ func New(o Options) *Server {
 		grpc.Creds(credentials.NewTLS(s.tlsConfig())),
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
 		grpc.ForceServerCodecV2(proxy.Codec()),
-		grpc.StreamInterceptor(s.injectRoles),
+		grpc.ChainStreamInterceptor(s.delay, s.injectRoles),
 		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.route, proxy.WithStreamedDetector(isStreaming))),
 	)
 	return s
@@ -95,6 +95,20 @@ func (s *Server) tlsConfig() *tls.Config {
 			return c, nil
 		},
 	}
+}
+
+// delay is an interceptor that holds calls back on a slow node.
+func (s *Server) delay(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if s.options.Delay != nil {
+		if d := s.options.Delay(); d > 0 {
+			select {
+			case <-time.After(d):
+			case <-ss.Context().Done():
+				return ss.Context().Err()
+			}
+		}
+	}
+	return handle(srv, ss)
 }
 
 // injectRoles is an interceptor that adds the caller's roles to the context.
