@@ -110,6 +110,10 @@ type NodeNetwork struct {
 	Flannel    uint16         `json:"flannel,omitempty"` // the VXLAN port, if Talos installs Flannel
 	HostDNS    bool           `json:"hostDNS,omitempty"` // CoreDNS forwards to the node's DNS cache
 	Listeners  []Listener     `json:"listeners,omitempty"`
+	// FirstLocalPort is the start of net.ipv4.ip_local_port_range, if the config sets it.
+	FirstLocalPort uint16 `json:"firstLocalPort,omitempty"`
+	// TalosFrom are the sources of the firewall's rule for the Talos API.
+	TalosFrom []netip.Prefix `json:"talosFrom,omitempty"`
 }
 
 // Listener is a port on which an optional feature of a machine config expects traffic.
@@ -117,7 +121,8 @@ type Listener struct {
 	Feature  string         `json:"feature"` // "etcd metrics"
 	Protocol Protocol       `json:"protocol"`
 	Port     uint16         `json:"port"`
-	From     []netip.Prefix `json:"from,omitempty"` // empty: the cluster's nodes and pods
+	From     []netip.Prefix `json:"from,omitempty"`     // empty: the cluster's nodes and pods
+	AllNodes bool           `json:"allNodes,omitempty"` // a control plane configures it for workers too
 }
 
 // ClusterNetwork is what Kubernetes reports about the network of a cluster.
