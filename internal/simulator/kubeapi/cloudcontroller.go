@@ -10,8 +10,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
+const taintUninitialized = "node.cloudprovider.kubernetes.io/uninitialized"
+
 // SetCloudController starts or stops Hetzner's cloud controller in all clusters. It gives each Node the provider ID of its
-// machine, and deletes Nodes that are not Ready and whose machine is gone. Without it such Nodes stay for ever.
+// machine, removes its uninitialized taint, and deletes Nodes that are not Ready and whose machine is gone.
+// Without it such Nodes stay for ever.
 func (k *Kubernetes) SetCloudController(runs bool) { k.cloudController.Store(runs) }
 
 // syncCloudNodes never changes a provider ID, so a new machine that takes over an old Node is deleted for the old one. Source:
@@ -21,8 +24,11 @@ func (c *cluster) syncCloudNodes() {
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
 		i := slices.IndexFunc(machines, func(m *world.Machine) bool { return isMachineOf(m, n) })
 		switch {
-		case i >= 0 && n.Spec.ProviderID == "":
-			updateTyped(c, nodes, n, func(n *corev1.Node) { n.Spec.ProviderID = providerID(machines[i]) })
+		case i >= 0 && (n.Spec.ProviderID == "" || slices.ContainsFunc(n.Spec.Taints, hasTaintKey(taintUninitialized))):
+			updateTyped(c, nodes, n, func(n *corev1.Node) {
+				n.Spec.ProviderID = providerID(machines[i])
+				n.Spec.Taints = slices.DeleteFunc(n.Spec.Taints, hasTaintKey(taintUninitialized))
+			})
 		case i < 0 && !isNodeReady(n):
 			c.recordEvent(n, "cloud-node-lifecycle-controller", corev1.EventTypeNormal, "DeletingNode",
 				"Deleting node %s because it does not exist in the cloud provider", n.Name)

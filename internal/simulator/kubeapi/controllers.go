@@ -104,12 +104,14 @@ func (c *cluster) tickAndCheckHeartbeatExpired(node string) bool {
 
 // reconcileNodes reflects each node's state in its taints, assigns pod CIDRs to new nodes, and marks the pods of unready nodes.
 func (c *cluster) reconcileNodes(ticked bool) {
-	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
+	all := listTyped[*corev1.Node](c, nodes, "")
+	evicts := ticked && slices.ContainsFunc(all, isNodeReady) // recorded: no NoExecute taint while no node is Ready
+	for _, n := range all {
 		if n.Spec.PodCIDR == "" {
 			c.assignPodCIDR(n)
 		}
-		c.taintNode(n, ticked)
-		if !isNodeReady(n) {
+		c.taintNode(n, evicts)
+		if !isNodeReady(n) && !lacksPodNetwork(n) { // pods in the host's network need no CNI
 			c.markPodsNotReady(n.Name)
 		}
 	}

@@ -94,7 +94,10 @@ func newCoreDNSDeployment() *appsv1.Deployment {
 		Spec: corev1.PodSpec{
 			PriorityClassName: "system-cluster-critical",
 			Containers:        []corev1.Container{{Name: "coredns", Image: "registry.k8s.io/coredns/coredns:v1.14.2"}},
-			Tolerations:       []corev1.Toleration{{Key: labelControlPlane, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}},
+			Tolerations: []corev1.Toleration{
+				{Key: labelControlPlane, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule},
+				{Key: taintUninitialized, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule},
+			},
 		},
 	}}}
 }

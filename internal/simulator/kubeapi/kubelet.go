@@ -117,12 +117,17 @@ func (kl *kubelet) registerAndRun(ctx context.Context, epoch int) {
 }
 
 // reportReady sets the node Ready: at first, after the node controller marked it Unknown, and after a snapshot restored the Node
-// of an earlier boot.
+// of an earlier boot. It needs a CNI for that.
 func (kl *kubelet) reportReady() {
 	n, ok := getTyped[*corev1.Node](kl.cluster, nodes, "", kl.conf.Node)
 	if !ok || isNodeReady(n) && n.Status.NodeInfo.BootID == kl.bootID || kl.isShuttingDown() || !kl.canReachAPI() {
 		return
 	}
+	if !kl.hasPodNetwork() {
+		kl.reportNoPodNetwork(n)
+		return
+	}
+
 	var tunnelEnd netip.Addr
 	if kl.conf.FlannelAddress != nil && kl.runsFlannel() {
 		tunnelEnd = kl.conf.FlannelAddress()
@@ -132,14 +137,18 @@ func (kl *kubelet) reportReady() {
 		if tunnelEnd.IsValid() {
 			annotateForFlannel(n, tunnelEnd)
 		}
-		status := kl.nodeStatus()
-		n.Status.NodeInfo, n.Status.Conditions = status.NodeInfo, keepTransitionTimes(status.Conditions, n.Status.Conditions)
+		kl.refreshStatus(n)
 		setNodeReady(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")
 		return nil
 	})
 	if err == nil {
 		kl.recordEvent(e.object, "kubelet", corev1.EventTypeNormal, "NodeReady", "Node %s status is now: NodeReady", kl.conf.Node)
 	}
+}
+
+func (kl *kubelet) refreshStatus(n *corev1.Node) {
+	status := kl.nodeStatus()
+	n.Status.NodeInfo, n.Status.Conditions = status.NodeInfo, keepTransitionTimes(status.Conditions, n.Status.Conditions)
 }
 
 // canReachAPI reports whether the kubelet can reach an API server that accepts writes.

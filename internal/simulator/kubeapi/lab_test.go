@@ -81,7 +81,9 @@ func (l *lab) startKubelet(name string, change func(*world.Kubelet)) (stop func(
 	return func() { cancel(); <-done }
 }
 
-func asControlPlane(k *world.Kubelet) { k.ControlPlane = true }
+func asControlPlane(k *world.Kubelet) {
+	k.ControlPlane, k.Labels = true, map[string]string{"node.kubernetes.io/exclude-from-external-load-balancers": ""}
+}
 
 // restConfig returns a config for a user in the given groups. An empty user gets no certificate.
 func (l *lab) restConfig(user string, groups ...string) *rest.Config {

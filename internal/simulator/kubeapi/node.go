@@ -21,7 +21,6 @@ const (
 	annotationOwnedAnnotations = "talos.dev/owned-annotations"
 	annotationOwnedTaints      = "talos.dev/owned-taints"
 	labelControlPlane          = "node-role.kubernetes.io/control-plane"
-	labelNoLoadBalancer        = "node.kubernetes.io/exclude-from-external-load-balancers"
 )
 
 func newUUID() string { return uuid.NewString() }

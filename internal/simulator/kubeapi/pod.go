@@ -95,7 +95,7 @@ func (kl *kubelet) syncPods() {
 			delete(kl.stoppingSince, p.UID)
 			kl.podServers.stop(p.UID)
 			kl.remove(pods, p.Namespace, p.Name)
-		case isPodFinished(p):
+		case isPodFinished(p), lacksPodNetwork(node) && !p.Spec.HostNetwork:
 		case isPodReady(p):
 			kl.podServers.start(p, p.Status.PodIP)
 		case kl.isStillStarting(p):

@@ -142,7 +142,6 @@ func (kl *kubelet) desiredLabelsAndTaints() (map[string]string, []corev1.Taint) 
 	var taints []corev1.Taint
 	if kl.conf.ControlPlane {
 		labels[labelControlPlane] = ""
-		labels[labelNoLoadBalancer] = ""
 		if !kl.conf.Schedulable {
 			taints = append(taints, corev1.Taint{Key: labelControlPlane, Effect: corev1.TaintEffectNoSchedule})
 		}

@@ -22,9 +22,19 @@ func (n *node) joinLabels() map[string]string {
 	return all
 }
 
-// joinTaints returns the taints that the kubelet registers its node with. The flag overrides the field in the kubelet's config.
+// joinTaints returns the taints that the kubelet registers its node with.
+func (n *node) joinTaints() []world.Taint {
+	all := n.configuredJoinTaints()
+	cluster := n.config().Cluster()
+	if cluster != nil && cluster.ExternalCloudProvider().Enabled() || slices.Contains(n.kubeletListFlag("cloud-provider"), "external") {
+		all = append(all, world.Taint{Key: "node.cloudprovider.kubernetes.io/uninitialized", Value: "true", Effect: "NoSchedule"})
+	}
+	return all
+}
+
+// configuredJoinTaints returns the taints in the kubelet's settings. The flag overrides the field in the kubelet's config.
 // Since 1.14 Talos adds the machine config's taints to that field (controllers/k8s/kubelet_spec.go).
-func (n *node) joinTaints() (all []world.Taint) {
+func (n *node) configuredJoinTaints() (all []world.Taint) {
 	for _, taint := range n.kubeletListFlag("register-with-taints") {
 		rest, effect, _ := strings.Cut(taint, ":")
 		key, value, _ := strings.Cut(rest, "=")
