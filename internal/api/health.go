@@ -42,6 +42,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 		},
 		Kubernetes: client.KubernetesHealth{
 			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,
+			Awaits: report.AwaitedAddons(), SchedulingWarning: report.Kubernetes.SchedulingWarning,
 			Nodes: toList(report.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
 				return client.KubernetesNode{
 					Name: v.Name, Server: n.optionalRef(v.ServerID), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned, Labels: v.Labels,

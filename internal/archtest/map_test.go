@@ -91,7 +91,7 @@ var allowedImports = map[string][]string{
 	"internal/operation/cloud":   {"/client", "fleet", "machineconfig", "manage", "operation", "patches", "provider", "rights", "store", "verb", "workflow"},
 	"internal/operation/cluster": {"/client", "backup", "firewall", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "panics", "patches", "provider", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "rights", "store", "talos", "verb", "workflow"},
-	"internal/operation/install": {"fleet", "imagefactory", "installer", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "rights", "store", "talos", "verb", "verdict", "workflow"},
+	"internal/operation/install": {"fleet", "imagefactory", "installer", "kube", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "rights", "store", "talos", "verb", "verdict", "workflow"},
 	"internal/operation/operationtest": {
 		"/client", "app/core", "bootconfig", "fleet", "installer", "kube", "machineconfig", "machineconfig/parse",
 		"manage", "manage/managetest", "operation", "operation/cloud", "operation/etcd", "operation/install",

@@ -76,6 +76,7 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 	}
 	t.field("etcd", etcd)
 	t.field("Kubernetes", cmp.Or(h.Kubernetes.Version, h.Kubernetes.Problem))
+	t.field("warning", h.Kubernetes.SchedulingWarning)
 
 	for _, note := range h.Notes {
 		t.field("note", note)

@@ -257,7 +257,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 	if h.Kubernetes.Version != "" {
 		kubectl, err = u.ensureKubeconfig(ctx)
 	}
-	if !isHealthy(h) {
+	if !isComplete(h) {
 		problem := fmt.Errorf("cluster %s is not healthy:\n  %s", u.cluster.Name, strings.Join(healthProblems(h), "\n  "))
 		return errors.Join(u.show(u.cluster, func(t *table) { writeHealthTable(t, h); writeCauses(t, h.Causes) }), problem, err)
 	}
@@ -265,8 +265,14 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		return err
 	}
 
+	defer u.noteWhyNoPodStarts(h.Kubernetes)
 	return u.show(u.cluster, func(t *table) {
-		fmt.Fprintf(t.w, "Cluster %s is healthy: %s, Kubernetes %s.\n", u.cluster.Name, formatCount(len(h.Nodes), "node"), stripControlChars(h.Kubernetes.Version))
+		state := "healthy"
+		if len(h.Kubernetes.Awaits) > 0 {
+			state = "installed"
+		}
+		fmt.Fprintf(t.w, "Cluster %s is %s: %s, Kubernetes %s.\n",
+			u.cluster.Name, state, formatCount(len(h.Nodes), "node"), stripControlChars(h.Kubernetes.Version))
 		fmt.Fprintf(t.w, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t.w, "  look at it\t%s\n", u.client.URL())
 		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
@@ -281,6 +287,15 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 	})
 }
 
+func (u *upRun) noteWhyNoPodStarts(k client.KubernetesHealth) {
+	if k.SchedulingWarning != "" {
+		u.notef("Warning: %s", stripControlChars(k.SchedulingWarning))
+	}
+	if len(k.Awaits) > 0 {
+		u.notef("Install your %s now. Until then, no ordinary pod can start.", stripControlChars(strings.Join(k.Awaits, " and ")))
+	}
+}
+
 func (u *upRun) flagsForMoreServers(nodes int) string {
 	if f := u.flags.cloud; f.serverType != "" && len(f.locations) > 0 {
 		return fmt.Sprintf("--type %s --location %s --count %d", f.serverType, strings.Join(f.locations, ","), nodes+1)
@@ -288,7 +303,10 @@ func (u *upRun) flagsForMoreServers(nodes int) string {
 	return "--servers NAME"
 }
 
-func isHealthy(h client.ClusterHealth) bool { return len(healthProblems(h)) == 0 }
+// isComplete reports whether the cluster is healthy, or only lacks what the user installs with its kubeconfig.
+func isComplete(h client.ClusterHealth) bool {
+	return len(healthProblems(h)) == 0 || len(h.Kubernetes.Awaits) > 0
+}
 
 // healthProblems also counts nodes that are still joining, which the health check only notes.
 func healthProblems(h client.ClusterHealth) []string {

@@ -88,7 +88,8 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
 	}
 	if w.countRole(client.Worker) == 0 {
-		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods.")
+		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods. "+
+			"The recipe control-plane-workloads changes that.")
 	}
 	for _, text := range paragraphs {
 		if text != "" {

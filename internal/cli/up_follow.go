@@ -51,7 +51,7 @@ func (u *upRun) awaitHealth(ctx context.Context) (h client.ClusterHealth, err er
 	}
 	noted := false
 	err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (bool, error) {
-		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isHealthy(h) || u.now().Sub(last) > healthTimeout {
+		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isComplete(h) || u.now().Sub(last) > healthTimeout {
 			return true, err
 		}
 		if !noted {

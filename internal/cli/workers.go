@@ -180,7 +180,7 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 	}
 	for {
 		var stopped error
-		switch {
+		switch joined := g.Ready + g.AwaitingCNI; {
 		case g.Operation != "":
 			op, err := c.Operation(ctx, g.Operation)
 			if err != nil {
@@ -191,7 +191,7 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 				return g, err
 			}
 			stopped = ops[0].Err()
-		case g.Paused, !g.Busy && g.Ready < g.Count, !g.Busy && len(g.Members) > g.Ready:
+		case g.Paused, !g.Busy && joined < g.Count, !g.Busy && len(g.Members) > joined:
 			return g, fleet.Errorf(fleet.Refused, "group %s has %s", g.Name, g.Summary)
 		case !g.Busy:
 			return g, nil

@@ -71,6 +71,8 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.Remedies = []Remedy{newRemedy("Change the endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
 	case strings.HasPrefix(first.Check, fleet.FaultGroup+" "):
 		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
+	case first.Check == fleet.FaultTaint:
+		d.describeUninitialized(&c, first, nodes)
 	case first.Check == fleet.FaultCordon:
 		d.describeCordons(&c, faults, nodes)
 	case detail.Code == fleet.Firewalled:

@@ -33,6 +33,9 @@ func (d *diagnosis) isReturning(n downNode) bool {
 
 // group returns the same key for nodes that are down for the same reason.
 func (n downNode) group() string {
+	if n.kind == KindNotReady && n.awaitsCNI() {
+		return string(KindNoCNI)
+	}
 	detail := fmt.Sprint(n.shutDown, n.Provider == fleet.Manual)
 	switch n.kind {
 	case KindService:
@@ -106,6 +109,8 @@ func (d *diagnosis) examine(s fleet.Server, symptoms []fleet.Fault) downNode {
 
 	switch {
 	case n.since.IsZero() && !unhealthy:
+	case d.isOperatedOn(n) && n.op.State == fleet.Succeeded && s.AwaitsCNI(): // it will not come back by itself
+		n.kind = KindNotReady
 	case d.isOperatedOn(n):
 		n.kind = d.kindDuringOperation(n)
 	case !unhealthy && !failing && !off:
@@ -179,7 +184,12 @@ func (d *diagnosis) nodeCauses() (all []Cause) {
 		}
 		c := d.describeNodes(nodes, effects)
 		c.Code, c.Impact = Degraded, "works, with "+pick(len(nodes), "one node", fmt.Sprint(len(nodes), " nodes"))+" fewer"
-		if slices.ContainsFunc(nodes, d.isEndpoint) {
+		endpointFails := d.cluster.Health.Endpoint.Failing() || slices.ContainsFunc(effects, hasCheck(fleet.FaultEndpoint))
+		mayServeAPI := (c.Kind == KindNotReady || c.Kind == KindLate) && !nodes[0].silent
+		switch {
+		case c.Kind == KindNoCNI:
+			c.Impact = impactNoPods
+		case slices.ContainsFunc(nodes, d.isEndpoint) && (endpointFails || !mayServeAPI):
 			c.Impact = impactNoEndpoint
 		}
 		if running, voters := d.cluster.Health.CountVoters(); running < voters && running == voters/2+1 && slices.ContainsFunc(nodes, downNode.isControlPlane) {
@@ -245,7 +255,11 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	case KindService:
 		describeService(&c, nodes)
 	case KindNotReady:
-		describeNotReady(&c, nodes)
+		if first.awaitsCNI() {
+			d.describeNoCNI(&c, names)
+		} else {
+			describeNotReady(&c, nodes)
+		}
 	case KindStopped:
 		d.describeStoppedNodes(&c, nodes)
 	case KindLate:

@@ -158,6 +158,18 @@ func TestCauses(t *testing.T) {
 				s.fault(fmt.Sprint("w-", i+1), fleet.FaultTalos, fleet.FaultDetail{})
 			}
 		}},
+		{"an install has just ended without a CNI", func(s *scene) {
+			s.node("cp-1", fleet.Unhealthy, func(v *fleet.Server) { v.StateReason = fleet.NoCNIReason })
+			s.operation(fleet.Operation{Kind: verb.Install.Kind, ServerID: "cp-1", State: fleet.Succeeded, CreatedAt: s.Now})
+		}},
+		{"the node at the endpoint is not Ready, and the endpoint answers", func(s *scene) {
+			s.Clusters[0].Endpoint = "https://192.0.2.1:6443"
+			s.node("cp-1", fleet.Unhealthy, func(v *fleet.Server) { v.IPv4 = "192.0.2.1" })
+		}},
+		{"the cloud controller does not find a server", func(s *scene) {
+			s.node("w-1", fleet.Ready, func(v *fleet.Server) { v.Name, v.Assignment.Hostname, v.InNetwork = "old", "w-1", true })
+			s.fault("w-1", fleet.FaultTaint, fleet.FaultDetail{})
+		}},
 		{"a kubelet is down after a change", func(s *scene) {
 			s.node("w-1", fleet.Unhealthy, nil)
 			s.fault("w-1", "service kubelet", fleet.FaultDetail{Code: fleet.ServiceDown, Name: "kubelet", Text: "Failed (unknown field maxPodz)"})

@@ -86,7 +86,7 @@ func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
 	case down && !explained: // a lesser cause must not say that the cluster works
 	case cause.Kind == KindLostRuns:
 		c.Condition = Condition{Broken, Degraded, "Degraded", reason, cause.Began}
-	case cause.Code == c.Code:
+	case cause.Code == c.Code && cause.Kind != KindNoCNI:
 		c.Reason = reason
 	case cause.Kind == KindDatabase && cause.IsOutage():
 		c.Condition = Condition{Broken, NoQuorum, "No writes", reason, cause.Began}
@@ -182,6 +182,9 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	}
 	if groups.unadopted.count > 0 {
 		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", reason, groups.unadopted.count), ". ")
+	}
+	if h.SchedulingWarning != "" {
+		reason = strings.TrimPrefix(reason+". Warning: "+h.SchedulingWarning, ". ")
 	}
 	return Condition{OK, Healthy, "Healthy", reason, laterTime(laterTime(h.API.Since, h.Etcd.Since), groups.lastReady)}
 }

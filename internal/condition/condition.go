@@ -72,6 +72,8 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 		return Condition{levelOfAbsentServer(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
 	case unhealthy && s.Power == fleet.PowerOff:
 		return Condition{Broken, NotReady, "Not Ready", "It is switched off", s.StateSince}
+	case s.AwaitsCNI():
+		return Condition{Attention, NotReady, "Not Ready", fleet.Capitalize(s.StateReason), s.StateSince}
 	case unhealthy:
 		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node was Ready and is not any more"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:

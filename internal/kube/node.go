@@ -41,6 +41,7 @@ type Node struct {
 	Taints              []fleet.Taint
 	CreatedAt           time.Time
 
+	lacksOnlyNetwork         bool
 	fromRules                ruleRecord
 	labelsSetByUs            map[string]bool // labels that this program wrote last
 	talosLabels, talosTaints []string        // keys that Talos sets from the machine config
@@ -60,7 +61,7 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 			all = append(all, convertNode(&l.Items[i]))
 		}
 		if page.Continue = l.Continue; page.Continue == "" {
-			return all, nil
+			return all, c.markNodesAwaitingCNI(ctx, all)
 		}
 	}
 }
@@ -71,7 +72,9 @@ func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	return convertNode(n), nil
+	nodes := []Node{convertNode(n)}
+	err = c.markNodesAwaitingCNI(ctx, nodes)
+	return nodes[0], err
 }
 
 func (c *Cluster) getNode(ctx context.Context, name string) (*corev1.Node, error) {
@@ -128,6 +131,7 @@ func convertNode(n *corev1.Node) Node {
 		out.Ready, out.Since, out.Reason = c.Status == corev1.ConditionTrue, c.LastTransitionTime.Time, ""
 		if !out.Ready {
 			out.Reason = c.Reason + ": " + shortenNotReadyMessage(c.Message)
+			out.lacksOnlyNetwork = lacksOnlyNetwork(c)
 		}
 	}
 

@@ -42,7 +42,7 @@ func (n Node) RulesApplied(labels map[string]string, taints []fleet.Taint) bool 
 
 // ApplyRules sets the labels and taints that rules want on a node, and removes any that rules set earlier and no longer want. It
 // leaves keys that Talos owns, because Talos would change them back. A value that was already set by others stays when its rule
-// is deleted.
+// is deleted. The same write removes fleet.StartupTaint.
 func (c *Cluster) ApplyRules(ctx context.Context, node string, labels map[string]string, taints []fleet.Taint) error {
 	if err := fleet.CheckLabels(labels); err != nil {
 		return err
@@ -119,7 +119,8 @@ func (n Node) nextTaints(taints []fleet.Taint, record *ruleRecord) []fleet.Taint
 		return func(o fleet.Taint) bool { return o.Key == t.Key && o.Effect == t.Effect }
 	}
 	next := slices.DeleteFunc(slices.Clone(n.Taints), func(t fleet.Taint) bool {
-		return slices.Contains(n.fromRules.Taints, t) && !slices.ContainsFunc(taints, sameKeyAndEffect(t)) && !slices.Contains(n.talosTaints, t.Key)
+		isOurs := t == fleet.StartupTaint || slices.Contains(n.fromRules.Taints, t)
+		return isOurs && !slices.ContainsFunc(taints, sameKeyAndEffect(t)) && !slices.Contains(n.talosTaints, t.Key)
 	})
 	for _, t := range taints {
 		if slices.Contains(n.talosTaints, t.Key) {

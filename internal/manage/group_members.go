@@ -155,6 +155,9 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 		} else if !member.isRefused() {
 			count[member.State]++
 		}
+		if member.State == client.MemberNotReady && member.Server.AwaitsCNI() {
+			out.AwaitingCNI++
+		}
 		out.Members = append(out.Members, client.GroupMember{
 			Name: member.Name, ServerID: member.Server.ID, State: member.State, Foreign: member.Order.ID == "",
 			Type: cmp.Or(member.Server.Product, member.Order.Type), Location: cmp.Or(member.Server.Location, member.Order.Location),
@@ -166,6 +169,9 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 		if count[state] > 0 {
 			out.Summary += fmt.Sprintf(", %d %s", count[state], state)
 		}
+	}
+	if out.AwaitingCNI > 0 {
+		out.Summary += ", " + fleet.NoCNIReason
 	}
 	if hold.Reason != "" {
 		out.Summary += ", " + hold.Reason

@@ -35,7 +35,8 @@ func (r *Runner) RecordNewImage(ctx context.Context, s fleet.Server, b talos.Boo
 // NotReadyReasonAfterBoot is like NotReadyReason but also requires Kubernetes to report bootID. Kubernetes keeps a node Ready for most
 // of a minute after it has gone down.
 func (r *Runner) NotReadyReasonAfterBoot(ctx context.Context, s fleet.Server, bootID string) (string, error) {
-	if why, err := r.NotReadyReason(ctx, s); why != "" || err != nil {
+	why, err := r.NotReadyReason(ctx, s)
+	if why != "" && why != fleet.NoCNIReason || err != nil {
 		return why, err
 	}
 	k, err := r.Kubernetes(ctx, s.Assignment.ClusterID)
@@ -45,7 +46,7 @@ func (r *Runner) NotReadyReasonAfterBoot(ctx context.Context, s fleet.Server, bo
 	defer k.Close()
 	node, err := k.Node(ctx, s.Hostname())
 	if err != nil || node.BootID == bootID {
-		return "", err
+		return why, err
 	}
 	return "its kubelet has not reported since the reboot", nil
 }

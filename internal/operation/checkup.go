@@ -80,6 +80,9 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 			})
 		}
 	}
+	if r.acceptsPods() {
+		all = append(all, r.uninitializedFaults()...)
+	}
 	for _, m := range r.Members {
 		all = append(all, r.memberWarnings(m)...)
 	}

@@ -219,4 +219,6 @@ func (p *FirewallPlan) IsStored() bool {
 }
 
 // MustAnswer reports whether nothing explains a silence of the node. Other nodes get their rules when they are back.
-func (m *FirewallMember) MustAnswer() bool { return m.State == fleet.Ready && m.Operation.ID == "" }
+func (m *FirewallMember) MustAnswer() bool {
+	return (m.State == fleet.Ready || m.AwaitsCNI()) && m.Operation.ID == ""
+}

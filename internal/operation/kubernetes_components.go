@@ -85,7 +85,7 @@ func (r *Runner) kubeletPendingReason(ctx context.Context, cluster fleet.Cluster
 		return "", err
 	case want != "" && n.Version != want:
 		return "its kubelet still runs " + n.Version, nil
-	case !n.Ready:
+	case !n.Ready && !n.AwaitsCNI():
 		return "it says " + n.Reason, nil
 	}
 	return "", nil

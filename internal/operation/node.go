@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,7 @@ func (r *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
 }
 
 // NotReadyReason explains why the server's node is not Ready, or returns "". A control plane must also vote in etcd and serve the API.
+// It returns fleet.NoCNIReason only if nothing else is missing.
 func (r *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
 	k, err := r.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
@@ -133,15 +135,16 @@ func (r *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, er
 		return "it has not joined yet", nil
 	case err != nil:
 		return "", err
-	case !node.Ready:
+	case !node.Ready && !node.AwaitsCNI():
 		return fmt.Sprintf("it says %s", node.Reason), nil
 	case s.Assignment.Role != fleet.ControlPlane:
-		return "", nil
+		return node.Reason, nil
 	}
 	if why, err := r.Etcd.NotVotingReason(ctx, s); why != "" || err != nil {
 		return why, err
 	}
-	return r.apiServerNotReadyReason(ctx, s)
+	why, err := r.apiServerNotReadyReason(ctx, s)
+	return cmp.Or(why, node.Reason), err
 }
 
 // apiServerNotReadyReason returns "" once the control plane's API server is ready. It starts after the node is Ready, and

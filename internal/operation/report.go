@@ -53,6 +53,8 @@ type KubernetesReport struct {
 	Version string
 	Nodes   []KubeNode
 	Problem string // why it did not answer; "" if it did
+	// SchedulingWarning is kube.SchedulingWarning.
+	SchedulingWarning string
 	// EndpointProblem is why the cluster's endpoint does not answer although a control plane does; "" if it answers.
 	EndpointProblem  string
 	endpointServerID string // the control plane that the endpoint points to, if any
@@ -71,7 +73,9 @@ type KubeNode struct {
 	ServerID            string // the server with this hostname; "" if there is none
 	Labels              map[string]string
 
-	addresses []string
+	addresses       []string
+	acceptsPods     bool
+	isUninitialized bool // it waits for a cloud controller
 }
 
 const (
@@ -245,6 +249,7 @@ func (r *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, s
 	if err != nil {
 		report.Problem = talos.ErrorText(err)
 	}
+	report.SchedulingWarning = kube.SchedulingWarning(cluster.Name, listed)
 	for _, n := range listed {
 		report.Nodes = append(report.Nodes, newKubeNode(n, servers))
 	}
@@ -253,6 +258,7 @@ func (r *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, s
 
 func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
 	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, Labels: n.Labels, addresses: n.IPs}
+	out.acceptsPods, out.isUninitialized = n.AcceptsPods(), n.HasTaint(fleet.UninitializedTaint)
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
 			out.ServerID = s.ID

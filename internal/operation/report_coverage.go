@@ -20,7 +20,7 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 		return true
 	case fault.Check == unapprovedCSRCheck:
 		return r.Kubernetes.Problem == "" && !r.Kubernetes.csrsUnchecked
-	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultAddress, fleet.FaultEndpoint}, check):
+	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultTaint, fleet.FaultAddress, fleet.FaultEndpoint}, check):
 		return r.Kubernetes.Problem == ""
 	case check == fleet.FaultDatabase:
 		i := slices.IndexFunc(r.Members, func(m etcd.Member) bool { return m.Name() == fault.Node })

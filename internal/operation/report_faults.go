@@ -33,9 +33,12 @@ func (r ClusterReport) isMemberRunning(m etcd.Member) bool {
 	return m.State == "Running" || m.State == "" && r.isNodeReady(m.Hostname)
 }
 
-// isNodeReady reports whether Kubernetes lists the node as Ready. Kubernetes lists nodes only while etcd has a quorum.
+// isNodeReady reports whether Kubernetes lists the node as Ready, or as lacking only a CNI.
+// Kubernetes lists nodes only while etcd has a quorum.
 func (r ClusterReport) isNodeReady(node string) bool {
-	return r.Kubernetes.Problem == "" && slices.ContainsFunc(r.Kubernetes.Nodes, func(n KubeNode) bool { return n.Name == node && n.Ready })
+	return r.Kubernetes.Problem == "" && slices.ContainsFunc(r.Kubernetes.Nodes, func(n KubeNode) bool {
+		return n.Name == node && (n.Ready || n.AwaitsCNI())
+	})
 }
 
 // KubeNodeOf returns the server's Kubernetes node, or nil if it has none.
@@ -93,8 +96,14 @@ func (r ClusterReport) Faults() []fleet.Fault {
 		if !n.Ready {
 			fault := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
 			fault.Node, fault.ServerID = n.Name, n.ServerID
+			if n.AwaitsCNI() {
+				fault.Detail.Code, fault.Hint = fleet.NoCNI, installCNIHint(r.Cluster)
+			}
 			all = append(all, fault)
 		}
+	}
+	if !r.acceptsPods() { // otherwise they are warnings
+		all = append(all, r.uninitializedFaults()...)
 	}
 	return all
 }
@@ -170,6 +179,9 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	diagnostics := n.Diagnostics
 	if n.Joining { // already reported
 		diagnostics = slices.DeleteFunc(slices.Clone(diagnostics), func(text string) bool { return strings.Contains(text, "etcd") })
+	}
+	if node := r.KubeNodeOf(n.Server.ID); node != nil && node.AwaitsCNI() { // also reported
+		diagnostics = slices.DeleteFunc(slices.Clone(diagnostics), func(text string) bool { return strings.HasPrefix(text, "nodeReady:") })
 	}
 	if len(n.UnhealthyServices) == 0 && len(diagnostics) > 0 {
 		add(fleet.FaultDiagnostic, strings.Join(diagnostics, "; "), talosctlHint("dmesg"))

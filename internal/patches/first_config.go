@@ -12,12 +12,21 @@ import (
 // StandaloneKey names the value that an install sets if it upgrades its node before the node joins the cluster.
 const StandaloneKey = "standalone"
 
-// FirstConfig returns the machine config that an install hands to its server. See machineconfig.Standalone.
+// FirstConfig returns the machine config that an install hands to its server. See machineconfig.Standalone and
+// machineconfig.WithStartupTaint.
 func (r *Renderer) FirstConfig(ctx context.Context, s fleet.Server, installID string) ([]byte, error) {
 	cfg, err := r.MachineConfig(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+	rules, err := r.Store.Rules(ctx, cfg.Cluster.ID)
+	if err == nil && len(fleet.TaintingRules(&s, rules)) > 0 {
+		cfg.YAML, err = machineconfig.WithStartupTaint(cfg.YAML)
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	standalone, err := r.Store.OperationValue(ctx, installID, StandaloneKey)
 	if err != nil || len(standalone) == 0 {
 		return cfg.YAML, err

@@ -56,7 +56,7 @@ func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers [
 // recordClusterHealth stores the health of a cluster if it has changed. If apiErr is nil, Kubernetes has just read its nodes
 // from etcd, which proves the quorum; silent control planes are then merely unreachable for us. If nothing answers at all, we
 // may be cut off, so the status of etcd is left unchanged.
-func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, apiErr error, why trigger) error {
+func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, nodes []kube.Node, apiErr error, why trigger) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpointProblem := ""
 	if apiErr == nil {
@@ -71,6 +71,7 @@ func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, m
 	h.API = update(componentAPI, h.API, apiProblem(apiErr))
 	if apiErr == nil {
 		h.Endpoint = update(componentEndpoint, h.Endpoint, endpointProblem)
+		h.SchedulingWarning = r.schedulingWarning(ctx, c, nodes)
 	}
 	if apiErr == nil && !members.Alarmed {
 		members.Problem = ""
@@ -93,6 +94,19 @@ func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, m
 	}
 	defer r.advanceCheckup(c.ID) // its faults must follow
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
+}
+
+// schedulingWarning is empty while nodes are being installed, so that it does not outlast the first worker's install.
+func (r *Reconciler) schedulingWarning(ctx context.Context, c fleet.Cluster, nodes []kube.Node) string {
+	warning := kube.SchedulingWarning(c.Name, nodes)
+	if warning == "" {
+		return ""
+	}
+	filter := store.ServerFilter{ClusterID: c.ID, States: []fleet.State{fleet.Installing, fleet.Configured}, WithoutFacts: true, Limit: 1}
+	if joining, err := r.Store.Servers(ctx, filter); err == nil && len(joining) > 0 {
+		return ""
+	}
+	return warning
 }
 
 func apiProblem(err error) string {

@@ -75,7 +75,7 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	wg.Go(func() { members = r.inspectEtcd(ctx, c, servers) })
 	k, nodes, err := r.connectAndListNodes(ctx, c)
 	wg.Wait()
-	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, err, why), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
+	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, nodes, err, why), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}
@@ -95,6 +95,9 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 		n := byName[s.Hostname()]
 		if reason := notReadyReason(s, n, silent[s.ID]); reason != "" {
 			down = append(down, notReadyServer{Server: s, reason: reason})
+			if n.Name != "" { // its taints must be there before it is Ready
+				errs = append(errs, r.applyRules(ctx, k, s, n))
+			}
 			continue
 		}
 		errs = append(errs, r.updateReadyServer(ctx, k, s, n))

@@ -150,6 +150,11 @@ func kubernetesCases() []recipeCase {
 			k.expect(there == (k.role == fleet.ControlPlane) && k.K8sKubeletConfig().ExtraConfig()["registerWithTaints"] == nil, "taints %v", k.K8sNodeConfig().Taints())
 			k.expectDefaultLabels()
 		}},
+		{"control-plane-workloads", "pods and load balancers", nil, func(k checker) {
+			_, isTainted := k.K8sNodeConfig().Taints()["node-role.kubernetes.io/control-plane"]
+			_, isExcluded := k.K8sNodeConfig().Labels()["node.kubernetes.io/exclude-from-external-load-balancers"]
+			k.expect(!isTainted && !isExcluded, "tainted: %t, excluded from load balancers: %t", isTainted, isExcluded)
+		}},
 		{"cni-none", "no Flannel", nil, func(k checker) {
 			k.expect(k.K8sFlannelCNIConfig() == nil, "there is Flannel")
 			k.expect(!k.alone || k.role == fleet.Worker || k.K8sProxyConfig().Enabled(), "there is no kube-proxy either")
@@ -181,5 +186,7 @@ func (c checker) expectDefaultLabels() {
 		return // before 1.14 Talos adds them on the node
 	}
 	_, label := c.K8sNodeConfig().Labels()["node-role.kubernetes.io/control-plane"]
-	c.expect(label && c.K8sNodeConfig().Taints()["node-role.kubernetes.io/control-plane"] == "NoSchedule", "labels %v, taints %v", c.K8sNodeConfig().Labels(), c.K8sNodeConfig().Taints())
+	taint := c.K8sNodeConfig().Taints()["node-role.kubernetes.io/control-plane"] == "NoSchedule"
+	// The recipe control-plane-workloads removes the taint.
+	c.expect(label && (taint || !c.alone), "labels %v, taints %v", c.K8sNodeConfig().Labels(), c.K8sNodeConfig().Taints())
 }

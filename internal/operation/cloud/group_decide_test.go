@@ -168,3 +168,20 @@ func TestReplicasThatCountAtOnceOrderOnce(t *testing.T) {
 		}
 	})
 }
+
+// Its kubelet reports, so it is alive even if its Talos does not answer the manager.
+func TestAMemberThatOnlyLacksACNIIsNotRepaired(t *testing.T) {
+	for reason, want := range map[string]string{fleet.NoCNIReason: "", "NodeStatusUnknown": "a"} {
+		f := wellGroup()
+		m := &f.members[0]
+		m.Server.Name, m.State, m.isOn = "a", client.MemberNotReady, true
+		f.group.Silence = fleet.GroupSilence{ServerID: "a", Since: ago(31), CheckedAt: ago(1)}
+		f.addReport(operation.ClusterReport{
+			Nodes:      []operation.NodeReport{{Server: m.Server, Problem: "timeout"}},
+			Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{{Name: "a", Reason: reason}}},
+		})
+		if d := decide(f); d.replace != want || d.hold.Reason != "" {
+			t.Errorf("%s: got %+v, want to replace %q", reason, d, want)
+		}
+	}
+}

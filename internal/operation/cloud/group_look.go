@@ -90,6 +90,7 @@ func (f *groupFacts) addReport(report operation.ClusterReport) {
 	f.seesCluster = report.Kubernetes.Problem == ""
 	for _, n := range report.Nodes {
 		node := nodes[n.Server.Hostname()]
+		isDown := report.Kubernetes.Problem == "" && !node.Ready && !node.AwaitsCNI()
 		i := slices.IndexFunc(f.members, func(m memberFacts) bool { return m.Server.ID == n.Server.ID })
 		switch {
 		case n.Server.Assignment.Role == fleet.ControlPlane:
@@ -98,8 +99,8 @@ func (f *groupFacts) addReport(report operation.ClusterReport) {
 			f.othersDown = append(f.othersDown, n.Server.Name)
 		case i >= 0:
 			m := &f.members[i]
-			m.isSilent = report.Kubernetes.Problem == "" && !node.Ready && n.Problem != "" && !n.Skipped
-			if m.State == client.MemberReady && !node.Ready && report.Kubernetes.Problem == "" { // the record lags
+			m.isSilent = isDown && n.Problem != "" && !n.Skipped
+			if m.State == client.MemberReady && isDown { // the record lags
 				m.State = client.MemberNotReady
 			}
 			if node.Cordoned {
@@ -110,7 +111,7 @@ func (f *groupFacts) addReport(report operation.ClusterReport) {
 	for i := range f.members {
 		m := &f.members[i]
 		node, isListed := nodes[cmp.Or(m.Server.Hostname(), m.Name)]
-		m.isListed, m.isDown = isListed, report.Kubernetes.Problem == "" && !node.Ready
+		m.isListed, m.isDown = isListed, report.Kubernetes.Problem == "" && !node.Ready && !node.AwaitsCNI()
 		if m.isDeleted && !m.Server.IsNode() { // it has no node that could answer
 			m.isSilent = true
 		}

@@ -181,7 +181,7 @@ type installInput struct {
 
 // startInstall starts an ordinary install. It asks about the disk as usual if somebody may have used the server.
 func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Server) error {
-	if s.State == fleet.Ready {
+	if s.State == fleet.Ready || s.AwaitsCNI() {
 		return p.markJoined(ctx, order)
 	}
 	var retry string
@@ -206,6 +206,9 @@ func (p *pass) followInstall(ctx context.Context, order *fleet.Order) error {
 		return err
 	case install.State == fleet.Succeeded:
 		p.run.Log(ctx, "%s has joined", order.Name)
+		if install.Outcome == operation.NoCNIOutcome {
+			p.run.SetOutcome(install.Outcome)
+		}
 		return p.markJoined(ctx, order)
 	case install.State.IsFinal():
 		return stopError{error: fleet.Errorf(fleet.Refused, "its install %s", operation.DescribeOutcome(install)).
@@ -236,7 +239,7 @@ func (o *Operations) retryInstall(ctx context.Context, run *workflow.Run, order 
 
 func (o *Operations) isReadyNode(ctx context.Context, order fleet.Order) bool {
 	s, err := o.Store.Server(ctx, order.ServerID)
-	return err == nil && s.State == fleet.Ready
+	return err == nil && (s.State == fleet.Ready || s.AwaitsCNI())
 }
 
 func (o *Operations) markJoined(ctx context.Context, order *fleet.Order) error {

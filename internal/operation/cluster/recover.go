@@ -277,10 +277,11 @@ func (o *Operations) waitForRecoveredNodes(ctx context.Context, run *workflow.Ru
 		if r.ControlPlanes[i].Ready || !s.IsNode() {
 			continue
 		}
-		if err := o.WaitForReady(ctx, run, s, o.NotReadyReason); err != nil {
+		awaitsCNI, err := o.WaitForReadyOrNoCNI(ctx, run, s, o.NotReadyReason)
+		if err != nil {
 			return err
 		}
-		if s.State == fleet.Unhealthy {
+		if s.State == fleet.Unhealthy && !awaitsCNI {
 			if err := o.SetServerState(ctx, s, fleet.Ready); err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -251,8 +252,14 @@ func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSur
 		if op.Kind == verb.Recover.Kind || op.Kind == verb.Firewall.Kind || op.ServerID != "" && !plane {
 			continue
 		}
+		hint := fleet.Advicef("cancel it, so that it does not continue during the recovery: %s", fleet.Command("operation cancel", op.ID))
+		isJoining := op.Kind == verb.Install.Kind && op.Step == operation.WaitForKubernetesStep
+		if isJoining && survey.checkQuorumLost() != nil { // etcd runs, so the install can end. A cancel would leave no node
+			hint = fleet.Advicef("if its node cannot become Ready without the snapshot, end its wait: %s",
+				fleet.Command("operation skip", op.ID, "--step", strconv.Quote(op.Step)))
+		}
 		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not continue during the recovery: %s", fleet.Command("operation cancel", op.ID))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("%s", hint)
 	}
 	return nil
 }

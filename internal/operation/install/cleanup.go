@@ -41,27 +41,18 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 		}
 		run.Warn(ctx, "%s stays out of its cluster, and gets no pods. To continue: %s", s.Name, operation.RetryCommand(run))
 	}
-	pushed, err := pushedStandaloneConfig(run)
-	if err != nil {
+	var push pushState
+	if _, err := run.Get(pushKey, &push); err != nil {
 		return err
 	}
 	to := fleet.Broken
-	if !state.WriteStarted && !pushed && step != stepUpgrade && step != stepJoin {
+	if !state.WriteStarted && push.SendingAt.IsZero() && step != stepUpgrade && step != stepJoin {
 		to = fleet.Known // the disk is unchanged
 	}
 	if s.State == fleet.Installing || s.State == fleet.Configured {
 		return o.Store.SetState(ctx, s.ID, s.State, to)
 	}
 	return nil
-}
-
-// pushedStandaloneConfig reports whether the machine may have received a standalone config by push.
-func pushedStandaloneConfig(run *workflow.Run) (bool, error) {
-	var p pushState
-	if _, err := run.Get(pushKey, &p); err != nil || p.SendingAt.IsZero() {
-		return false, err
-	}
-	return startsStandalone(run)
 }
 
 // cancelPendingWrite stops the rescue system's detached write if no data is lost yet. Otherwise the write runs to its end,

@@ -3,10 +3,8 @@ package install
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -219,7 +217,11 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) er
 	if err := o.WaitForFirewall(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
 		return err
 	}
-	return o.WaitForReady(ctx, run, s, o.NotReadyReason)
+	if err := o.taintOnceRegistered(ctx, run, s); err != nil {
+		return err
+	}
+	_, err = o.WaitForReadyOrNoCNI(ctx, run, s, o.notJoinedReason)
+	return err
 }
 
 func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
@@ -234,53 +236,18 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		o.UpdateBalancer(ctx, run, s.Assignment.ClusterID)
 	}
 	state := finalState(run)
-	err = o.applyNodeRules(ctx, run, s)
+	if err = o.applyNodeRules(ctx, run, s); err == nil {
+		err = o.removeStartupTaintFromConfig(ctx, run, s)
+	}
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
 		if err := o.warnIfExtensionsDiffer(ctx, run, s); err != nil {
 			return err
 		}
-		return o.SetServerState(ctx, s, state)
+		return o.setFinalState(ctx, run, s)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
 		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
-}
-
-// applyNodeRules sets the labels and taints of the cluster's rules on the server's node.
-func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
-	if err != nil {
-		return err
-	}
-	defer k.Close()
-	rules, err := o.Store.Rules(ctx, s.Assignment.ClusterID)
-	if err != nil {
-		return err
-	}
-	n, err := k.Node(ctx, s.Hostname())
-	if err != nil {
-		return err
-	}
-	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
-	if err := k.ApplyRules(ctx, n.Name, labels, taints); err != nil {
-		return err
-	}
-	if len(labels)+len(taints) > 0 {
-		run.Log(ctx, "labelled and tainted: %s", formatLabelsAndTaints(labels, taints))
-	}
-	return nil
-}
-
-// formatLabelsAndTaints lists labels and taints in the notation of kubectl.
-func formatLabelsAndTaints(labels map[string]string, taints []fleet.Taint) string {
-	var out []string
-	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		out = append(out, key+"="+labels[key])
-	}
-	for _, t := range taints {
-		out = append(out, t.String())
-	}
-	return strings.Join(out, ", ")
 }

@@ -5,11 +5,12 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 const (
-	stepWaitKubernetes = "wait for Kubernetes"
+	stepWaitKubernetes = operation.WaitForKubernetesStep
 	stepLabel          = "label the node"
 )
 
@@ -21,8 +22,9 @@ func (o *Operations) joinSkipRules() map[string]workflow.SkipRule {
 			Fallback:    o.onSkipWaitReady,
 		},
 		stepLabel: {
-			Consequence: "The node gets none of its labels and taints now. They are put on once it is seen to be Ready; until then its taints keep no pods away.",
-			Fallback:    o.onSkipLabel,
+			Consequence: "The node gets none of its labels and taints now. They are set once it is in Kubernetes. " +
+				"If a rule taints it, it has config drift until the next apply.",
+			Fallback: o.onSkipLabel,
 		},
 	}
 }
@@ -45,16 +47,23 @@ func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run) error {
 	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // as labelNode does
 		return err
 	}
+	return o.setFinalState(ctx, run, s)
+}
+
+func (o *Operations) setFinalState(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	if run.Operation().Outcome == operation.NoCNIOutcome {
+		return o.Store.SetStateWithReason(ctx, s.ID, s.State, fleet.Unhealthy, fleet.NoCNIReason)
+	}
 	return o.SetServerState(ctx, s, finalState(run))
 }
 
-// finalState returns the server's state at the end of the operation: Ready, or Unhealthy if the wait for that was skipped.
-// Package reconcile takes over in both cases.
+// finalState returns the server's state at the end of the operation: Ready, or Unhealthy if the wait for that was skipped
+// or no CNI is installed. Package reconcile takes over in both cases.
 func finalState(run *workflow.Run) fleet.State {
 	skipped := slices.ContainsFunc(run.Operation().Steps, func(s fleet.OperationStep) bool {
 		return s.Name == stepWaitKubernetes && s.State == fleet.Skipped
 	})
-	if skipped {
+	if skipped || run.Operation().Outcome == operation.NoCNIOutcome {
 		return fleet.Unhealthy
 	}
 	return fleet.Ready

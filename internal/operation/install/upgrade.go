@@ -299,12 +299,16 @@ func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n new
 	if config, _, err = machineconfig.WithEndpoint(config, rendered.Cluster.Endpoint); err != nil {
 		return err
 	}
-	node, err := o.Connect(ctx, n.server)
+	run.Log(ctx, "it may join cluster %s now", rendered.Cluster.Name)
+	return o.applyWithoutReboot(ctx, n.server, config)
+}
+
+func (o *Operations) applyWithoutReboot(ctx context.Context, s fleet.Server, config []byte) error {
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	run.Log(ctx, "it may join cluster %s now", rendered.Cluster.Name)
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyWithoutReboot(ctx, config) })
 }
 

@@ -239,9 +239,15 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
-	if err := o.WaitForReady(ctx, run, req.Server, func(ctx context.Context, s fleet.Server) (string, error) {
-		return o.NotReadyReasonAfterBoot(ctx, s, state.NewBootID)
-	}); err != nil || req.Server.State != fleet.Unhealthy {
+	wasUnhealthy := req.Server.State == fleet.Unhealthy && req.Server.StateSince.Before(run.Operation().CreatedAt)
+	awaitsCNI, err := o.WaitForReadyOrNoCNI(ctx, run, req.Server, func(ctx context.Context, s fleet.Server) (string, error) {
+		why, err := o.NotReadyReasonAfterBoot(ctx, s, state.NewBootID)
+		if why == fleet.NoCNIReason && !wasUnhealthy { // a rollout would take the network from every node
+			why = "it lost its pod network in the reboot, because " + why
+		}
+		return why, err
+	})
+	if err != nil || awaitsCNI || req.Server.State != fleet.Unhealthy {
 		return err
 	}
 	return o.SetServerState(ctx, req.Server, fleet.Ready)

@@ -14,6 +14,7 @@ type installResult struct {
 	Done, Total        int
 	ClusterID, Cluster string // "" until all are done, and for installs of several clusters
 	Healthy            bool
+	Warning            string // why no ordinary pod can start
 }
 
 func (s *Site) loadResult(ctx context.Context, d *installsData, all []fleet.Operation) (err error) {
@@ -40,6 +41,7 @@ func (s *Site) loadResult(ctx context.Context, d *installsData, all []fleet.Oper
 		return err
 	}
 	d.Result.ClusterID, d.Result.Cluster, d.Result.Healthy = c.ID, c.Name, len(causes) == 0
+	d.Result.Warning = c.Health.SchedulingWarning
 	d.Causes = page.CausesPart(causes, c.ID)
 	d.Checklist, err = s.FullChecklistPart(ctx, c)
 	return err
