@@ -231,6 +231,10 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 		a.InstallDisk = s.Facts.ResolveDiskID(a.InstallDisk)
 	}
 
+	if s.IsNode() {
+		keepDiskNames(s, &a)
+	}
+
 	if err := resolveAssignmentRefs(records, &a, c); err != nil {
 		return a, err
 	}

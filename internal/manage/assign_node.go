@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/url"
@@ -51,6 +52,18 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 			WithHint("move the endpoint first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
 	}
 	return nil
+}
+
+// keepDiskNames restores the stored names of disks that a only spells differently, so that the node's machine config
+// does not change.
+func keepDiskNames(node fleet.Server, a *fleet.Assignment) {
+	named, err := fleet.ChooseDisk(node.Ref(), a.InstallDisk, node.Facts.Disks)
+	if err == nil && named.MatchesID(cmp.Or(node.InstallDisk(), node.Installed.Disk)) {
+		a.InstallDisk = node.Assignment.InstallDisk
+	}
+	if strings.EqualFold(a.EphemeralDisk, node.Assignment.EphemeralDisk) {
+		a.EphemeralDisk = node.Assignment.EphemeralDisk
+	}
 }
 
 // changedNodeFields names the fields that differ, among the fields that a running node may change.

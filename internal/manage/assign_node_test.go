@@ -2,6 +2,7 @@ package manage_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -66,4 +67,29 @@ func TestARunningNodeTakesWhatAnApplyOrUpgradeCanBring(t *testing.T) {
 		t.Fatal(err)
 	}
 	ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{PrivateIP: new("10.0.1.5")}))(t)
+}
+
+func TestANodesDiskMayBeNamedInAnySpelling(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLab(t), t.Context()
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod")
+	s := ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{
+		Cluster: new("prod"), InstallDisk: new("eui.0a"), EphemeralDisk: new("wwid:eui.0b"),
+	}))(t)
+	must(t, l.Store.SetFacts(ctx, s.ID, fleet.Facts{At: time.Now(), Disks: []fleet.Disk{
+		{WWID: "eui.0a", Serial: "A", SizeBytes: 500e9}, {WWID: "eui.0b", Serial: "B", SizeBytes: 900e9},
+	}}))
+	l.SetServerState(t, "worker-1", fleet.Ready)
+
+	for _, disk := range []string{"serial:A", "a", "EUI.0A", "/dev/disk/by-id/nvme-eui.0a", "rule:smallest"} {
+		change := client.AssignmentChange{InstallDisk: &disk, EphemeralDisk: new("wwid:EUI.0B")}
+		if got, err := l.Assign(ctx, "ada", "worker-1", change); err != nil || got.Assignment != s.Assignment {
+			t.Errorf("%s: got %+v, %v; want the assignment unchanged", disk, got.Assignment, err)
+		}
+	}
+	for _, disk := range []string{"serial:B", "rule:largest", ""} {
+		_, err := l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{InstallDisk: &disk})
+		assertRefused(t, disk, err, fleet.Refused, "another disk", "server leave")
+	}
 }
