@@ -188,6 +188,9 @@ func TestSettingsListDraftsGatesAndTheVSwitch(t *testing.T) {
 	p := l.get(t, at+"/settings", http.StatusOK)
 	p.assertText(t, "Drafts", "Cluster big", "Assignment of node-4-", "It has 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
 	p = l.submit(t, p, at+"/gates", oneValue("name", "etcd"), http.StatusOK)
+	shop := url.Values{"form": {"website"}, "name": {"shop"}, "url": {"https://shop.example.com"}, "within": {"2h"}}
+	r, err := l.browser.PostForm(l.server.URL+at+"/gates", shop)
+	l.readPage(t, r, err, http.StatusOK).assertText(t, "Timeout", "You are asked after 2")
 	l.submit(t, p, at+"/gates/etcd/remove", nil, http.StatusOK).assertText(t, "Roll-outs do not wait for etcd any more")
 }
 

@@ -5,10 +5,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -79,21 +80,17 @@ func (s *Site) SetGate(w http.ResponseWriter, r *http.Request) error {
 
 func readGate(r *http.Request) (g fleet.Gate, err error) {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	g = fleet.Gate{
-		Name: value("name"), Check: fleet.GateCheck(value("check")), Kind: value("kind"), Namespace: value("namespace"), Object: value("object"),
+	settings := client.NewGate{
+		Check: value("check"), Kind: value("kind"), Namespace: value("namespace"), Object: value("object"),
 		Selector: value("selector"), Expression: value("expression"), URL: value("url"),
+		For: value("for"), Within: value("within"),
 	}
 	if status := value("status"); status != "" {
-		if g.Status, err = strconv.Atoi(status); err != nil {
+		if settings.Status, err = strconv.Atoi(status); err != nil {
 			return g, fleet.Errorf(fleet.Invalid, "%q is not an HTTP status", status).WithHint("write 200, for example")
 		}
 	}
-	if duration := value("for"); duration != "" {
-		if g.StableFor, err = time.ParseDuration(duration); err != nil {
-			return g, fleet.Errorf(fleet.Invalid, "%q is not a duration", duration).WithHint("write it as 30s or 2m")
-		}
-	}
-	return g, nil
+	return manage.NewGate(value("name"), settings)
 }
 
 func (s *Site) RemoveGate(w http.ResponseWriter, r *http.Request) error {
