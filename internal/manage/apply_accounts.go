@@ -15,6 +15,9 @@ func (a *applier) stageAccount(ctx context.Context, doc fleetfile.Account) (id s
 	old, exists := findIn(a.before.accounts, func(account fleet.Account) bool { return account.Name == doc.Name })
 	account := old
 	if !exists {
+		if err := fleet.CheckName("account", doc.Name); err != nil {
+			return "", atField("name", err)
+		}
 		account = fleet.Account{ID: fleet.NewID(), Name: doc.Name, Provider: fleet.Provider(doc.Provider), CreatedAt: a.m.Now(), CheckedAt: a.m.Now()}
 	}
 	if err := a.claim(kindAccount, doc.Name, account.ID); err != nil {

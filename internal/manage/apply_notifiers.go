@@ -14,6 +14,9 @@ func (a *applier) stageNotifier(_ context.Context, doc fleetfile.Notifier) (id s
 	old, exists := findIn(a.before.notifiers, func(n fleet.Notifier) bool { return n.Name == doc.Name })
 	n := old
 	if !exists {
+		if err := fleet.CheckName("alert channel", doc.Name); err != nil {
+			return "", atField("name", err)
+		}
 		n = fleet.Notifier{ID: fleet.NewID(), Name: doc.Name, Kind: fleet.NotifierKind(doc.Via), CreatedAt: a.m.Now()}
 	}
 	if err := a.claim(kindNotifier, doc.Name, n.ID); err != nil {

@@ -98,6 +98,8 @@ func TestMistakesAreRefusedAtTheirLine(t *testing.T) {
 		{"a role without a cluster", prodWith("db-1, cluster: prod", "db-1"), []string{"f.yaml:17 invalid", "but no cluster"}},
 		{"a token that does not work", prodFile + strings.Replace(cloud, token[:4], "zzzz", 1), []string{"f.yaml:18 ", "account cloud"}},
 		{"a secret that nobody has", prodFile + "--- {kind: Notifier, name: ops, via: slack, address: {secret: ops}}", []string{"f.yaml:18 invalid: secret ops is in none of the files"}},
+		{"an account's bad name", "{kind: Account, name: A B, provider: hetzner_cloud, token: {secret: x}}", []string{`"A B"`}},
+		{"a channel's bad name", "{kind: Notifier, name: A B, via: slack, address: {secret: x}}", []string{`"A B"`}},
 		{"rules in a circle", prodFile + "--- {kind: Rule, name: a, match: db, labels: {x: a}, after: [b]}\n--- {kind: Rule, name: b, match: db, labels: {x: b}, after: [a]}", []string{"f.yaml:18 invalid", "come after each other"}},
 		{"a renamed cluster", prodWith("name: prod", "name: production", "cluster: prod", "cluster: production"), []string{"f.yaml:10 refused", "a cluster keeps its name"}},
 	} {
