@@ -305,7 +305,9 @@ func (p *groupPlan) describe() client.WorkerGroupPlan {
 	if p.request.End {
 		out.Does = []string{fmt.Sprintf("The %s ends. Its servers stay, as ordinary workers, and go on costing money.", p.title())}
 		if len(p.old.Removals) > 0 {
-			out.Does = append(out.Does, "So do those that were to go, unless their removal has begun.")
+			out.Does = append(out.Does, "Pending removals are cancelled, unless they have begun.")
+		} else if len(p.staying) == 0 {
+			out.Does = []string{fmt.Sprintf("The %s ends. It has no servers.", p.title())}
 		}
 		return out
 	}

@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +27,15 @@ func (m *Manager) PreviewWorkerGroup(ctx context.Context, clusterRef, name strin
 // SetWorkerGroup creates, changes or ends a group. The request must have the sum and the names of its preview. This only saves what
 // is wanted: package operation/cloud orders and destroys.
 func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
+	for attempt := 1; ; attempt++ { // the pool's own loop also writes its record; each attempt checks the consent again
+		plan, err := m.setWorkerGroup(ctx, actor, clusterRef, name, r)
+		if !errors.Is(err, store.ErrStale) || attempt == maxApplyAttempts {
+			return plan, err
+		}
+	}
+}
+
+func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
 	p, err := m.planNamedGroup(ctx, clusterRef, name, r)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err

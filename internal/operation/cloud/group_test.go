@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/rights"
@@ -90,6 +91,38 @@ func TestAGroupOrdersOnlyWhatWasAgreedAndAllowed(t *testing.T) {
 		l.set(client.WorkerGroupChange{End: true})
 		l.pass(10 * time.Minute)
 		l.wantLedger("-1 2 3 4 5 6")
+	})
+}
+
+// racingHooks runs race between the first plan of a change and its write.
+type racingHooks struct {
+	manage.Hooks
+	race func()
+}
+
+func (h racingHooks) CheckPurchase(ctx context.Context, p manage.Purchase) error {
+	h.race()
+	return h.Hooks.CheckPurchase(ctx, p)
+}
+
+func TestAPoolChangeSurvivesConcurrentBookkeeping(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, l := t.Context(), newGroupLab(t)
+		l.set(groupOf(0))
+		plan, err := l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{End: true})
+		if err != nil || strings.Contains(plan.Does[0], "money") {
+			t.Errorf("ending an empty pool: %q, %v", plan.Does, err)
+		}
+
+		plan, err = l.Manager.PreviewWorkerGroup(ctx, "prod", "", client.WorkerGroupChange{Count: new(1)})
+		l.must(nil, err)
+		l.Manager.Hooks = racingHooks{l.Manager.Hooks, sync.OnceFunc(func() {
+			l.set(client.WorkerGroupChange{ReplaceAfter: "1h"})
+		})}
+		l.must(l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", plan.Change))
+		if g := l.group(); g.Count != 1 || g.ReplaceAfter != "1h" {
+			t.Errorf("want both changes: %+v", g)
+		}
 	})
 }
 
