@@ -30,7 +30,7 @@ type Backup struct {
 	Source   string    `json:"source" doc:"the member of etcd that wrote the snapshot"`
 	Members  []string  `json:"members" doc:"etcd members at that time"`
 	Size     int64     `json:"size" doc:"file size in bytes"`
-	SHA256   string    `json:"sha256" doc:"checksum of the file"`
+	SHA256   string    `json:"sha256" doc:"checksum of the file; empty, like revision, source and members, if the manager has found the file but has no record of it"`
 	Drill    *Drill    `json:"drill,omitempty" doc:"the last restore test of this backup, if any"`
 }
 

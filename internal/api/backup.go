@@ -83,7 +83,7 @@ func (a *api) listBackups(ctx context.Context, in *ByRef) (*body[client.List[cli
 	if err != nil {
 		return nil, err
 	}
-	all, err := a.store.Backups(ctx, c.ID)
+	all, err := a.Manager.Backups(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,8 @@ type Destination interface {
 	Put(ctx context.Context, name string, file *os.File, size int64) error
 	// Open returns a file and its size, or fleet.NotFound.
 	Open(ctx context.Context, name string) (file io.ReadCloser, size int64, err error)
+	// List returns the sizes of the files whose names begin with prefix, by name.
+	List(ctx context.Context, prefix string) (map[string]int64, error)
 	// Remove deletes a file. A missing file is not an error. It returns ErrLocked for a retained file.
 	Remove(ctx context.Context, name string) error
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -68,6 +69,11 @@ func TestDestinationsStoreOpenAndRemoveFiles(t *testing.T) {
 				t.Errorf("%s: it gives %d bytes of %d back: %v", to, len(got), len(text), err)
 			}
 			from.Close()
+			for prefix, want := range map[string]map[string]int64{"a": {"a.tar.age": size}, "b": {}} {
+				if got, err := place.List(t.Context(), prefix); err != nil || !maps.Equal(got, want) {
+					t.Errorf("%s: List(%q) = %v, %v", to, prefix, got, err)
+				}
+			}
 		}
 		for range 2 {
 			if err := place.Remove(t.Context(), "a.tar.age"); err != nil {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/talos-manager/talos-manager/internal/diskspace"
@@ -111,6 +112,20 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, int64, erro
 		return nil, 0, f.wrapError(err)
 	}
 	return file, info.Size(), nil
+}
+
+func (f folder) List(_ context.Context, prefix string) (map[string]int64, error) {
+	entries, err := os.ReadDir(string(f))
+	if err != nil {
+		return nil, f.wrapError(err)
+	}
+	sizes := map[string]int64{}
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), prefix) { // else it was just deleted
+			sizes[e.Name()] = info.Size()
+		}
+	}
+	return sizes, nil
 }
 
 func (f folder) Remove(_ context.Context, name string) error {

@@ -51,6 +51,17 @@ func (s *s3Storage) Open(ctx context.Context, name string) (io.ReadCloser, int64
 	return o, info.Size, nil
 }
 
+func (s *s3Storage) List(ctx context.Context, prefix string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: path.Join(s.prefix, prefix)}) {
+		if o.Err != nil {
+			return nil, s.wrapError(o.Err)
+		}
+		sizes[path.Base(o.Key)] = o.Size
+	}
+	return sizes, ctx.Err()
+}
+
 func (s *s3Storage) Remove(ctx context.Context, name string) error {
 	err := s.wrapError(s.client.RemoveObject(ctx, s.bucket, path.Join(s.prefix, name), minio.RemoveObjectOptions{}))
 	if fleet.KindOf(err) == fleet.NotFound {

@@ -50,7 +50,11 @@ func (p *program) backupList() *cobra.Command {
 					if b.Drill != nil {
 						drill = string(b.Drill.Result) + " " + b.Drill.At.Local().Format(time.DateOnly)
 					}
-					t.row(b.ID, formatLocalTime(b.At, t.now, time.DateTime), strconv.FormatInt(b.Revision, 10), fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), b.Source, drill, b.To)
+					revision, source := strconv.FormatInt(b.Revision, 10), b.Source
+					if b.SHA256 == "" {
+						revision, source = "-", "(no record)"
+					}
+					t.row(b.ID, formatLocalTime(b.At, t.now, time.DateTime), revision, fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), source, drill, b.To)
 				}
 			})
 		}),
@@ -168,12 +172,18 @@ Nothing stays on this computer.`,
 			if err != nil {
 				return err
 			}
+			isRecorded := b.SHA256 != ""
+			if !isRecorded && key == "" {
+				return &usageError{text: "the manager has no checksum of " + b.Name, hint: "add --identity FILE to verify it"}
+			}
 			file, err := downloadBackup(ctx, c, args[0], b)
 			if err != nil {
 				return err
 			}
 			defer file.Close()
-			p.notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+			if isRecorded {
+				p.notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+			}
 			if key == "" {
 				return nil
 			}
@@ -181,7 +191,7 @@ Nothing stays on this computer.`,
 			if err != nil {
 				return withFileName(b.Name, err)
 			}
-			if facts.Revision != b.Revision {
+			if isRecorded && facts.Revision != b.Revision {
 				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
 			}
 			p.notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
@@ -249,7 +259,7 @@ func withDiskFullHint(err error) error {
 	return fleet.Errorf(fleet.Exhausted, "%w", err).WithHint("make room in %s, or set TMPDIR to a folder on another disk", os.TempDir())
 }
 
-// downloadBackup downloads a backup into an unlinked temporary file and verifies its checksum.
+// downloadBackup downloads a backup into an unlinked temporary file and verifies its checksum, if it has one.
 func downloadBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup) (*os.File, error) {
 	file, err := createUnlinkedTemp()
 	if err != nil {
@@ -260,7 +270,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 		file.Close()
 		return nil, withDiskFullHint(err)
 	}
-	if got := hex.EncodeToString(sum.Sum(nil)); got != b.SHA256 {
+	if got := hex.EncodeToString(sum.Sum(nil)); b.SHA256 != "" && got != b.SHA256 {
 		file.Close()
 		return nil, withFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
 	}

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -201,4 +202,36 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	says("a backup that somebody deleted", 4, fleet.DrillFailed, []string{"good.tar.age is not in", "use another backup"}, "--backup", "good.tar.age")
+}
+
+// A manager that was rebuilt from files has the backup plan, but no records of the backups.
+func TestBackupsWithoutRecordsAreFoundAtTheDestination(t *testing.T) {
+	t.Parallel()
+	d := newDrillFixture(t)
+	const ours, others = "prod-20260102T030405Z-abcde.tar.age", "prod-eu-20260102T030405Z-abcde.tar.age"
+	d.addBackup(t, "recorded.tar.age", drilltest.Snapshot(t), []byte("version: v1alpha1"))
+	for _, name := range []string{ours, others, ours + ".partial"} {
+		if err := os.Link(filepath.Join(d.dir, "recorded.tar.age"), filepath.Join(d.dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	identity, manager := d.flags[:2], d.flags[4:]
+	run := func(wantCode int, args ...string) string {
+		t.Helper()
+		var out bytes.Buffer
+		args = slices.Concat([]string{"cluster", "backup"}, args, manager)
+		if code := Run("v0.9.0", args, strings.NewReader(""), &out, &out); code != wantCode {
+			t.Fatalf("%v exited with %d, want %d:\n%s", args, code, wantCode, &out)
+		}
+		return out.String()
+	}
+
+	if out := run(0, "list", "prod", "-o", "json"); strings.Count(out, ".tar.age") != 2 || !strings.Contains(out, ours) {
+		t.Errorf("want the recorded backup and %s:\n%s", ours, out)
+	}
+	run(0, append([]string{"get", "prod", "--backup", ours, "-d", filepath.Join(d.dir, "got")}, identity...)...)
+	run(0, append([]string{"check", "prod", "--backup", ours}, identity...)...)
+	if out := run(2, "check", "prod", "--backup", ours); !strings.Contains(out, "--identity") {
+		t.Errorf("a check without a checksum must ask for the key:\n%s", out)
+	}
 }

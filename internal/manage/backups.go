@@ -156,11 +156,41 @@ func (m *Manager) OpenBackup(ctx context.Context, actor, ref, backupID string) (
 	return b, dest, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" fetched")
 }
 
+// listTimeout keeps an unreachable destination from hiding the recorded backups.
+const listTimeout = 5 * time.Second
+
+// Backups lists a cluster's backups, newest first. It includes the files at the plan's destination that have no record,
+// as after the manager was restored or rebuilt. These have no checksum, and retention never deletes them.
+func (m *Manager) Backups(ctx context.Context, c fleet.Cluster) ([]fleet.Backup, error) {
+	all, err := m.Store.Backups(ctx, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	p, err := m.Store.BackupPlan(ctx, c.ID)
+	if err != nil || p.Destination == "" {
+		return all, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	files, err := backup.Find(ctx, p, c.Name)
+	if err != nil { // an access key need not be allowed to list
+		m.Log.WarnContext(ctx, "only recorded backups are listed", "cluster", c.Name, "error", err)
+	}
+	recorded := map[string]bool{}
+	for _, b := range all {
+		recorded[b.Name] = true
+	}
+	all = append(all, slices.DeleteFunc(files, func(b fleet.Backup) bool { return recorded[b.Name] })...)
+	slices.SortStableFunc(all, func(a, b fleet.Backup) int { return b.At.Compare(a.At) })
+	return all, nil
+}
+
 func (m *Manager) findBackup(ctx context.Context, ref, backupID string) (c fleet.Cluster, b fleet.Backup, err error) {
 	if c, err = m.Store.Cluster(ctx, ref); err != nil {
 		return c, b, err
 	}
-	all, err := m.Store.Backups(ctx, c.ID)
+	all, err := m.Backups(ctx, c)
 	if err != nil {
 		return c, b, err
 	}

@@ -84,7 +84,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err := run.Set(ctx, backupKey, b.At); err != nil { // a resumed step writes to the same file
 		return err
 	}
-	b.Name = fmt.Sprintf("%s-%s-%s.tar.age", req.Cluster.Name, b.At.Format("20060102T150405Z"), b.ID[max(0, len(b.ID)-5):]) // the suffix separates two backups in the same second
+	b.Name = backup.FileName(req.Cluster.Name, b)
 
 	snap, facts, err := o.takeSnapshot(ctx, run, req.Cluster)
 	if err != nil {

@@ -96,6 +96,9 @@ func (s *Site) loadBackupList(ctx context.Context, c fleet.Cluster, plan fleet.B
 	}
 
 	all, err := s.Store.Backups(ctx, c.ID)
+	if err == nil && len(all) == 0 { // live updates would otherwise list the destination again and again
+		all, err = s.Manager.Backups(ctx, c)
+	}
 	if err != nil {
 		return list, err
 	}
