@@ -10,12 +10,13 @@ import (
 const (
 	UnknownServer = "unknown-server" // it has the manager's label and no order, as after a database was restored
 	IdleServer    = "idle-server"    // the manager has created it, and it is in no cluster
+	DetachedNode  = "detached-node"  // like IdleServer, but it still runs as a node
 )
 
 // Leftover is an orphaned resource: it is billed, and no cluster uses it.
 type Leftover struct {
 	Account  Ref    `json:"account"`
-	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster; server: an unassigned former node that the manager has not created"`
+	Kind     string `json:"kind" enum:"unknown-server,idle-server,volume,floating-ip,primary-ip,load-balancer,snapshot,server,detached-node" doc:"unknown-server: it has the manager's label and no order; idle-server: the manager has created it, and it is in no cluster; detached-node: the same, but it still runs as a node; server: an unassigned former node that the manager has not created"`
 	ID       string `json:"id" doc:"its ID at Hetzner"`
 	Name     string `json:"name"`
 	Detail   string `json:"detail,omitempty" doc:"its type, size or address"`
@@ -27,7 +28,9 @@ type Leftover struct {
 }
 
 // IsServer reports whether DestroyLeftover can delete it.
-func (l Leftover) IsServer() bool { return l.Kind == UnknownServer || l.Kind == IdleServer }
+func (l Leftover) IsServer() bool {
+	return l.Kind == UnknownServer || l.Kind == IdleServer || l.Kind == DetachedNode
+}
 
 // Leftovers lists what costs money and belongs to nobody.
 type Leftovers struct {

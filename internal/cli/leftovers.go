@@ -120,7 +120,7 @@ func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s clie
 
 func (p *program) destroyLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool, w waitFlags) error {
 	loss := fmt.Sprintf("server %s of account %s, with its disk,", s.Name, s.Account.Name)
-	if s.Kind == client.UnknownServer {
+	if s.Kind != client.IdleServer {
 		p.notef("warning: %s may be a running node. No pod is moved, and it does not leave etcd", s.Name)
 	}
 	if err := p.confirmLoss(ctx, yes, loss, func(typed string) error { return checkTypedName(typed, s.Name) }); err != nil {

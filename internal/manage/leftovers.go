@@ -28,6 +28,9 @@ func (m *Manager) Leftovers(ctx context.Context, f client.LeftoverFilter) (clien
 
 	for _, a := range accounts {
 		items, err := m.leftoversOf(ctx, a)
+		if err == nil {
+			err = m.markRunningNodes(ctx, a, items)
+		}
 		if err != nil && f.Account != "" {
 			return out, err
 		}

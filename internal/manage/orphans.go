@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -123,4 +124,29 @@ func (m *Manager) formerDedicatedNodes(ctx context.Context, a fleet.Account) (it
 func (p *Project) UnknownServers(ctx context.Context, now time.Time) ([]fleet.Server, error) {
 	c, err := p.compare(ctx, now)
 	return provider.Listing{Servers: c.unknown}.Records(fleet.HetznerCloud), err
+}
+
+// markRunningNodes probes the unassigned servers among items. Unassigning a node does not stop its pods.
+func (m *Manager) markRunningNodes(ctx context.Context, a fleet.Account, items []client.Leftover) error {
+	servers, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: a.ID, WithoutFacts: true})
+	var probes panics.WaitGroup
+	for i := range items {
+		item := &items[i]
+		isUnassigned := item.Kind == client.IdleServer || item.Kind == string(provider.WholeServer)
+		j := slices.IndexFunc(servers, func(s fleet.Server) bool { return s.ProviderID == item.ID })
+		if !isUnassigned || j < 0 {
+			continue
+		}
+		probes.Go(func() {
+			if !m.RunsConfiguredTalos(ctx, servers[j]) {
+				return
+			}
+			item.Next = "it still runs as a node, perhaps with pods. Assign it to its cluster again, or power it off"
+			if item.Kind == client.IdleServer {
+				item.Kind = client.DetachedNode
+			}
+		})
+	}
+	probes.Wait()
+	return cmp.Or(err, ctx.Err())
 }

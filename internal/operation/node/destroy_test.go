@@ -141,6 +141,24 @@ func (l cloudLab) leftovers() (lines []string) {
 	return lines
 }
 
+func TestARunningNodeIsNotListedAsIdle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newCloudLab(t, "control-plane-1", "worker-1")
+		l.BootNodes(t, "control-plane-1", "worker-1")
+		l.own("worker-1")
+		_, err := l.Manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: new("")})
+		l.must(err)
+
+		for _, want := range []string{"detached-node worker-1", "idle-server worker-1"} {
+			if got := l.leftovers(); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+				t.Errorf("orphaned: %q, want %s", got, want)
+			}
+			l.Machine(t, "worker-1").CutPower()
+		}
+	})
+}
+
 func TestAClusterIsDestroyedServerByServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

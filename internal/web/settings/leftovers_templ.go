@@ -327,7 +327,7 @@ func deleteLeftoverPage(form page.ActionForm, l client.Leftover) templ.Component
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				if l.Kind == client.UnknownServer {
+				if l.Kind != client.IdleServer {
 					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "<li>If it is a node, its pods stop, and it does not leave etcd.</li>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
