@@ -56,9 +56,13 @@ func (r *Runner) CheckQuorumWithout(ctx context.Context, req Request, overrideHi
 
 // QuorumLostError returns the refusal to take a control plane down. overrideHint tells the user how to proceed anyway.
 func QuorumLostError(req Request, v etcd.Votes, overrideHint fleet.Advice) error {
+	first := fleet.Advicef("look at the other control planes first: %s", fleet.Command("cluster health", req.Cluster.Name))
+	if v.Voters == 1 {
+		first = fleet.Advicef("it is the only control plane; pods on other nodes keep running")
+	}
 	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would not answer until it is back", req.Server.Name, req.Cluster.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
-		WithHint("look at the other control planes first: %s. To do it anyway: %s", fleet.Command("cluster health", req.Cluster.Name), overrideHint)
+		WithHint("%s. To do it anyway: %s", first, overrideHint)
 }
 
 // hasNoLiveVote reports whether the control plane is not an etcd member or is already down. If that cannot be determined, it

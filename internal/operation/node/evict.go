@@ -50,6 +50,8 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 		})
 	}
 	switch {
+	case err != nil && strings.Contains(err.Error(), "only one member"): // Talos has no code for this
+		run.Log(ctx, "etcd has no other member")
 	case err != nil:
 		run.Log(ctx, "etcd elects another leader by itself: %s", talos.ErrorText(err))
 	case to != "":

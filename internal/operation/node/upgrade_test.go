@@ -28,12 +28,16 @@ func TestTalosIsUpgraded(t *testing.T) {
 		operationtest.WantError(t, "an older one", err, "newer than v1.12.1", "later version")
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", nil)
 		operationtest.WantError(t, "the only control plane", err, "has no quorum", "server upgrade control-plane-1 --lose-quorum")
+		operationtest.WantError(t, "the only control plane", err, "has no quorum", "it is the only control plane")
 
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true}`).ID)
 		if got := l.TalosVersion(t, "worker-1"); got != "v1.13.9" {
 			t.Errorf("the worker runs %s", got)
 		}
-		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
+		alone := l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
+		if l.LogContains(t, alone.ID, "another leader") {
+			t.Error("the log promises another leader, but etcd has one member")
+		}
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("after the upgrade, the nodes differ in %s", d)
 		}
