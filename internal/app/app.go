@@ -240,6 +240,9 @@ func (a *App) newHandler(o Options) http.Handler {
 	mux.HandleFunc(operation.InstallerRoute, a.Operations.ServeInstaller)
 	mux.HandleFunc("GET /healthz", a.handleHealthz)
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
+	for _, path := range []string{"/api", "/apis", "/version", "/openapi/"} {
+		mux.HandleFunc("GET "+path, refuseKubernetesClient)
+	}
 	mux.Handle("GET /metrics", a.Access.RequireAuth(http.HandlerFunc(a.handleMetrics), refuseMetrics))
 	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	deps.RotateSealKey = a.RotateSealKey
@@ -249,6 +252,12 @@ func (a *App) newHandler(o Options) http.Handler {
 		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Audit: a.Audit, Logs: a.Logs, Mirror: a.Mirror,
 	})
 	return mux
+}
+
+// refuseKubernetesClient answers kubectl, which tries localhost:8080 if it has no context. It prints the text of a 403.
+func refuseKubernetesClient(w http.ResponseWriter, _ *http.Request) {
+	const text = "this is Talos Manager, not a Kubernetes API. Download a kubeconfig, or select its context"
+	http.Error(w, text, http.StatusForbidden)
 }
 
 // handleHealthz responds with 200 while the database is reachable and writable. It needs no login, but only authenticated

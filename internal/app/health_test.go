@@ -63,3 +63,11 @@ func TestHealthRequiresAWritableDatabase(t *testing.T) {
 		t.Errorf("who is known is told %d %s", code, text)
 	}
 }
+
+func TestKubectlLearnsThatThisIsNotKubernetes(t *testing.T) {
+	w := httptest.NewRecorder()
+	newApp(t, nowhere(t, t.TempDir())).Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/api?timeout=32s", nil))
+	if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "not a Kubernetes API") {
+		t.Errorf("discovery gets %d %s", w.Code, w.Body)
+	}
+}
