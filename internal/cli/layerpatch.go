@@ -137,6 +137,12 @@ func (p *program) patchUpdate() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if namesInput(args[1]) && strings.TrimSpace(text) == "" { // often the output of a command that failed
+					return &usageError{
+						text: "patch update: " + args[1] + " is empty, which would remove all settings of the patch",
+						hint: "check the input. To empty the patch, pass '' as its text",
+					}
+				}
 				if noVariables {
 					text = escapeVariables(text)
 				}

@@ -21,7 +21,7 @@ func (p *program) patchModernise() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := p.showModernised(result, l, args[0], request.Draft); err != nil || !request.DryRun || !result.Changed {
+			if err := p.showModernised(result, l, args[0], request); err != nil || !request.DryRun || !result.Changed {
 				return err
 			}
 			return planRefusalError(&result.Plan)
@@ -40,7 +40,7 @@ draft, and publish it after the upgrade.`
 	return cmd
 }
 
-func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRef, patch string, draft bool) error {
+func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRef, patch string, request client.PatchModernise) error {
 	if p.output != "table" {
 		return p.show(result, nil)
 	}
@@ -62,12 +62,13 @@ func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRe
 	if err := p.showPlan(result.Plan, result.Saved); err != nil {
 		return err
 	}
-	p.printSchematicAdditions(schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}, l, result.Schematics, result.Schematic)
+	needs := schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}
+	p.printSchematicAdditions(needs, l, result.Schematics, request.Schematic, result.Schematic)
 
 	if result.Saved && len(result.Patches) == 0 {
 		p.notef("nothing is left of the patch: it is removed")
 	}
-	p.printSaveResult(result.Layer, l, draft)
+	p.printSaveResult(result.Layer, l, needs, request.Draft)
 	return nil
 }
 

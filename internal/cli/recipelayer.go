@@ -60,7 +60,7 @@ func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *r
 		if err != nil {
 			return err
 		}
-		if err := p.showRecipeResult(result, l, flags.saveOpts.Draft); err != nil || !use.DryRun {
+		if err := p.showRecipeResult(result, l, use); err != nil || !use.DryRun {
 			return err
 		}
 		return planRefusalError(result.Plan)
@@ -68,7 +68,7 @@ func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *r
 }
 
 // showRecipeResult prints what a recipe did or would do to a layer.
-func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef, draft bool) error {
+func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef, use client.RecipeUse) error {
 	if p.output != "table" {
 		return p.show(result, nil)
 	}
@@ -88,15 +88,16 @@ func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef
 		}
 	}
 
-	p.printSchematicAdditions(schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}, l, result.Schematics, result.Schematic)
+	needs := schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}
+	p.printSchematicAdditions(needs, l, result.Schematics, use.Schematic, result.Schematic)
 	for _, note := range result.Notes {
 		p.notef("\n%s", strings.TrimSpace(note))
 	}
-	p.printSaveResult(result.Layer, l, draft)
+	p.printSaveResult(result.Layer, l, needs, use.Draft)
 	return nil
 }
 
-func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, draft bool) {
+func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, needs schematicNeeds, draft bool) {
 	switch {
 	case v == nil:
 		p.notef("nothing was saved")
@@ -104,6 +105,9 @@ func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, draft bool
 		p.notef("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
 	default:
 		p.notef("%s: saved, revision %.12s", l, v.Revision)
+		if !needs.isEmpty() && len(v.NotOn) > 0 {
+			p.notef("the nodes need these schematic additions in their image: upgrade them before you apply")
+		}
 		p.printOutdatedNodes(*v)
 	}
 }

@@ -78,8 +78,9 @@ func (p *program) printSchematicParts(contents client.ConfigContents) {
 }
 
 // printSchematicAdditions lists what the servers of a layer need in their schematics, and the commands that are left to do. inUse
-// names the schematics of these servers, with "" for none. added is the schematic that has received it, or nil.
-func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, inUse []string, added *client.Ref) {
+// names the schematics of these servers, with "" for none. target is the schematic that the user chose for
+// it, or "". added is that schematic after a save, and nil in a dry run.
+func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, inUse []string, target string, added *client.Ref) {
 	named := dropEmpty(inUse)
 	switch {
 	case n.isEmpty():
@@ -88,6 +89,8 @@ func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, i
 		if !slices.Equal(inUse, []string{added.Name}) {
 			p.suggestUsingSchematic(added.Name, l, slices.DeleteFunc(named, func(name string) bool { return name == added.Name }))
 		}
+	case target != "":
+		p.listSchematicNeeds(n, "schematic "+target)
 	case len(named) > 0:
 		p.listSchematicNeeds(n, "schematic "+strings.Join(named, " and "))
 		for _, name := range named {
