@@ -1,6 +1,6 @@
 # The jobs of make test, and what each needs. The first two run at a low priority, and use the CPU time that the others leave.
 # To run one job: bash scripts/test.sh JOB.
-jobs = lint operations emulated race-demo tools web commands race protocols emulated-disks units mixed lifecycle
+jobs = lint operations emulated race-demo tools web commands race protocols emulated-disks node-operations units mixed lifecycle
 .PHONY: all packages compile compile-race machine-parts $(jobs)
 all: $(jobs)
 
@@ -8,7 +8,7 @@ all: $(jobs)
 # The lifecycle test runs four managers and their simulators, so it waits for the other tests with such limits.
 ifeq ($(MAKECMDGOALS),)
 $(filter-out lint tools,$(jobs)): tools compile-race
-lifecycle: $(filter-out lint operations lifecycle,$(jobs))
+lifecycle: $(filter-out lint %operations lifecycle,$(jobs))
 endif
 
 SHELL := bash
@@ -34,7 +34,8 @@ export GORACE = clear_shadow_mmap_threshold=1073741824
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 test_imports = $(sort $(shell go list -f '{{join .TestImports " "}} {{join .XTestImports " "}}' $1))
 plain = $(filter-out $(raced),$(tested))
-operations = $(filter ./internal/operation%,$(plain))
+node-operations = ./internal/operation/node
+operations = $(filter-out $(node-operations),$(filter ./internal/operation%,$(plain)))
 commands = ./internal/cli ./cmd/talos-manager
 protocols = $(addprefix ./internal/,app drill rescue simulator/talosnode web/webtest)
 
@@ -63,7 +64,7 @@ lint: packages compile
 
 # These need none of the tools.
 units: packages compile
-	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(mixed) $(commands) $(operations) $(protocols),$(plain))
+	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(mixed) $(commands) $(operations) $(node-operations) $(protocols),$(plain))
 
 mixed: packages compile
 	$(go_test) -skip '$(concurrent)' $(filter-out ./internal/web,$(mixed))
@@ -78,7 +79,8 @@ lifecycle: packages compile
 	$(go_test) -cpu 2 -run '^TestLifecycle$$' ./cmd/talos-manager
 
 # Their clock stands still while they wait for a processor, so they yield it to tests whose clock does not.
-operations: tools
+# As one job, they would end long after all others.
+operations node-operations: tools
 	renice -n 5 $$$$ >/dev/null; $(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: compile-race
