@@ -24,6 +24,8 @@ type cluster struct {
 	leaderLock     chan struct{}                                         // held by the API server that runs the controllers
 	syncedVersions struct{ daemonSets, deployments, replicaSets uint64 } // last versions that these controllers processed; guarded by leaderLock
 
+	manifestLock sync.Mutex // Talos takes a lock in etcd
+
 	membersMu        sync.Mutex // separate from store.mu, which is held during onStoreChange
 	servers          []*apiServer
 	kubelets         map[string]*kubelet // running, by node

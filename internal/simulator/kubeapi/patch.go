@@ -20,7 +20,7 @@ func (s *apiServer) servePatch(w http.ResponseWriter, q *request) error {
 	if err != nil {
 		return err
 	}
-	if types.PatchType(kind) == types.ApplyPatchType {
+	if q.isApply = types.PatchType(kind) == types.ApplyPatchType; q.isApply {
 		return s.serveApply(w, q, data)
 	}
 	e, err := s.updateObject(q, func(old object) (object, error) { return q.patchObject(old, types.PatchType(kind), data) })
@@ -31,7 +31,7 @@ func (s *apiServer) servePatch(w http.ResponseWriter, q *request) error {
 	return nil
 }
 
-// serveApply approximates server-side apply: it creates or merges without tracking field owners. Unlike the real one, it never
+// serveApply approximates server-side apply: it creates or merges, and trackFields finds conflicts. Unlike the real one, it never
 // removes fields that the same manager applied earlier.
 func (s *apiServer) serveApply(w http.ResponseWriter, q *request, data []byte) error {
 	if q.query.Get("fieldManager") == "" {

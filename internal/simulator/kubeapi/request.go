@@ -26,6 +26,7 @@ type request struct {
 	user        identity
 	query       url.Values
 	verb        string
+	isApply     bool // a server-side apply
 	res         *resource
 	review      func(*apiServer, *request, []byte) (any, error) // set instead of res; reviews are never stored
 	subresource string

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	certificatesv1 "k8s.io/api/certificates/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -65,6 +66,7 @@ var resources = []*resource{
 	configmaps, endpoints, events, namespaces, nodes, claims, volumes, pods, secrets, serviceAccounts, services,
 	daemonsets, deployments, replicasets,
 	{version: appsv1.SchemeGroupVersion, plural: "statefulsets", kind: "StatefulSet", namespaced: true, shortNames: []string{"sts"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.StatefulSet{} }},
+	{version: batchv1.SchemeGroupVersion, plural: "jobs", kind: "Job", namespaced: true, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &batchv1.Job{} }},
 	csrs, leases, endpointSlices, budgets, attachments,
 	clusterRoleBindings, clusterRoles, roleBindings, roles,
 }

@@ -72,6 +72,9 @@ func (s *apiServer) createObject(q *request, obj object) (*storedObject, error) 
 	if err := q.checkNodeRestriction(obj, nil); err != nil {
 		return nil, err
 	}
+	if err := q.trackFields(obj, q.res.newObject()); err != nil {
+		return nil, err
+	}
 	q.setDefaults(obj)
 	if err := q.validate(obj); err != nil {
 		return nil, err
@@ -123,6 +126,9 @@ func (s *apiServer) updateObject(q *request, mutate func(old object) (object, er
 		}
 		q.resetProtectedFields(obj, old)
 		keepImmutableFields(obj, old)
+		if err := q.trackFields(obj, old); err != nil {
+			return err
+		}
 		if err := q.validate(obj); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ type kubeRuntime struct {
 	node          *node
 	cordonRefused atomic.Bool // see reportShutdown
 	specs         controllerSpecs
+	manifests     manifestState
 
 	mu             sync.Mutex
 	registeredKey  string                          // cluster that the kubelet is registered with
@@ -35,7 +36,10 @@ type kubeRuntime struct {
 }
 
 func newKubeRuntime(n *node) *kubeRuntime {
-	return &kubeRuntime{node: n, kubeletRestart: make(chan struct{}, 1), staticPods: newStaticPodSet(), podCredentials: &staticPodCredentials{}}
+	return &kubeRuntime{
+		node: n, kubeletRestart: make(chan struct{}, 1), staticPods: newStaticPodSet(), podCredentials: &staticPodCredentials{},
+		manifests: manifestState{changes: make(chan struct{}, 1)},
+	}
 }
 
 // version returns the node's Kubernetes version: the tag of the kubelet's image.
@@ -64,15 +68,13 @@ func (k *kubeRuntime) nodeName() string {
 	return strings.ToLower(k.node.hostname())
 }
 
-// notifyConfigChange signals a new config to the kubelet and the static pods.
+// notifyConfigChange signals a new config to the kubelet, the static pods and the manifests.
 func (k *kubeRuntime) notifyConfigChange() {
-	select {
-	case k.kubeletRestart <- struct{}{}:
-	default:
-	}
-	select {
-	case k.staticPods.changes <- struct{}{}:
-	default:
+	for _, changes := range []chan struct{}{k.kubeletRestart, k.staticPods.changes, k.manifests.changes} {
+		select {
+		case changes <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -282,6 +284,7 @@ func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 		n.services.waitUntil(ctx, func() bool { s, ok := n.services.snapshot("etcd"); return !ok || !s.isRunning() })
 		cancel()
 	})
+	n.spawn(func() { k.applyManifests(ctx, e.kubeStateKey) })
 	n.env.Kubernetes.ServeAPI(ctx, e.kubeStateKey, l, world.APIServer{
 		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, RootCAs: n.kubeRootCA(), AcceptedCAs: n.kubeCAsPEM(), IssuerCA: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
 		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) }, Flannel: flannelSpec(n.config()),

@@ -136,6 +136,7 @@ func (n *node) addClusterView(v *resources.View) {
 	v.Node, v.StaticPods = n.kube.view()
 	if n.isControlPlane() {
 		v.Credentials = n.kube.currentCredentials()
+		v.InlineManifests, v.AppliedManifests = n.kube.inlineManifests()
 	}
 }
 

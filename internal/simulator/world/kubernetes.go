@@ -20,6 +20,9 @@ type Kubernetes interface {
 	// NodeShutdown records a graceful shutdown: the node turns NotReady at once, and Talos cordons it unless it only reboots. It
 	// reports whether Kubernetes refused the cordon.
 	NodeShutdown(cluster, node string, cordoned bool) (refused bool)
+	// ApplyManifests does one round of Talos' ManifestApplyController. Built-in objects are created with the cluster, so
+	// they are only recorded in the inventory.
+	ApplyManifests(cluster string, builtIn, inline []map[string]any) error
 	// DeleteCluster discards the state of a cluster whose etcd was wiped.
 	DeleteCluster(cluster string)
 	// Snapshot saves the state of a cluster and returns an ID for Restore.

@@ -182,10 +182,10 @@ func (v View) addControlPlane(desired *desiredResources) {
 		}
 	}
 	if v.Node != nil {
-		desired.add("k8s.ManifestApplyController", withSpec(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: []string{
+		desired.add("k8s.ManifestApplyController", withSpec(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: append([]string{
 			"00-kubelet-bootstrapping-token", "01-csr-approver-role-binding", "01-csr-node-bootstrap", "01-csr-renewal-role-binding",
 			"11-kube-config-in-cluster", "11-talos-node-rbac-template",
-		}}))
+		}, v.AppliedManifests...)}))
 	}
 }
 

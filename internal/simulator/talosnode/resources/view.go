@@ -61,6 +61,9 @@ type View struct {
 	StaticPods             []StaticPod
 	Credentials            Credentials // of the static pods
 
+	InlineManifests  map[string][]map[string]any // objects by resource ID
+	AppliedManifests []string
+
 	bootFilesystemUUIDs map[string]string // see Store.bootFilesystemUUIDs
 }
 
