@@ -12,6 +12,7 @@ const (
 	FaultEtcd        = "etcd"
 	FaultAPI         = "kubernetes"
 	FaultEndpoint    = "endpoint"
+	FaultManifest    = "manifest"
 	FaultTalos       = "talos"   // a node does not answer
 	FaultVote        = "vote"    // a control plane has no vote in etcd
 	FaultService     = "service" // a Talos service, as in "service kubelet"

@@ -38,7 +38,7 @@ func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, con
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	path := []string{"apis", "apps", "v1", "namespaces", namespace, "daemonsets", name}
-	data, err := c.core.RESTClient().Get().AbsPath(path...).DoRaw(ctx)
+	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath(path...))
 	if err != nil {
 		if err = c.wrapError(ctx, err, "read DaemonSet %s", name); fleet.KindOf(err) == fleet.NotFound {
 			return 0, nil
@@ -60,7 +60,7 @@ func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, con
 		if err != nil {
 			return 0, err
 		}
-		if _, err := c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...).Param("fieldManager", fieldManager).Body(patch).DoRaw(ctx); err != nil {
+		if _, err := doRaw(ctx, c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...).Param("fieldManager", fieldManager).Body(patch)); err != nil {
 			return 0, c.wrapError(ctx, err, "change the image of DaemonSet %s", name)
 		}
 		return max(1, d.Status.DesiredNumberScheduled), nil

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/version"
+	"k8s.io/client-go/rest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -59,6 +61,17 @@ func (c *Cluster) wrapError(ctx context.Context, err error, format string, args 
 		return fleet.Errorf(fleet.Unavailable, "%s: no answer from the Kubernetes API at %s: %w", action, c.host, cause)
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s: Kubernetes API at %s: %w", action, c.host, err)
+}
+
+// doRaw is like call.DoRaw, but its error has Kubernetes' reason instead of a generic text for the status code.
+func doRaw(ctx context.Context, call *rest.Request) ([]byte, error) {
+	data, err := call.DoRaw(ctx)
+	var status metav1.Status
+	if err != nil && json.Unmarshal(data, &status) == nil && status.Status == metav1.StatusFailure {
+		status.Reason = cmp.Or(status.Reason, apierrors.ReasonForError(err))
+		return nil, &apierrors.StatusError{ErrStatus: status}
+	}
+	return data, err
 }
 
 // isWarmingUp reports whether an API server rejected a write because it has just started. Its admission plugins answer 403 until

@@ -86,7 +86,7 @@ func (c *Cluster) listReadyReplicas(ctx context.Context, namespace string, owner
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	// Use the REST client, to avoid linking the apps client for this one call.
-	data, err := c.core.RESTClient().Get().AbsPath("apis", owner.APIVersion, "namespaces", namespace, plural, owner.Name).DoRaw(ctx)
+	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath("apis", owner.APIVersion, "namespaces", namespace, plural, owner.Name))
 	if err != nil {
 		return nil, c.wrapUnlessNotFound(ctx, err, "read "+owner.Kind+" "+namespace+"/"+owner.Name)
 	}

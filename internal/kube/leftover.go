@@ -49,9 +49,8 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 		return nil, nil
 	}
 	for _, manifest := range manifests {
-		o := unstructured.Unstructured{Object: manifest}
-		for _, namespace := range []string{o.GetNamespace(), "", metav1.NamespaceDefault} { // a manifest may omit the namespace, or set one on a cluster-scoped object
-			delete(inventory.Data, inventoryKey(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
+		for _, key := range inventoryKeys(manifest) {
+			delete(inventory.Data, key)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(inventory.Data)) {
@@ -73,6 +72,29 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 		return nil, err
 	}
 	return all, nil
+}
+
+// NotInInventory returns the manifests that Talos has not recorded as created. Before 1.13, Talos has no inventory.
+func (c *Cluster) NotInInventory(ctx context.Context, manifests []map[string]any) (_ []map[string]any, hasInventory bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var inventory corev1.ConfigMap
+	if err = c.getJSON(ctx, inventoryPath, "", &inventory); fleet.KindOf(err) == fleet.NotFound {
+		return nil, false, nil
+	}
+	isRecorded := func(key string) bool { _, ok := inventory.Data[key]; return ok }
+	return slices.DeleteFunc(slices.Clone(manifests), func(manifest map[string]any) bool {
+		return slices.ContainsFunc(inventoryKeys(manifest), isRecorded)
+	}), true, err
+}
+
+// inventoryKeys returns the possible keys of a manifest, which may omit the namespace, or set one on a cluster-scoped object.
+func inventoryKeys(manifest map[string]any) (keys []string) {
+	o := unstructured.Unstructured{Object: manifest}
+	for _, namespace := range []string{cmp.Or(o.GetNamespace(), metav1.NamespaceDefault), ""} {
+		keys = append(keys, inventoryKey(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
+	}
+	return keys
 }
 
 // inventoryKey returns an object's key in the inventory. Keys cannot contain colons, so each becomes two underscores. Source:
@@ -185,7 +207,7 @@ func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.core.RESTClient().Delete().AbsPath(l.path).Body(body).DoRaw(ctx); err != nil {
+	if _, err := doRaw(ctx, c.core.RESTClient().Delete().AbsPath(l.path).Body(body)); err != nil {
 		if err := c.wrapError(ctx, err, "delete %s", l.Object); fleet.KindOf(err) != fleet.NotFound {
 			return err
 		}
@@ -194,7 +216,7 @@ func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(patch).DoRaw(ctx); err != nil {
+	if _, err := doRaw(ctx, c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(patch)); err != nil {
 		return c.wrapError(ctx, err, "have Talos forget %s", l.Object)
 	}
 	return nil

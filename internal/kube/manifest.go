@@ -6,11 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
@@ -27,6 +28,7 @@ type Drift struct {
 	Object        string // "DaemonSet kube-system/kube-proxy"
 	New           bool   // the object does not exist yet
 	Before, After []string
+	ChangedBy     []string // field managers of other tools, whose changes the manifest would revert
 
 	JSON [][]byte // the object and the manifest, so that callers can find secrets to redact
 }
@@ -34,74 +36,131 @@ type Drift struct {
 // Empty reports whether the object matches its manifest.
 func (d Drift) Empty() bool { return !d.New && len(d.Before)+len(d.After) == 0 }
 
-// ApplyManifest applies a manifest as Talos does: it takes over the fields in the manifest and leaves all others. With dryRun it
-// only returns the drift. The drift's lines omit the contents of Secrets.
-func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dryRun bool) (d Drift, err error) {
+// ApplyOptions control ApplyManifest.
+type ApplyOptions struct {
+	DryRun         bool
+	ForceConflicts bool // also apply if the drift has ChangedBy
+}
+
+// ApplyManifest applies a manifest as Talos does: it takes over the fields in the manifest and leaves all others. An
+// object that another tool has changed is skipped as a whole, because a mix of two versions may not work. The drift's
+// lines omit the values of Secrets.
+func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, opts ApplyOptions) (d Drift, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	o := unstructured.Unstructured{Object: manifest}
-	root := apiPath(o.GetAPIVersion())
-	resource, err := c.discoverResource(ctx, root, o.GetKind())
-	if err != nil {
+	o := (&unstructured.Unstructured{Object: manifest}).DeepCopy()
+	urlPath := ""
+	if urlPath, d.Object, err = c.locateObject(ctx, o); err != nil {
 		return d, err
 	}
-	urlPath, name := root, o.GetName()
-	if resource.Namespaced {
-		namespace := cmp.Or(o.GetNamespace(), corev1.NamespaceDefault)
-		urlPath, name = urlPath+"/namespaces/"+namespace, namespace+"/"+name
-	}
-	urlPath += "/" + resource.Name + "/" + o.GetName()
-
-	d.Object = o.GetKind() + " " + name
-	oldObject := map[string]any{}
-	if err := c.getJSON(ctx, urlPath, "", &oldObject); fleet.KindOf(err) == fleet.NotFound {
+	existing := &unstructured.Unstructured{Object: map[string]any{}}
+	if err := c.getJSON(ctx, urlPath, "", &existing.Object); fleet.KindOf(err) == fleet.NotFound {
 		d.New = true
 	} else if err != nil {
 		return d, err
 	}
-	before, err := json.Marshal(oldObject)
-	if err != nil {
-		return d, err
+	setInventoryOwner(o, existing, d.New)
+	isSecret := o.GetKind() == "Secret"
+	if isSecret {
+		copyStringData(o.Object)
 	}
-	existing := unstructured.Unstructured{Object: oldObject}
-	if owner := existing.GetAnnotations()[owningInventoryAnnotation]; owner != "" { // Talos tracks its objects by this annotation, which manifests lack
-		o = *o.DeepCopy()
-		annotations := o.GetAnnotations()
-		if annotations == nil {
-			annotations = map[string]string{}
-		}
-		annotations[owningInventoryAnnotation] = owner
-		o.SetAnnotations(annotations)
-	}
+	before, beforeErr := json.Marshal(existing.Object)
 	body, err := json.Marshal(o.Object)
-	if err != nil {
+	if err := cmp.Or(beforeErr, err); err != nil {
 		return d, err
 	}
 	d.JSON = [][]byte{before, body}
-	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(urlPath).Param("fieldManager", talosFieldManager).Param("force", "true").Body(body)
-	if dryRun {
-		call = call.Param("dryRun", metav1.DryRunAll)
-	}
-	data, err := call.DoRaw(ctx)
+
+	dryRun := []string{metav1.DryRunAll}
+	applied, err := c.serverSideApply(ctx, urlPath, body, metav1.ApplyOptions{Force: true, DryRun: dryRun})
 	if err != nil {
+		return d, c.wrapError(ctx, cleanApplyError(err, isSecret), "apply %s", d.Object)
+	}
+	if isSecret {
+		hideSecretValues(existing.Object, applied)
+	}
+	if d.Before, d.After = diffFields(editableFields(existing.Object), editableFields(applied)); d.Empty() {
+		return d, nil
+	}
+
+	_, err = c.serverSideApply(ctx, urlPath, body, metav1.ApplyOptions{DryRun: dryRun})
+	hasConflicts := apierrors.IsConflict(err)
+	if err != nil && !hasConflicts {
 		return d, c.wrapError(ctx, err, "apply %s", d.Object)
 	}
-	newObject := map[string]any{}
-	if err := numbers.Unmarshal(data, &newObject); err != nil {
-		return d, err
+	if d.ChangedBy = foreignManagers(existing, err); opts.DryRun || len(d.ChangedBy) > 0 && !opts.ForceConflicts {
+		return d, nil
 	}
-	if o.GetKind() == "Secret" {
-		isChanged := !reflect.DeepEqual(oldObject["data"], newObject["data"])
-		for _, secret := range []map[string]any{oldObject, newObject} {
-			delete(secret, "data")
-			delete(secret, "stringData")
-		}
-		if isChanged {
-			newObject["data"] = "(new values)"
-		}
+	if _, err := c.serverSideApply(ctx, urlPath, body, metav1.ApplyOptions{Force: hasConflicts}); err != nil {
+		return d, c.wrapError(ctx, err, "apply %s", d.Object)
 	}
-	d.Before, d.After = diffFields(editableFields(oldObject), editableFields(newObject))
 	return d, nil
+}
+
+// Exists reports whether the object of a manifest exists.
+func (c *Cluster) Exists(ctx context.Context, manifest map[string]any) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	urlPath, _, err := c.locateObject(ctx, &unstructured.Unstructured{Object: manifest})
+	if err == nil {
+		err = c.getJSON(ctx, urlPath, "", &struct{}{})
+	}
+	if fleet.KindOf(err) == fleet.NotFound {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// locateObject returns an object's URL path, and its name for messages. The name is also set on failure.
+func (c *Cluster) locateObject(ctx context.Context, o *unstructured.Unstructured) (urlPath, name string, err error) {
+	if o.GetName() == "" {
+		return "", o.GetKind(), fleet.Errorf(fleet.NotFound, "a %s has no metadata.name", o.GetKind())
+	}
+	urlPath, name = apiPath(o.GetAPIVersion()), o.GetName()
+	resource, err := c.discoverResource(ctx, urlPath, o.GetKind())
+	if resource.Namespaced {
+		namespace := cmp.Or(o.GetNamespace(), corev1.NamespaceDefault)
+		urlPath, name = urlPath+"/namespaces/"+namespace, namespace+"/"+name
+	}
+	return urlPath + "/" + resource.Name + "/" + o.GetName(), o.GetKind() + " " + name, err
+}
+
+// setInventoryOwner adds the annotation by which Talos tracks its objects. Manifests lack it, and pruning needs it.
+func setInventoryOwner(o, existing *unstructured.Unstructured, isNew bool) {
+	owner := existing.GetAnnotations()[owningInventoryAnnotation]
+	if isNew {
+		owner = inventoryName
+	}
+	if owner != "" {
+		annotations := map[string]string{owningInventoryAnnotation: owner}
+		maps.Copy(annotations, o.GetAnnotations())
+		o.SetAnnotations(annotations)
+	}
+}
+
+func (c *Cluster) serverSideApply(ctx context.Context, urlPath string, body []byte, opts metav1.ApplyOptions) (applied map[string]any, err error) {
+	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(urlPath).Body(body).
+		Param("fieldManager", talosFieldManager).Param("force", strconv.FormatBool(opts.Force))
+	for _, stage := range opts.DryRun {
+		call = call.Param("dryRun", stage)
+	}
+	data, err := doRaw(ctx, call)
+	if err == nil {
+		err = numbers.Unmarshal(data, &applied)
+	}
+	return applied, err
+}
+
+// cleanApplyError marks a manifest that does not fit its schema as invalid. Kubernetes answers 500, as for an outage,
+// and quotes the value.
+func cleanApplyError(err error, isSecret bool) error {
+	switch isMistyped := strings.Contains(err.Error(), "failed to create typed patch object"); {
+	case isMistyped && isSecret:
+		return apierrors.NewBadRequest("a field is unknown, or a value is not a string")
+	case isMistyped:
+		return apierrors.NewBadRequest(err.Error())
+	}
+	return err
 }
 
 // editableFields returns the user-written fields of an object, keyed by path.

@@ -98,7 +98,7 @@ func (c *Cluster) getJSONPage(ctx context.Context, urlPath, selector, continueTo
 	if continueToken != "" {
 		call = call.Param("continue", continueToken)
 	}
-	data, err := call.DoRaw(ctx)
+	data, err := doRaw(ctx, call)
 	if err != nil {
 		return c.wrapError(ctx, err, "read %s", urlPath)
 	}

@@ -107,7 +107,7 @@ func findWriter(o *metav1.ObjectMeta, version string) string {
 func (c *Cluster) getJSONAs(ctx context.Context, into any, accept, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	data, err := c.core.RESTClient().Get().AbsPath(path).SetHeader("Accept", accept).DoRaw(ctx)
+	data, err := doRaw(ctx, c.core.RESTClient().Get().AbsPath(path).SetHeader("Accept", accept))
 	if err != nil {
 		return c.wrapError(ctx, err, "read %s", path)
 	}

@@ -147,7 +147,7 @@ func (c *Cluster) restartWorkload(ctx context.Context, urlPath string, when time
 	if err != nil {
 		return err
 	}
-	_, err = c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(urlPath).Param("fieldManager", fieldManager).Body(patch).DoRaw(ctx)
+	_, err = doRaw(ctx, c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(urlPath).Param("fieldManager", fieldManager).Body(patch))
 	if err == nil {
 		return nil
 	}

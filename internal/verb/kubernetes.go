@@ -11,8 +11,9 @@ var Kubernetes = Verb{
 		"All nodes fetch the new images first. Then the API servers are upgraded one after the other, the controller managers, the schedulers, kube-proxy, and the kubelets of all nodes.",
 		"The next one starts when the previous one runs the new version. No node reboots, and pods stay where they are.",
 		"At the end, CoreDNS, flannel and the other objects that Talos makes are brought up to date. Objects that are no longer in the machine configs stay, unless you want them deleted.",
+		"Objects that Helm, Flux or kubectl changed are skipped. At the running version, it only syncs the manifests.",
 	},
-	Loses: "the version before: Kubernetes cannot go back to an older minor. Manual changes to the objects that Talos manages are lost too.",
+	Loses: "the version before: Kubernetes cannot go back to an older minor.",
 	Guards: []string{
 		"It begins only if all nodes are ready, etcd is healthy, and the Talos of every node supports that Kubernetes.",
 		"If a node fails, no other starts until you decide how to continue.",
@@ -33,6 +34,8 @@ type KubernetesOptions struct {
 	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, like v1.37.0 or v1.37; within a minor, also an earlier one. By default the cluster's target version, or else the newest that its Talos brings" label:"To" page:"main" of:"Kubernetes version"`
 	Prune  bool   `json:"prune,omitempty" needs:"administrator" doc:"delete the objects that Talos has made for an earlier machine config, and that it does not have any more" label:"Delete Kubernetes objects that Talos no longer needs" loses:"The objects that Talos made for an earlier config are deleted."`
 	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes like 20%. A batch stays within one location" label:"Workers at the same time" of:"worker count"`
+
+	ForceConflicts bool `json:"forceConflicts,omitempty" doc:"also overwrite the objects of Talos' manifests that Helm, Flux, kubectl or another tool has changed" label:"Overwrite objects that other tools changed" loses:"Changes by other tools to the objects of Talos' manifests are reverted."`
 }
 
 // MaxParallel returns how many workers may restart their kubelet at once, as a number or a percentage.

@@ -50,7 +50,7 @@ const (
 	reasonInstallOnly   = "it is used when Talos is installed or upgraded, not by a node that runs"
 	reasonCreateOnly    = "it is used when the volume is created; one that exists stays as it is"
 	reasonGrowOnly      = "it is used when the volume is created; one that exists can only grow, when the node boots"
-	reasonNotUpdated    = "Talos creates objects that are missing and leaves existing ones alone; `talosctl upgrade-k8s` updates them"
+	reasonNotUpdated    = "Talos creates objects that are missing and leaves existing ones alone; `cluster kubernetes` at the running version updates them, and deletes with --prune"
 	reasonEtcdStart     = "etcd reads it when it starts, and Talos does not restart etcd for a change"
 	reasonStaysMounted  = "a disk that is mounted stays so until the node boots"
 	reasonReadAtUnlock  = "it is applied when the volume is unlocked"
@@ -137,7 +137,7 @@ var effectRules = []effectRule{
 	// control plane: Talos rewrites the static pods, which restarts them
 	{kind: v1alpha1Kind, field: "cluster.apiServer", effect: Restart, services: []string{"kube-apiserver"}, controlPlaneOnly: true},
 	{kind: v1alpha1Kind, field: "cluster.controllerManager", effect: Restart, services: []string{"kube-controller-manager"}, controlPlaneOnly: true},
-	{kind: v1alpha1Kind, field: "cluster.scheduler", effect: Restart, services: []string{"kube-scheduler"}, controlPlaneOnly: true},
+	{kind: v1alpha1Kind, field: "cluster.scheduler", effect: Restart, services: []string{"kube-apiserver", "kube-scheduler"}, controlPlaneOnly: true},
 	{kind: v1alpha1Kind, field: "cluster.serviceAccount", effect: Restart, services: []string{"kube-apiserver", "kube-controller-manager"}, controlPlaneOnly: true},
 	{kind: v1alpha1Kind, field: "cluster.etcd", effect: AfterReboot, reason: reasonEtcdStart, controlPlaneOnly: true},
 	{kind: "KubeAPIServerConfig", effect: Restart, services: []string{"kube-apiserver"}, controlPlaneOnly: true},
@@ -148,7 +148,7 @@ var effectRules = []effectRule{
 	{kind: "KubeEtcdEncryptionConfig", effect: Restart, services: []string{"kube-apiserver"}, controlPlaneOnly: true},
 	{kind: "KubeServiceAccountConfig", effect: Restart, services: []string{"kube-apiserver", "kube-controller-manager"}, controlPlaneOnly: true},
 	{kind: "KubeControllerManagerConfig", effect: Restart, services: []string{"kube-controller-manager"}, controlPlaneOnly: true},
-	{kind: "KubeSchedulerConfig", effect: Restart, services: []string{"kube-scheduler"}, controlPlaneOnly: true},
+	{kind: "KubeSchedulerConfig", effect: Restart, services: []string{"kube-apiserver", "kube-scheduler"}, controlPlaneOnly: true},
 
 	// manifests
 	{kind: v1alpha1Kind, field: "cluster.proxy", effect: NewObjects, reason: reasonNotUpdated, controlPlaneOnly: true},

@@ -55,13 +55,14 @@ type applyState struct {
 	Reboots          bool      `json:"reboots,omitempty"`
 	ComparedHash     string    `json:"compared,omitempty"` // of the config that was compared
 	SentAt           time.Time `json:"given,omitzero"`
-	Summary          string    `json:"when,omitempty"`     // what changes, and when it takes effect
-	Services         []string  `json:"services,omitempty"` // the services that restart
-	DeferredSettings []string  `json:"later,omitempty"`    // settings that are applied but take effect only at the next boot
-	Components       []string  `json:"parts,omitempty"`    // Kubernetes components whose version changes
-	WasUnhealthy     bool      `json:"unwell,omitempty"`   // the new config may or may not repair the node
-	MayDisrupt       bool      `json:"holds,omitempty"`    // some changes take effect at once and may break the node
-	Heartbeat        time.Time `json:"heard,omitzero"`     // the kubelet's last heartbeat once the config was in effect, by the node's clock
+	Summary          string    `json:"when,omitempty"`      // what changes, and when it takes effect
+	Services         []string  `json:"services,omitempty"`  // the services that restart
+	DeferredSettings []string  `json:"later,omitempty"`     // settings that are applied but take effect only at the next boot
+	Components       []string  `json:"parts,omitempty"`     // Kubernetes components whose version changes
+	WasUnhealthy     bool      `json:"unwell,omitempty"`    // the new config may or may not repair the node
+	MayDisrupt       bool      `json:"holds,omitempty"`     // some changes take effect at once and may break the node
+	Heartbeat        time.Time `json:"heard,omitzero"`      // the kubelet's last heartbeat once the config was in effect, by the node's clock
+	Manifests        bool      `json:"manifests,omitempty"` // the user's manifests change
 }
 
 func loadApplyState(run *workflow.Run) (state applyState, err error) {
@@ -132,7 +133,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	}
 	return run.Set(ctx, applyKey, applyState{
 		Reboots: plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
-		Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready,
+		Components: state.Components, Manifests: state.Manifests, WasUnhealthy: req.Server.State != fleet.Ready,
 	})
 }
 
@@ -187,6 +188,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	state.MayDisrupt = plan.mode == talos.ApplyNow && plan.Prediction.MayDisruptNow()
 	if state.Reboots || plan.mode == talos.ApplyNow {
 		state.Components = union(state.Components, plan.components)
+		state.Manifests = state.Manifests || plan.changesManifests()
 	}
 	if err := run.Set(ctx, applyKey, state); err != nil {
 		return err
@@ -276,9 +278,9 @@ func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ 
 	}
 	values := operation.ValuesToClear(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
 	values[operation.RetriedKey] = o.Now()
-	components, err := o.pendingComponentsOf(ctx, op.ID)
-	if len(components) > 0 {
-		values[applyKey] = applyState{Components: components}
+	state, err := o.storedApplyState(ctx, op.ID)
+	if len(state.Components) > 0 || state.Manifests { // the retry must still verify them
+		values[applyKey] = applyState{Components: state.Components, Manifests: state.Manifests}
 	}
 	return compareStep, values, err
 }

@@ -26,9 +26,17 @@ func (o *Operations) finishApply(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
+	state, err := loadApplyState(run)
+	if err != nil {
+		return err
+	}
+	if err := o.verifyManifests(ctx, run, req, state); err != nil {
+		return err
+	}
 	if err := o.waitForComponents(ctx, run, req); err != nil {
 		return err
 	}
+	o.logApplyOutcome(ctx, run, req, state)
 	if err := o.recordPendingReboot(ctx, run, req); err != nil {
 		return err
 	}
@@ -42,6 +50,28 @@ func (o *Operations) finishApply(ctx context.Context, run *workflow.Run) error {
 	return err
 }
 
+// logApplyOutcome comes after the last wait, because the step starts over after each one.
+func (o *Operations) logApplyOutcome(ctx context.Context, run *workflow.Run, req operation.Request, state applyState) {
+	switch {
+	case state.Reboots:
+		run.Log(ctx, "%s", state.Summary)
+	case !state.needsHealthCheck():
+	case state.WasUnhealthy:
+		run.Warn(ctx, "%s was not healthy before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
+	default:
+		run.Log(ctx, "node %s is Ready", req.Server.Hostname())
+	}
+	if state.Manifests {
+		if err := o.warnOfManifestDrift(ctx, run, req); err != nil {
+			run.Warn(ctx, "the manifests could not be compared with the cluster: %s", talos.ErrorText(err))
+		}
+	}
+}
+
+func (state applyState) needsHealthCheck() bool {
+	return !state.SentAt.IsZero() && (state.MayDisrupt || len(state.Services) > 0)
+}
+
 // waitForHealthyAfterApply waits until a previously healthy node is healthy with its new config.
 func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
@@ -52,10 +82,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 	switch {
 	case err != nil:
 		return err
-	case state.Reboots:
-		run.Log(ctx, "%s", state.Summary)
-		return nil
-	case state.SentAt.IsZero() || !state.MayDisrupt && len(state.Services) == 0:
+	case state.Reboots || !state.needsHealthCheck():
 		return nil
 	}
 
@@ -73,7 +100,6 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
 	}
 	if state.WasUnhealthy {
-		run.Warn(ctx, "%s was not healthy before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
 		return nil
 	}
 
@@ -87,7 +113,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 	if err := o.waitForHeartbeat(ctx, run, req, state); err != nil {
 		return err
 	}
-	if err := o.WaitForReady(ctx, run, req.Server, o.NotReadyReason); err != nil {
+	if err := o.WaitForReadyQuietly(ctx, run, req.Server, o.NotReadyReason); err != nil {
 		return err
 	}
 	return o.WaitForEtcdRejoin(ctx, req)

@@ -142,7 +142,7 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 		r.Nodes = append(r.Nodes, rollout.Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name})
 	}
 	if len(due) > 0 {
-		run.Log(ctx, "%s %s comes to %s", component, u.To, strings.Join(rollout.ServerNames(due), ", "))
+		o.logComponentRollout(ctx, run, req.Cluster, component, u.To, rollout.ServerNames(due))
 	}
 	if err := run.Set(ctx, rollout.StateKey, r); err != nil {
 		return err

@@ -44,15 +44,13 @@ func union(a, b []string) []string {
 	return all
 }
 
-// pendingComponentsOf returns the components that a stopped apply was still waiting for.
-func (o *Operations) pendingComponentsOf(ctx context.Context, operationID string) ([]string, error) {
-	var state applyState
+// storedApplyState returns the progress of a stopped apply.
+func (o *Operations) storedApplyState(ctx context.Context, operationID string) (state applyState, err error) {
 	data, err := o.Store.OperationValue(ctx, operationID, applyKey)
-	if err != nil || len(data) == 0 {
-		return nil, err
+	if err == nil && len(data) > 0 {
+		err = json.Unmarshal(data, &state)
 	}
-	err = json.Unmarshal(data, &state)
-	return state.Components, err
+	return state, err
 }
 
 // waitForComponents waits until the components whose version changed run the new version.

@@ -154,11 +154,8 @@ func (o *Operations) describeKubernetesAfterTalos(ctx context.Context, req opera
 		q, err := o.manifestsQuestion(ctx, req)
 		return strings.TrimPrefix(q.Text, q.Title+" "), err
 	}
-	if !wantsPrune(req) {
-		return strings.TrimSpace(hops), nil
-	}
-	leftovers, _, err := o.describeLeftovers(ctx, req)
-	return strings.TrimSpace(hops + " " + leftovers), err
+	manifests, _, err := o.describeManifestSync(ctx, req)
+	return strings.TrimSpace(hops + " " + manifests), err
 }
 
 func (o *Operations) describeLaterHops(from, to string) string {

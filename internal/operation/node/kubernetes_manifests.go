@@ -17,7 +17,8 @@ import (
 )
 
 // Talos creates the objects that its machine config describes but never updates them, so CoreDNS, flannel and others stay as
-// they were at bootstrap. An upgrade updates them. It deletes objects that the config no longer has only on request.
+// they were at bootstrap. An upgrade updates them, unless another tool has changed them.
+// It deletes objects that the config no longer has only on request.
 
 // fetchManifests returns the manifests of the first control plane that answers.
 func (o *Operations) fetchManifests(ctx context.Context, cluster fleet.Cluster) ([]map[string]any, error) {
@@ -54,7 +55,7 @@ func (o *Operations) fetchManifestsFrom(ctx context.Context, cluster fleet.Clust
 
 // syncManifests applies the cluster's manifests and calls report for each that differs or fails. A failed manifest does not stop
 // the others.
-func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, dryRun bool, report func(kube.Drift, error)) error {
+func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, opts kube.ApplyOptions, report func(kube.Drift, error)) error {
 	all, err := o.fetchManifests(ctx, cluster)
 	if err != nil {
 		return err
@@ -65,19 +66,11 @@ func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, d
 	}
 	defer k.Close()
 	for _, manifest := range all {
-		d, err := k.ApplyManifest(ctx, manifest, dryRun)
+		d, err := operation.ApplyManifest(ctx, k, manifest, opts)
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return err
 		}
 		if err != nil || !d.Empty() {
-			redactor, redactErr := diff.NewRedactor(d.JSON...) // objects other than Secrets hold passwords too
-			if redactErr != nil {
-				return redactErr
-			}
-			d.Before, d.After = redactor.Lines(d.Before), redactor.Lines(d.After)
-			if err != nil {
-				err = fleet.Errorf(fleet.KindOf(err), "%s", redactor.String(talos.ErrorText(err)))
-			}
 			report(d, err)
 		}
 	}
@@ -115,10 +108,12 @@ func (o *Operations) findLeftovers(ctx context.Context, cluster fleet.Cluster, k
 // previewManifestChanges returns, for a dry run, the objects that differ from their manifests and the objects that the upgrade
 // would delete.
 func (o *Operations) previewManifestChanges(ctx context.Context, req operation.Request) (all []operation.TextChange, err error) {
-	err = o.syncManifests(ctx, req.Cluster, true, func(d kube.Drift, err error) {
-		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
+	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{DryRun: true}, func(d kube.Drift, err error) {
+		text := operation.TextChange{Name: nameDrift(d), Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
 			text.Is = "it stays as it is: " + talos.ErrorText(err)
+		} else if len(d.ChangedBy) > 0 && !forcesConflicts(req) {
+			text.Name = nameDrift(d) + " is skipped; --force-conflicts would apply this"
 		}
 		all = append(all, text)
 	})
@@ -154,6 +149,11 @@ func wantsPrune(req operation.Request) bool {
 	return false
 }
 
+func forcesConflicts(req operation.Request) bool {
+	options, _ := req.Options.(verb.KubernetesOptions)
+	return options.ForceConflicts
+}
+
 // previewClusterManifestChanges is like previewManifestChanges for a cluster upgrade, which may leave Kubernetes unchanged.
 func (o *Operations) previewClusterManifestChanges(ctx context.Context, req operation.Request) ([]operation.TextChange, error) {
 	if targetKubernetes(req) == "" {
@@ -168,10 +168,13 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	err = o.syncManifests(ctx, req.Cluster, false, func(d kube.Drift, err error) {
+	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{ForceConflicts: forcesConflicts(req)}, func(d kube.Drift, err error) {
 		switch {
 		case err != nil:
 			run.Warn(ctx, "%s stays as it is: %s", d.Object, talos.ErrorText(err))
+		case len(d.ChangedBy) > 0 && !forcesConflicts(req):
+			run.Warn(ctx, "%s differs from its manifest, and is skipped. To overwrite it: %s", nameDrift(d),
+				fleet.Command("cluster kubernetes", req.Cluster.Name, "--to="+req.Cluster.KubernetesVersion, "--force-conflicts"))
 		case d.New:
 			run.Log(ctx, "%s is new", d.Object)
 		default:
@@ -198,6 +201,14 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 		run.Log(ctx, "%s is deleted: no machine config has it any more", l.Object)
 	}
 	return err
+}
+
+// nameDrift names the object, with the other tools that changed it.
+func nameDrift(d kube.Drift) string {
+	if len(d.ChangedBy) == 0 {
+		return d.Object
+	}
+	return d.Object + " (changed by " + strings.Join(d.ChangedBy, ", ") + ")"
 }
 
 func describeDrift(d kube.Drift) string {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -27,16 +28,8 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	controlPlanes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
-	if err != nil || len(controlPlanes) == 0 {
-		return err
-	}
-	config, err := o.Renderer.RenderWithKubernetes(ctx, controlPlanes[0], u.To)
-	if err != nil {
-		return err
-	}
-	images, err := machineconfig.KubernetesImages(config)
-	if err != nil || images[fleet.Proxy] == "" {
+	image, err := o.kubeProxyImage(ctx, req.Cluster, u.To)
+	if err != nil || image == "" {
 		return err
 	}
 
@@ -45,11 +38,35 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 	defer k.Close()
-	left, err := k.UpdateDaemonSetImage(ctx, "kube-system", fleet.Proxy, fleet.Proxy, images[fleet.Proxy])
+	left, err := k.UpdateDaemonSetImage(ctx, "kube-system", fleet.Proxy, fleet.Proxy, image)
 	if err != nil || left == 0 {
 		return err
 	}
 	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.FormatNodeCount(left)), o.Paced(proxyPollInterval)).WithTimeout(o.Paced(proxyRolloutTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("see why: %s. When it is healthy: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
+}
+
+// kubeProxyImage returns the image for a Kubernetes version, or "" if kube-proxy is disabled.
+func (o *Operations) kubeProxyImage(ctx context.Context, cluster fleet.Cluster, version string) (string, error) {
+	controlPlanes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	if err != nil || len(controlPlanes) == 0 {
+		return "", err
+	}
+	config, err := o.Renderer.RenderWithKubernetes(ctx, controlPlanes[0], version)
+	if err != nil {
+		return "", err
+	}
+	images, err := machineconfig.KubernetesImages(config)
+	return images[fleet.Proxy], err
+}
+
+func (o *Operations) logComponentRollout(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, component, version string, nodes []string) {
+	if component == fleet.Proxy {
+		if image, err := o.kubeProxyImage(ctx, cluster, version); err == nil && image == "" {
+			run.Log(ctx, "kube-proxy is disabled: only its version in the machine configs changes")
+			return
+		}
+	}
+	run.Log(ctx, "%s %s comes to %s", component, version, strings.Join(nodes, ", "))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
@@ -47,7 +48,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		req.Warn(warning)
 		text = append(text, warning)
 	}
-	if estimate := o.estimateKubernetesUpgrade(ctx, req, controlPlanes, servers); estimate != "" {
+	if estimate := estimateKubernetesUpgrade(req, len(controlPlanes), len(servers)); estimate != "" {
 		text = append(text, estimate)
 	}
 	removed, err := o.describeRemovedAPIUses(ctx, req, u)
@@ -58,12 +59,12 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		req.Warn(removed)
 		text = append(text, removed)
 	}
-	leftovers, _, err := o.describeLeftovers(ctx, req)
+	manifests, _, err := o.describeManifestSync(ctx, req)
 	if err != nil {
 		return q, err
 	}
-	if leftovers != "" {
-		text = append(text, leftovers)
+	if manifests != "" {
+		text = append(text, manifests)
 	}
 	if machineconfig.IsNewerMinor(u.To, u.From) {
 		text = append(text, "It cannot go back to the previous minor.")
@@ -73,33 +74,47 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 }
 
 // manifestsQuestion is the question for a cluster that runs the version already. It has no text if no object would
-// change, or without pruning: scripts repeat that command unconfirmed.
+// change, or without --prune and --force-conflicts: scripts repeat that command unconfirmed.
 func (o *Operations) manifestsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
 	upToDate := fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, req.Cluster.KubernetesVersion)
-	if !wantsPrune(req) {
+	if !wantsPrune(req) && !forcesConflicts(req) {
 		return fleet.Question{Title: upToDate}, nil
 	}
-	var changed []string
-	err = o.syncManifests(ctx, req.Cluster, true, func(d kube.Drift, err error) {
-		if err == nil {
-			changed = append(changed, d.Object)
+	text, changes, err := o.describeManifestSync(ctx, req)
+	if err != nil || !changes {
+		return fleet.Question{Title: strings.TrimSpace(upToDate + " " + text)}, err
+	}
+	title := "Sync the Kubernetes manifests of " + req.Cluster.Name + "?"
+	return fleet.Question{Title: title, Text: title + " " + upToDate + " " + text, Answers: []string{req.Cluster.Name}}, nil
+}
+
+// describeManifestSync names the objects that the sync writes, skips or deletes, and reports whether any changes.
+func (o *Operations) describeManifestSync(ctx context.Context, req operation.Request) (_ string, changes bool, err error) {
+	var written, conflicts, text []string
+	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{DryRun: true}, func(d kube.Drift, err error) {
+		if len(d.ChangedBy) > 0 {
+			conflicts = append(conflicts, nameDrift(d))
+		} else if err == nil {
+			written = append(written, d.Object)
 		}
 	})
 	if err != nil {
-		return q, err
+		return "", false, err
+	}
+	if len(written) > 0 {
+		text = append(text, "These objects are created or overwritten: "+fleet.JoinTruncated(written, maxNamesInPlan)+".")
+	}
+	reverts := len(conflicts) > 0 && forcesConflicts(req)
+	if reverts {
+		text = append(text, "These objects are reverted to their manifests: "+strings.Join(conflicts, ", ")+".")
+	} else if len(conflicts) > 0 {
+		text = append(text, "These objects differ from their manifests, and are skipped: "+fleet.JoinTruncated(conflicts, maxNamesInPlan)+".")
+	}
+	if slices.ContainsFunc(conflicts, func(name string) bool { return strings.HasPrefix(name, "DaemonSet kube-system/kube-proxy ") }) {
+		text = append(text, "kube-proxy always gets the image from the machine config.")
 	}
 	leftovers, deletes, err := o.describeLeftovers(ctx, req)
-	if err != nil || len(changed) == 0 && !deletes {
-		return fleet.Question{Title: strings.TrimSpace(upToDate + " " + leftovers)}, err
-	}
-
-	q = fleet.Question{Title: "Sync the Kubernetes manifests of " + req.Cluster.Name + "?", Answers: []string{req.Cluster.Name}}
-	text := []string{q.Title, upToDate}
-	if len(changed) > 0 {
-		text = append(text, "These objects are created or overwritten: "+fleet.JoinTruncated(changed, maxNamesInPlan)+".")
-	}
-	q.Text = strings.TrimSpace(strings.Join(append(text, leftovers), " "))
-	return q, nil
+	return strings.TrimSpace(strings.Join(append(text, leftovers), " ")), len(written) > 0 || reverts || deletes, err
 }
 
 // kubernetesTitle returns the question's title for an upgrade or a downgrade.
@@ -159,19 +174,18 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 	return strings.Join(text, " "), len(deleted) > 0, err
 }
 
-// estimateKubernetesUpgrade estimates the duration from the cluster's earlier config changes. Each control plane gets one change
-// per component.
-func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operation.Request, controlPlanes, all []fleet.Server) string {
-	var due []rollout.PlannedNode
-	for range fleet.KubernetesComponents()[1:] {
-		for _, s := range controlPlanes {
-			due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
-		}
+// componentRestartTime is roughly how long a real node takes to run a component's new version and prove healthy.
+const componentRestartTime = time.Minute
+
+// estimateKubernetesUpgrade counts the restarts. Earlier applies are no guide, because most restart nothing.
+func estimateKubernetesUpgrade(req operation.Request, controlPlanes, nodes int) string {
+	parallel, err := rollout.MaxUnavailable(req.Options, nodes)
+	if err != nil {
+		return ""
 	}
-	for _, s := range all {
-		due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
-	}
-	return o.rollouts.DescribeExpectedDuration(ctx, req, o.kubernetesSeries(), due)
+	const restartsPerControlPlane = 4 // three static pods and the kubelet
+	restarts := restartsPerControlPlane*controlPlanes + (nodes-controlPlanes+parallel-1)/parallel
+	return "This takes about " + fleet.FormatDuration(time.Duration(restarts)*componentRestartTime) + "."
 }
 
 func serverNames(all []fleet.Server) (names []string) {
