@@ -3,12 +3,16 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/tools/clientcmd"
 	kubeconfig "k8s.io/client-go/tools/clientcmd/api"
@@ -82,7 +86,11 @@ func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeco
 		return err
 	}
 
-	u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
+	if name := added.Contexts[added.CurrentContext].Cluster; existing.Clusters[name] != nil && existing.Clusters[name].Server != added.Clusters[name].Server {
+		u.notef("Updated context %s in %s: its endpoint is now %s.", added.CurrentContext, file, added.Clusters[name].Server)
+	} else {
+		u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
+	}
 	if before := existing.CurrentContext; before != "" && before != added.CurrentContext {
 		u.notef("To switch back: kubectl config use-context %s", stripControlChars(quoteForShell(before)))
 	}
@@ -91,8 +99,8 @@ func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeco
 }
 
 // renameKubeconfig returns the current context of text under names that replace nothing of another cluster in existing: NAME and
-// admin@NAME as Talos has them, else NAME-2 and so on. Entries for the same cluster at the same address only get new
-// certificates. formerCAs are the cluster's fingerprints before a CA rotation.
+// admin@NAME as Talos has them, else NAME-2 and so on. Entries for the same cluster only get new certificates and
+// the current endpoint. formerCAs are the cluster's fingerprints before a CA rotation.
 func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, formerCAs []string) (*kubeconfig.Config, error) {
 	from, err := clientcmd.Load(text)
 	if err != nil {
@@ -110,7 +118,7 @@ func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, for
 		if old == nil {
 			return oldUser == nil && oldContext == nil
 		}
-		return old.Server == cluster.Server && (oldUser == nil || len(oldUser.ClientKeyData) > 0) &&
+		return (old.Server == cluster.Server || isFormerEndpoint(old)) && (oldUser == nil || len(oldUser.ClientKeyData) > 0) &&
 			(oldContext == nil || oldContext.Cluster == name && oldContext.AuthInfo == "admin@"+name) &&
 			slices.ContainsFunc(fleet.CertificateFingerprints(old.CertificateAuthorityData), func(ca string) bool { return slices.Contains(ownCAs, ca) })
 	})
@@ -121,7 +129,34 @@ func renameKubeconfig(text []byte, existing *kubeconfig.Config, name string, for
 	to.Contexts[admin] = cmp.Or(existing.Contexts[admin], current)
 	to.Clusters[name] = cmp.Or(existing.Clusters[name], cluster).DeepCopy()
 	to.Clusters[name].CertificateAuthorityData = cluster.CertificateAuthorityData
+	setEndpoint(to.Clusters[name], cluster.Server)
 	to.AuthInfos[admin] = cmp.Or(existing.AuthInfos[admin], user).DeepCopy()
 	to.AuthInfos[admin].ClientCertificateData, to.AuthInfos[admin].ClientKeyData = user.ClientCertificateData, user.ClientKeyData
 	return to, nil
+}
+
+// savedEndpoint is a kubeconfig extension with the address that up wrote. Any other address, such as a tunnel, is the user's.
+type savedEndpoint struct {
+	Endpoint string `json:"endpoint"`
+}
+
+const endpointExtension = "talos-manager"
+
+func setEndpoint(c *kubeconfig.Cluster, endpoint string) {
+	raw, _ := json.Marshal(savedEndpoint{endpoint}) // a string always encodes
+	if c.Extensions == nil {
+		c.Extensions = map[string]runtime.Object{}
+	}
+	c.Server, c.Extensions[endpointExtension] = endpoint, &runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}
+}
+
+// isFormerEndpoint reports whether up wrote the entry's address. Earlier releases wrote no extension, and by default a
+// control plane's public address.
+func isFormerEndpoint(c *kubeconfig.Cluster) bool {
+	if extension, ok := c.Extensions[endpointExtension].(*runtime.Unknown); ok {
+		var saved savedEndpoint
+		return json.Unmarshal(extension.Raw, &saved) == nil && saved.Endpoint == c.Server
+	}
+	address, err := netip.ParseAddrPort(strings.TrimPrefix(c.Server, "https://"))
+	return err == nil && address.Port() == 6443 && address.Addr().IsGlobalUnicast() && !address.Addr().IsPrivate()
 }

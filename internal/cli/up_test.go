@@ -148,10 +148,14 @@ func TestUpKeepsWhatTheUserSetInTheKubeconfig(t *testing.T) {
 		return fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: admin@prod, clusters: [{name: prod, cluster: {certificate-authority-data: %s, %s}}],
 			contexts: [{name: admin@prod, context: {cluster: prod, user: admin@prod, %s}}], users: [{name: admin@prod, user: {%s}}]}`, ca, cluster, context, user)
 	}
+	const saved = `, extensions: [{name: talos-manager, extension: {endpoint: "https://old"}}]`
 	const server, oldKey = `server: "https://a"`, "client-key-data: b2xk"
 	for _, c := range []struct{ why, cluster, user, want string }{
 		{"only the key is replaced", server + `, proxy-url: "http://proxy"`, oldKey, "admin@prod https://a http://proxy shop new"},
 		{"a tunnel keeps its name", `server: "https://tunnel"`, oldKey, "admin@prod-2 https://a  default new"},
+		{"an endpoint that up wrote is updated", `server: "https://old"` + saved, oldKey, "admin@prod https://a  shop new"},
+		{"an earlier release wrote no extension", `server: "https://203.0.113.5:6443"`, oldKey, "admin@prod https://a  shop new"},
+		{"an edited address keeps its name", `server: "https://203.0.113.5:6443"` + saved, oldKey, "admin@prod-2 https://a  default new"},
 		{"another login keeps its name", server, "token: secret", "admin@prod-2 https://a  default new"},
 	} {
 		existing, err := clientcmd.Load(file(c.cluster, "namespace: shop", c.user))

@@ -280,3 +280,6 @@ func (d *diagnosis) fullDatabaseCause() Cause {
 func describeDatabaseSize(db fleet.FaultDetail) string {
 	return fmt.Sprintf("It has %.1f GB, and defragmenting gives back %.1f GB.", float64(db.Size)/1e9, float64(db.Size-db.InUse)/1e9)
 }
+
+// IsEndpointDown reports whether the cluster runs, but its endpoint does not answer.
+func (c Cause) IsEndpointDown() bool { return c.Impact == impactNoEndpoint }

@@ -27,7 +27,7 @@ func Checklist(c fleet.Cluster, p fleet.Precautions) []ChecklistItem {
 	}
 	all := []ChecklistItem{
 		backupKeyItem(c.Name, p), backupItem(c.Name, p), secondPlaceItem(c.Name, p), alertChannelItem(p), restoreTestItem(c.Name, p),
-		controlPlanesItem(c.Name, len(p.ControlPlanes)), dataCentresItem(c.Name, p.ControlPlanes),
+		controlPlanesItem(c.Name, len(p.ControlPlanes)), endpointItem(c, p.ControlPlanes), dataCentresItem(c.Name, p.ControlPlanes),
 	}
 	return slices.DeleteFunc(all, func(item ChecklistItem) bool {
 		return item.Title == "" || !item.Done && slices.Contains(p.Dismissed, item.Precaution)
@@ -114,9 +114,20 @@ func controlPlanesItem(cluster string, n int) ChecklistItem {
 	case 2:
 		item.Meaning = "etcd needs both. With three, it survives the loss of one."
 	default:
-		item.Done, item.Meaning = true, fmt.Sprintf("It survives the loss of %d.", (n-1)/2)
+		item.Done, item.Meaning = true, fmt.Sprintf("etcd survives the loss of %d.", (n-1)/2)
 	}
 	return item
+}
+
+// endpointItem is never done: the records do not show how many control planes another address leads to.
+func endpointItem(c fleet.Cluster, planes []fleet.Server) ChecklistItem {
+	if len(planes) < 3 || !c.HasSingleEndpoint(planes) {
+		return ChecklistItem{}
+	}
+	return ChecklistItem{
+		Precaution: fleet.PrecautionEndpoint, Title: "The endpoint of " + c.Name + " is a single point of failure",
+		Meaning: "It is the address of one control plane. Use a load balancer or a DNS name for all of them.",
+	}
 }
 
 // dataCentresItem checks that etcd keeps its quorum if one data centre fails.

@@ -32,10 +32,11 @@ func (h *Hours) At(subjectID string, t time.Time) *fleet.Hour {
 
 // AddFault marks the minutes between from and now in which a fault harmed the cluster or its server.
 func (h *Hours) AddFault(f fleet.Fault, from, now time.Time) {
-	if f.Stage != fleet.StageConfirmed { // a single failed check is no outage
+	isClusterDown := hasCheck(fleet.FaultAPI, fleet.FaultEndpoint)(f) || hasCode(fleet.NoQuorum, fleet.DatabaseFull)(f)
+	// Pages show a cluster as down from the first failed check. Lesser faults count only once they are confirmed.
+	if f.Stage == fleet.StageExpected || f.Stage == fleet.StageSeen && !isClusterDown {
 		return
 	}
-	isClusterDown := f.Check == fleet.FaultAPI || f.Detail.Code == fleet.NoQuorum
 	isNodeDown := f.Check == fleet.FaultTalos && f.Detail.Code != fleet.Firewalled || f.Check == fleet.FaultNode && f.Urgent
 	if !f.Urgent && !isClusterDown && !isNodeDown { // what was switched off on purpose is not urgent, but still down
 		return

@@ -14,6 +14,7 @@ const (
 	PrecautionRestoreTest   Precaution = "restore-test"
 	PrecautionControlPlanes Precaution = "control-planes"
 	PrecautionDataCentres   Precaution = "data-centres"
+	PrecautionEndpoint      Precaution = "endpoint"
 )
 
 // Goal names what p asks for. It returns "" if p is unknown or cannot be dismissed, like the key: backups are useless without it.
@@ -25,6 +26,7 @@ func (p Precaution) Goal() string {
 		PrecautionRestoreTest:   "a restore test",
 		PrecautionControlPlanes: "three control planes",
 		PrecautionDataCentres:   "control planes in several data centres",
+		PrecautionEndpoint:      "a highly available endpoint",
 	}[p]
 }
 
@@ -33,7 +35,7 @@ type Precautions struct {
 	Plan            BackupPlan
 	LastBackup      Backup    // zero if there is none
 	TestPassedAt    time.Time // of the last restore test that passed
-	ControlPlanes   []Server  // running or being installed; they have only ID, State and Location
+	ControlPlanes   []Server  // running or being installed; they have only ID, State, Location and their addresses
 	HasAlertChannel bool
 	Dismissed       []Precaution
 }

@@ -24,7 +24,7 @@ func TestHoursSummarizeOutagesChangesAndUpgrades(t *testing.T) {
 		must(t, s.UpdateFaults(ctx, c.ID, []fleet.Fault{
 			{Check: fleet.FaultAPI, Urgent: true, Since: began},
 			{Check: fleet.FaultTalos, ServerID: "cp-2", Node: "cp-2", Urgent: true, Since: began.Add(-2 * time.Minute)},
-			{Check: fleet.FaultEndpoint, Urgent: true, Stage: fleet.StageSeen, Since: began.Add(-time.Hour)},
+			{Check: fleet.FaultEtcd, Urgent: true, Stage: fleet.StageSeen, Since: began.Add(-time.Hour)},
 			{Check: fleet.FaultBackup, Since: began.Add(-10 * time.Hour)},
 		}, nil, nil))
 		for _, verb := range []string{"cluster.update", "cluster.patches.save", "cluster.talosconfig", "cluster.patches.secrets"} {

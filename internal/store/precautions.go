@@ -10,7 +10,7 @@ import (
 // Precautions returns the precautions of all clusters that have a control plane, by cluster ID. The number of its queries does not
 // depend on the number of clusters.
 func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions, error) {
-	planes, planesErr := queryAll(ctx, s.reader, scanControlPlaneLocation, `SELECT id, cluster_id, state, location FROM servers
+	planes, planesErr := queryAll(ctx, s.reader, scanControlPlaneLocation, `SELECT id, cluster_id, state, location, ipv4, ipv6, private_ip FROM servers
 		WHERE role = 'controlplane' AND cluster_id IS NOT NULL AND state IN ($1, $2, $3, $4) ORDER BY cluster_id, name`,
 		fleet.Installing, fleet.Configured, fleet.Ready, fleet.Unhealthy)
 	plans, plansErr := queryAll(ctx, s.reader, s.scanBackupPlan, `SELECT cluster_id, plan FROM backup_plans`)
@@ -58,7 +58,7 @@ func (s *Store) Precautions(ctx context.Context) (map[string]*fleet.Precautions,
 }
 
 func scanControlPlaneLocation(r row) (v fleet.Server, err error) {
-	err = r.Scan(&v.ID, &v.Assignment.ClusterID, &v.State, &v.Location)
+	err = r.Scan(&v.ID, &v.Assignment.ClusterID, &v.State, &v.Location, &v.IPv4, &v.IPv6, &v.Assignment.PrivateIP)
 	return v, err
 }
 

@@ -77,7 +77,12 @@ func TestAClusterShowsItsBalancerAndNetwork(t *testing.T) {
 	l.addAccounts(t)
 	l.sim.Cloud.AddLoadBalancer(cloudToken, "front", l.sim.Cloud.AddNetwork(cloudToken, "back", "eu-central"), 6443)
 	fill := url.Values{"type": {"cpx32"}, "loadBalancer": {"front"}, "cloudNetwork": {"back"}}
-	l.submit(t, l.submit(t, l.get(t, createPath, http.StatusOK), createPath, fill, http.StatusOK), createPath, nil, http.StatusOK)
+	form := l.get(t, createPath, http.StatusOK)
+	form.assertText(t, "front (")
+	l.submit(t, form, createPath, oneValue("type", "cpx32"), http.StatusOK).assertText(t, "The endpoint is a single point of failure")
+	quote := l.submit(t, form, createPath, fill, http.StatusOK)
+	quote.assertNoText(t, "single point of failure")
+	l.submit(t, quote, createPath, nil, http.StatusOK)
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Load balancer front", "not checked yet", "Private network back", "in eu-central")
 }
 

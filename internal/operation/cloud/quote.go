@@ -82,10 +82,8 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 	}
 	q.Seconds = int(math.Ceil((o.Paced(creationTime) + install).Seconds()))
 
-	note, err := o.controlPlaneNote(ctx, c, n.ControlPlanes)
-	if note != "" {
-		q.Notes = append(q.Notes, note)
-	}
+	notes, err := o.controlPlaneNotes(ctx, c, n.ControlPlanes)
+	q.Notes = append(q.Notes, notes...)
 	return q, err
 }
 
@@ -173,14 +171,20 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase
 	return nil
 }
 
-// controlPlaneNote warns of a number of control planes that people hardly want.
-func (o *Operations) controlPlaneNote(ctx context.Context, c fleet.Cluster, added int) (string, error) {
+// controlPlaneNotes warns if the added control planes give less availability than users expect.
+func (o *Operations) controlPlaneNotes(ctx context.Context, c fleet.Cluster, added int) (notes []string, err error) {
 	planes, err := o.countControlPlanes(ctx, c.ID, nil)
-	total := planes.expected() + added
-	if err != nil || added == 0 || total%2 != 0 {
-		return "", err
+	if err != nil || added == 0 {
+		return nil, err
 	}
-	return fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1), nil
+	total := planes.expected() + added
+	if total%2 == 0 {
+		notes = append(notes, fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1))
+	}
+	if total >= 3 && c.HasSingleEndpoint(planes.assigned) {
+		notes = append(notes, fleet.SingleEndpointWarning(c.Name))
+	}
+	return notes, nil
 }
 
 // describeLimits says what the servers count against the project's limits, which Hetzner's API does not report.

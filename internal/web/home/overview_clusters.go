@@ -143,6 +143,8 @@ func describeHealth(h fleet.ClusterHealth) string {
 	api := "API answers"
 	if !h.API.OK {
 		api = "API does not answer"
+	} else if h.Endpoint.Failing() {
+		api = "kubectl cannot connect"
 	}
 	running, voters := h.CountVoters()
 	if voters == 0 || h.Talos.Known() && !h.Talos.OK { // only Talos can tell which members run

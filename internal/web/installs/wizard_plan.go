@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -30,6 +31,8 @@ type planData struct {
 	Planning   bool             // Plan will follow
 	Plan       install.Plan     // zero until every server has a usable disk
 	Preview    *install.Preview // of the server DryRun
+
+	EndpointWarning string
 }
 
 // LoadPlanPage loads the wizard's second page.
@@ -98,6 +101,9 @@ func (s *Site) loadDisks(r *http.Request) (d planData, err error) {
 	d.Cluster = clusters[id].Name
 	d.Options.DiskPolicy = cmp.Or(d.Options.DiskPolicy, strictestPolicy(d.Servers, clusters))
 	d.OptionsErr = d.Options.Check()
+	if d.EndpointWarning, err = s.loadEndpointWarning(ctx, clusters[id], d.Servers); err != nil {
+		return d, err
+	}
 
 	all := make([]serverDisks, len(d.Servers))
 	for i, v := range d.Servers {
@@ -107,6 +113,20 @@ func (s *Site) loadDisks(r *http.Request) (d planData, err error) {
 	}
 	d.Groups = groupServers(all, d.Disks)
 	return d, nil
+}
+
+// loadEndpointWarning returns a warning if the selection has one of three or more control planes behind one address.
+func (s *Site) loadEndpointWarning(ctx context.Context, c fleet.Cluster, selected []fleet.Server) (string, error) {
+	isControlPlane := func(v fleet.Server) bool { return v.Assignment.Role == fleet.ControlPlane }
+	if c.ID == "" || !slices.ContainsFunc(selected, isControlPlane) {
+		return "", nil
+	}
+	servers, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
+	planes := slices.DeleteFunc(servers, func(v fleet.Server) bool { return !isControlPlane(v) })
+	if len(planes) < 3 || !c.HasSingleEndpoint(planes) {
+		return "", err
+	}
+	return fleet.SingleEndpointWarning(c.Name), nil
 }
 
 // strictestPolicy returns the disk policy that overwrites least, among those of the servers.

@@ -33,6 +33,9 @@ type createData struct {
 	Values   url.Values
 	Clusters []page.Option           // empty for a new cluster
 	New      records.ClusterDefaults // zero unless the cluster is new
+
+	Balancers    []page.Option // for a new cluster
+	BalancerHint string
 }
 
 // LoadCreatePage loads the form that orders Cloud servers, or its preview. The servers join the cluster that the address names,
@@ -79,9 +82,30 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 		if d.Values = given; r.Method != http.MethodPost {
 			d.Values, err = s.proposeServers(ctx, c, d.Catalog)
 		}
+		if c.ID == "" {
+			d.Balancers, d.BalancerHint = s.loadBalancerOptions(ctx, d.Catalog.Account.ID)
+		}
 		body = createPage(d)
 	}
 	return createView(d.Form, body, page.Command{Label: "List the types and their prices", CLI: "server types", API: "GET /api/v1/server-types"}), err
+}
+
+// loadBalancerOptions lists the project's load balancers. The form also works without them, so a failure is only a hint.
+func (s *Site) loadBalancerOptions(ctx context.Context, accountID string) (options []page.Option, hint string) {
+	const unlisted = "The project’s load balancers could not be listed. Reload the page to try again."
+	options = []page.Option{{Name: "None"}}
+	driver, err := s.Cloud.NetworkDriver(ctx, accountID)
+	if err != nil {
+		return options, unlisted
+	}
+	balancers, err := driver.LoadBalancers(ctx)
+	if err != nil {
+		return options, unlisted
+	}
+	for _, b := range balancers {
+		options = append(options, page.Option{Value: b.Name, Name: b.Name + " (" + b.Address + ")"})
+	}
+	return options, "For the Kubernetes API. Create it at Hetzner first, with a TCP service to port 6443."
 }
 
 // proposeServers returns the form's first values: the cluster's unfilled orders, a worker like one of its Cloud servers,

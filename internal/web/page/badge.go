@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Badge is the worst state of the fleet: a cluster is down, or else an operation asks, or else operations run. Every page shows
+// Badge is the worst state of the fleet: a cluster is down, an operation asks, an endpoint is down, or operations run. Every page shows
 // it in its top bar, and in the title and icon of its browser tab.
 type Badge struct {
 	Tone      Tone // "" if nothing runs
@@ -30,7 +30,7 @@ func (s *Site) loadBadge(ctx context.Context) (Badge, error) {
 		s.Log.Error("read the causes for the top bar", "error", err) // pages that do not show causes must still open
 	}
 
-	b := newBadge(downClusters(causes), activity)
+	b := newBadge(causes, activity)
 	b.DrawerKey, b.IconURL = activity.DrawerKey, s.Assets.Icon
 	if b.Tone != "" {
 		b.IconURL = s.Assets.hashedURL("icon-" + string(b.Tone) + ".svg")
@@ -38,8 +38,9 @@ func (s *Site) loadBadge(ctx context.Context) (Badge, error) {
 	return b, nil
 }
 
-func newBadge(down []Option, activity Activity) Badge {
+func newBadge(causes []condition.Cause, activity Activity) Badge {
 	const activeURL = "/operations?state=active"
+	down, noEndpoint := downClusters(causes), slices.IndexFunc(causes, condition.Cause.IsEndpointDown)
 	switch {
 	case len(down) == 1:
 		return Badge{Tone: Broken, Text: down[0].Name + " is down", Href: "/clusters/" + down[0].Value, TitleMark: "✕ "}
@@ -47,6 +48,8 @@ func newBadge(down []Option, activity Activity) Badge {
 		return Badge{Tone: Broken, Text: FormatCount(len(down), "cluster") + " are down", Href: "/", TitleMark: "✕ "}
 	case activity.Asking > 0:
 		return Badge{Tone: Attention, Text: FormatCount(activity.Asking, "question"), Href: activeURL, TitleMark: "! "}
+	case noEndpoint >= 0:
+		return Badge{Tone: Broken, Text: "Endpoint down", Href: "/clusters/" + causes[noEndpoint].ClusterID, TitleMark: "✕ "}
 	case activity.Active > 0:
 		return Badge{Tone: Working, Text: FormatCount(activity.Active, "operation") + " running", Href: activeURL, TitleMark: "↻ "}
 	}

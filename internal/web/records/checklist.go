@@ -92,7 +92,8 @@ func shortenChecklist(rows []ChecklistRow) checklist {
 	rows = slices.DeleteFunc(rows, isAlertChannel)
 
 	order := []fleet.Precaution{
-		fleet.PrecautionSavedKey, fleet.PrecautionBackup, fleet.PrecautionSecondPlace, fleet.PrecautionRestoreTest, fleet.PrecautionControlPlanes, fleet.PrecautionDataCentres,
+		fleet.PrecautionSavedKey, fleet.PrecautionBackup, fleet.PrecautionSecondPlace, fleet.PrecautionRestoreTest, fleet.PrecautionControlPlanes,
+		fleet.PrecautionEndpoint, fleet.PrecautionDataCentres,
 	}
 	slices.SortStableFunc(rows, func(a, b ChecklistRow) int {
 		return slices.Index(order, a.Precaution) - slices.Index(order, b.Precaution)
@@ -140,6 +141,8 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 		return page.Action{Label: "Add an alert channel…", Href: "/notifiers"}, nil
 	case fleet.PrecautionRestoreTest:
 		return RestoreTestAction(ctx, c), nil
+	case fleet.PrecautionEndpoint:
+		return linkToAction(ctx, page.Subject{Cluster: &c}, "cluster endpoint", "Change endpoint…"), nil
 	case fleet.PrecautionControlPlanes:
 		return linkToAction(ctx, page.Subject{Cluster: &c}, "server install", "Add control planes…"), nil
 	}
