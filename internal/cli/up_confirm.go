@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -84,6 +85,9 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
 		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
 	}
+	if warning := fleet.SingleEndpointWarning(u.cluster.Name); u.installsBehindOneAddress(w) && !slices.Contains(paragraphs, warning) {
+		paragraphs = append(paragraphs, warning)
+	}
 	if w.countRole(client.ControlPlane) == 2 {
 		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
 	}
@@ -97,6 +101,17 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// installsBehindOneAddress reports whether the run installs one of three or more control planes, while the endpoint is
+// the address of one. For new Cloud servers, the quote has the warning.
+func (u *upRun) installsBehindOneAddress(w upWork) bool {
+	endpoint, err := url.Parse(u.cluster.Endpoint)
+	if err != nil || w.countRole(client.ControlPlane) < 3 || len(w.withRole(client.ControlPlane, w.toInstall())) == 0 {
+		return false
+	}
+	isEndpoint := func(s client.Server) bool { return s.Address() == endpoint.Hostname() }
+	return slices.ContainsFunc(w.withRole(client.ControlPlane, w.members, w.added), isEndpoint)
 }
 
 func describeCost(w upWork) string {

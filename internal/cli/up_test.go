@@ -142,6 +142,17 @@ func TestUpShowsPhasesAndLongWaits(t *testing.T) {
 	}
 }
 
+func TestUpWarnsOfThreeControlPlanesBehindOneAddress(t *testing.T) {
+	planes := []client.Server{{ID: "a", IPv4: "203.0.113.1"}, {ID: "b"}, {ID: "c"}}
+	w := upWork{serverChoice: serverChoice{added: planes, planes: planes}}
+	for endpoint, want := range map[string]bool{"https://203.0.113.1:6443": true, "https://api.example.com:6443": false} {
+		u := &upRun{cluster: client.Cluster{Name: "prod", Endpoint: endpoint}}
+		if text := u.describeWork(w, ""); strings.Contains(text, "single point of failure") != want {
+			t.Errorf("%s: the prompt is %s", endpoint, text)
+		}
+	}
+}
+
 func TestUpKeepsWhatTheUserSetInTheKubeconfig(t *testing.T) {
 	ca := base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("ca")}))
 	file := func(cluster, context, user string) []byte {

@@ -57,6 +57,7 @@ const (
 	KindUnreachable   Kind = "unreachable" // nothing in the cluster answers
 	KindDatabase      Kind = "database"
 	KindEndpoint      Kind = "endpoint"
+	KindManifest      Kind = "manifest"
 	KindBalancer      Kind = "load-balancer"
 	KindFirewall      Kind = "firewall"
 	KindDisk          Kind = "disk"

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	impactNoEndpoint = "works, but not at its endpoint"
+	impactNoEndpoint = "runs, but kubectl cannot connect"
 	impactForNow     = "works, for now"
 	dateLayout       = "2 January 2006"
 )
@@ -73,6 +73,10 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultTaint:
 		d.describeUninitialized(&c, first, nodes)
+	case first.Check == fleet.FaultManifest:
+		c.Kind, c.Code, c.Impact, c.Fact = KindManifest, Degraded, "works, but lacks objects", describeFault(first)
+		c.Meaning = "Talos keeps retrying, and may not create the objects that follow. Fix or remove the patch, then apply."
+		c.Remedies = d.remediesOfHint(first)
 	case first.Check == fleet.FaultCordon:
 		d.describeCordons(&c, faults, nodes)
 	case detail.Code == fleet.Firewalled:

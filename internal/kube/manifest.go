@@ -157,7 +157,7 @@ func cleanApplyError(err error, isSecret bool) error {
 	switch isMistyped := strings.Contains(err.Error(), "failed to create typed patch object"); {
 	case isMistyped && isSecret:
 		return apierrors.NewBadRequest("a field is unknown, or a value is not a string")
-	case isMistyped:
+	case isMistyped, strings.Contains(err.Error(), "failed to convert new object"):
 		return apierrors.NewBadRequest(err.Error())
 	}
 	return err

@@ -48,6 +48,7 @@ func (r *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all [
 		return nil, report, err
 	}
 	report.Kubernetes.csrsUnchecked = !checked
+	report.manifests = r.checkManifests(ctx, cluster, report)
 	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, groups, unapproved)
 	all = append(all, r.clockFaults(ctx, cluster, report)...)
 	for i := range all {

@@ -27,6 +27,7 @@ type ClusterReport struct {
 	Kubernetes KubernetesReport
 	Lost       []LostServer
 	poweredOff map[string]bool // IDs of servers shut down on purpose; set only by CheckCluster
+	manifests  manifestCheck   // set only by CheckCluster
 }
 
 // IsSwitchedOff reports whether a user has shut the server down through the manager and not started it again.

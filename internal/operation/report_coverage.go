@@ -18,6 +18,8 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 	switch {
 	case check == fleet.FaultReturned:
 		return true
+	case check == fleet.FaultManifest:
+		return r.manifests.complete
 	case fault.Check == unapprovedCSRCheck:
 		return r.Kubernetes.Problem == "" && !r.Kubernetes.csrsUnchecked
 	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultTaint, fleet.FaultAddress, fleet.FaultEndpoint}, check):

@@ -82,6 +82,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 		}
 		all = append(all, fault)
 	}
+	all = append(all, r.manifests.faults...)
 	if r.areControlPlanesFirewalled() {
 		fault := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
 			fleet.Advicef("see whether a firewall blocks the manager, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))

@@ -252,7 +252,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 			},
 			{
 				"the control plane behind the endpoint is off", func() func() { return l.cutPower("control-plane-1") },
-				"works, but not at its endpoint: control-plane-1 has been off | Switch it on",
+				"runs, but kubectl cannot connect: control-plane-1 has been off | Switch it on",
 			},
 			{
 				"two control planes are off", func() func() { return l.cutPower("control-plane-2", "control-plane-3") },
@@ -288,7 +288,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 			},
 			{
 				"the endpoint is wrong", func() func() { return l.setEndpoint(wrongEndpoint) },
-				"works, but not at its endpoint: The endpoint " + wrongEndpoint + " has not answered | Change the endpoint",
+				"runs, but kubectl cannot connect: The endpoint " + wrongEndpoint + " has not answered | Change the endpoint",
 			},
 			{
 				"a node was drained and forgotten", func() func() {
@@ -378,9 +378,9 @@ func TestPlannedWorkIsACauseOnlyWhenLate(t *testing.T) {
 		}
 
 		time.Sleep(verb.Shutdown.Duration)
-		l.wantCause("late", "works, but not at its endpoint: control-plane-1 has been down | See what it waits for: operation show")
+		l.wantCause("late", "runs, but kubectl cannot connect: control-plane-1 has been down | See what it waits for: operation show")
 		succeed()
-		if all := l.wantCause("done", "works, but not at its endpoint: control-plane-1 has been off"); all[0].Meaning != "test switched it off. etcd cannot lose another member." {
+		if all := l.wantCause("done", "runs, but kubectl cannot connect: control-plane-1 has been off"); all[0].Meaning != "test switched it off. etcd cannot lose another member." {
 			t.Errorf("it was switched off on purpose: %q", all[0].Meaning)
 		}
 	})

@@ -168,11 +168,14 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
+	unsynced := 0
 	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{ForceConflicts: forcesConflicts(req)}, func(d kube.Drift, err error) {
 		switch {
 		case err != nil:
+			unsynced++
 			run.Warn(ctx, "%s stays as it is: %s", d.Object, talos.ErrorText(err))
 		case len(d.ChangedBy) > 0 && !forcesConflicts(req):
+			unsynced++
 			run.Warn(ctx, "%s differs from its manifest, and is skipped. To overwrite it: %s", nameDrift(d),
 				fleet.Command("cluster kubernetes", req.Cluster.Name, "--to="+req.Cluster.KubernetesVersion, "--force-conflicts"))
 		case d.New:
@@ -181,6 +184,9 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 			run.Log(ctx, "%s has changed: %s", d.Object, describeDrift(d))
 		}
 	})
+	if unsynced > 0 && run.Operation().Outcome == "" { // skipped nodes matter more
+		run.SetOutcome(fmt.Sprintf("Done, objects not synced: %d", unsynced))
+	}
 	if err != nil || !wantsPrune(req) {
 		return err
 	}
