@@ -22,6 +22,7 @@ type Client struct {
 type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // SetDefaultClient changes the client of DialContext, as if the manager had moved. Established connections stay.
+// Its NAT also applies to the real sockets of an exposed world.
 func (n *Network) SetDefaultClient(c Client) { n.defaultClient.Store(&c) }
 
 // DialContext dials as the default client.

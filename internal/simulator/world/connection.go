@@ -98,8 +98,11 @@ func (m *Machine) Accepted() (all []Flow) {
 // realConn is a connection to an exposed listener.
 type realConn struct {
 	*net.TCPConn
+	from   netip.AddrPort // after any NAT
 	forget func()
 }
+
+func (c realConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.from) }
 
 func (c realConn) Close() error {
 	c.forget()
@@ -111,11 +114,14 @@ func (c realConn) Close() error {
 func (n *Network) admit(c *net.TCPConn, addr string) net.Conn {
 	remote := c.RemoteAddr().(*net.TCPAddr).AddrPort()
 	f := Flow{Protocol: TCP, From: netip.AddrPortFrom(remote.Addr().Unmap(), remote.Port()), To: resolve(addr, netip.Addr{})}
+	if nat := n.defaultClient.Load().NAT; nat != nil {
+		f.From = netip.AddrPortFrom(nat(f.To.Addr()), f.From.Port())
+	}
 	if !n.Passes(f) {
 		c.Close()
 		return nil
 	}
-	return realConn{c, n.track(&connection{f, n.Passes, func(stalled bool) {
+	return realConn{c, f.From, n.track(&connection{f, n.Passes, func(stalled bool) {
 		if stalled {
 			c.Close()
 		}

@@ -88,6 +88,9 @@ func (s *Server) backendFor(target string) (proxy.Backend, error) {
 	if _, _, err := net.SplitHostPort(target); target == "" || err == nil {
 		return nil, status.Error(codes.Internal, fmt.Sprintf("invalid target %q", target))
 	}
+	if err := s.flushIfPKIChanged(); err != nil {
+		return nil, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, ok := s.backends[target]
@@ -101,6 +104,29 @@ func (s *Server) backendFor(target string) (proxy.Backend, error) {
 	}
 	s.backends[target] = b
 	return b, nil
+}
+
+// flushIfPKIChanged drops the connections to other nodes, as Talos does when its certificate or its CAs change.
+func (s *Server) flushIfPKIChanged() error {
+	certificate, err := s.options.Certificate()
+	if err != nil {
+		return err
+	}
+	roots := s.options.ClientCAs()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if certificate == s.certificate && roots.Equal(s.roots) {
+		return nil
+	}
+	s.certificate, s.roots = certificate, roots
+	for target, b := range s.backends {
+		if !s.options.isLocalTarget(target) {
+			b.close()
+			delete(s.backends, target)
+		}
+	}
+	return nil
 }
 
 // isStreaming reports whether a method returns a stream.

@@ -3,6 +3,7 @@ package apid
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -31,6 +32,9 @@ type Server struct {
 
 	mu       sync.Mutex
 	backends map[string]*backend
+	// The PKI with which the backends were made.
+	certificate *tls.Certificate
+	roots       *x509.CertPool
 }
 
 func New(o Options) *Server {
