@@ -71,6 +71,9 @@ func (in *Input) postPatchSteps(contract *config.VersionContract) []step {
 	if contract.GrubUseUKICmdlineDefault() && !contract.UnattendedInstallConfig() {
 		out = append(out, newBuiltinStep("kernel arguments", resolveKernelArgsConflict))
 	}
+	if in.DropRuleCopies {
+		out = append(out, newBuiltinStep("firewall", dropRuleCopies))
+	}
 	if len(in.AcceptedCAs) > 0 {
 		out = append(out, step{name: BuiltinPatchPrefix + "certificate authorities", apply: in.setAcceptedCAs})
 	}

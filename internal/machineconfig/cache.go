@@ -146,6 +146,9 @@ func (in *Input) key(secrets Key) Key {
 	if in.KubeSpan {
 		hashField(h, "KubeSpan")
 	}
+	if in.DropRuleCopies {
+		hashField(h, "drop rule copies")
+	}
 	if in.Ingress.Hash != "" {
 		hashField(h, "ingress")
 		hashField(h, in.Ingress.Hash)

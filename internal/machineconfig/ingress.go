@@ -131,11 +131,26 @@ func (r *rendering) addIngress(d *documents) error {
 		r.ingress.put(r.in.Ingress.Hash, shared, 1)
 	}
 
-	d.list = slices.DeleteFunc(d.list, func(have document) bool { return isIngressRule(have.Document) || isDefaultAction(have.Document) })
+	d.removeFirewall()
 	for _, doc := range shared {
 		d.list = append(d.list, document{Document: doc.document, shared: doc})
 	}
 	return nil
+}
+
+// MayCopyRules reports whether a patch may hold generated firewall rules. Earlier releases stored them when adopting.
+func MayCopyRules(p Patch) bool {
+	return strings.Contains(p.Text, ingressPrefix) && strings.Contains(p.Text, network.RuleConfigKind)
+}
+
+func dropRuleCopies(d *documents) {
+	if slices.ContainsFunc(d.list, func(have document) bool { return isIngressRule(have.Document) }) {
+		d.removeFirewall()
+	}
+}
+
+func (d *documents) removeFirewall() {
+	d.list = slices.DeleteFunc(d.list, func(have document) bool { return isIngressRule(have.Document) || isDefaultAction(have.Document) })
 }
 
 // WithIngress returns a node's machine config with only the firewall's rules changed. It has none then if they do not fit.

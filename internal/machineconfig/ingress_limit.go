@@ -39,7 +39,7 @@ func ruleDocumentWarnings(c config.Provider, in *Input) (all []problem) {
 	case has.Hash != "":
 		all = append(all, problem{
 			"the documents named " + ingressPrefix + "… are a copy of a firewall's rules: they let in no new node, and no new address of the manager",
-			"switch the cluster's firewall on, then delete these documents and NetworkDefaultActionConfig from the patch",
+			"turn the cluster's firewall on or off: from then on, these documents are ignored",
 		})
 	case IngressMisfit(in.Ingress, fleet.NodeNetwork{}, in.TalosVersion) == "":
 		all = append(all, problem{

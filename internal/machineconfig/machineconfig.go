@@ -38,6 +38,7 @@ type Input struct {
 	SkipValidation  bool // render even if a node would reject the config or fail with it
 	KubeSpan        bool
 	Ingress         fleet.Ingress                  // the rules of the cluster's firewall for this role
+	DropRuleCopies  bool                           // ignore generated firewall rules in patches, also if Ingress is empty
 	Patches         []Patch                        // applied in order; later patches win
 	PatchSources    map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
 	Variables       Variables

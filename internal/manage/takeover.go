@@ -86,13 +86,19 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	if err := detectConfigForm(&c, running); err != nil {
 		return c, report, err
 	}
-	layers, err := layersFromConfig(c, running, &report)
+	settings, err := takeover.ExtractSettings(running, baseInput(&c))
 	if err != nil {
 		return c, report, err
 	}
+	layers, firewallOn := layersFromSettings(c, settings, &report), inheritFirewall(c, settings, &report)
 	return c, report, m.Store.Edit(ctx, "take over cluster "+c.Name, nil, func(e *store.Edit) error {
 		if _, err := e.CreateCluster(ctx, c); err != nil {
 			return err
+		}
+		if firewallOn {
+			if err := e.SetFirewallSettings(ctx, c.ID, fleet.FirewallSettings{On: true}); err != nil {
+				return err
+			}
 		}
 		for _, l := range layers {
 			l.Actor, l.Reason, l.Verb = actor, "taken over from the machine config of a control plane", store.VerbSave
@@ -104,13 +110,25 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	})
 }
 
-// layersFromConfig turns the settings in which a control plane's config differs from the default into layers of patches.
-func layersFromConfig(c fleet.Cluster, config []byte, report *TakeoverReport) ([]store.LayerEdit, error) {
-	in := baseInput(&c)
-	all, err := takeover.ExtractSettings(config, in)
-	if err != nil {
-		return nil, err
+// inheritFirewall reports whether a cluster starts with its firewall on. That needs a new endpoint, as in a restore:
+// otherwise its nodes may be running, and the default settings would close their custom ports.
+func inheritFirewall(c fleet.Cluster, settings []takeover.Setting, report *TakeoverReport) bool {
+	if !slices.ContainsFunc(settings, func(s takeover.Setting) bool { return s.IsFirewall }) {
+		return false
 	}
+	command := fleet.Command("cluster firewall", c.Name, "on").String()
+	if hasNewEndpoint := c.Issuer != ""; !hasNewEndpoint {
+		report.Skipped = append(report.Skipped, "generated firewall rules\nthe firewall is off. Turn it on with your custom rules: "+command)
+		return false
+	}
+	report.Imported = append(report.Imported, "firewall on, with the default settings")
+	report.Skipped = append(report.Skipped, "custom firewall rules and CIDRs\nif you had any, add them as flags of: "+command)
+	return true
+}
+
+// layersFromSettings turns the settings in which a control plane's config differs from the default into layers of patches.
+func layersFromSettings(c fleet.Cluster, all []takeover.Setting, report *TakeoverReport) []store.LayerEdit {
+	in := baseInput(&c)
 	byScope := map[fleet.Scope][]takeover.Setting{}
 	for _, s := range all {
 		switch {
@@ -142,7 +160,7 @@ func layersFromConfig(c fleet.Cluster, config []byte, report *TakeoverReport) ([
 			layers = append(layers, store.LayerEdit{Scope: scope, OwnerID: owner, Contents: fleet.Contents{Patches: patches}})
 		}
 	}
-	return layers, nil
+	return layers
 }
 
 // validatedPatches converts settings to patches and checks that a control plane's config renders with them. If role is "" and a

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -321,6 +322,9 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 			}
 		}
 		custom = append(custom, l.contents.Variables)
+	}
+	if _, isSet := snap.Firewalls[c.ID]; isSet { // until then, a copy may be all that protects the nodes
+		in.DropRuleCopies = slices.ContainsFunc(in.Patches, machineconfig.MayCopyRules)
 	}
 
 	source := machineconfig.VariableSource{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Custom: custom}

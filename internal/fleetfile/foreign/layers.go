@@ -140,6 +140,7 @@ func (l *nodeList) add(p *listedPatch, render func(*member) (string, error)) err
 		if err != nil {
 			return err
 		}
+		text = l.withoutGeneratedRules(p.at, text)
 		parsed, ok := byText[text]
 		if !ok {
 			parsed, _ = l.parsePatch(p.at, variableRef.ReplaceAllString(text, "x")) // YAML would read the braces as a mapping

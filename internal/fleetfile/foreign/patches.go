@@ -31,6 +31,7 @@ func escape(text string) string { return strings.ReplaceAll(text, "${", "$${") }
 // parsePatch parses a foreign patch, and reports the settings that the manager treats differently. ok is false if the patch is
 // empty or no patch at all.
 func (im *importer) parsePatch(at fleetfile.Position, text string) (p patch, ok bool) {
+	text = im.withoutGeneratedRules(at, text)
 	docs, err := im.parse(at.File, text)
 	if err != nil || slices.ContainsFunc(docs, func(doc *node) bool { return doc.is(yaml.ScalarNode) }) {
 		im.skip(at, "patch: it is not a YAML mapping or list")

@@ -9,7 +9,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
@@ -44,11 +43,11 @@ func collectSettings(ours, theirs []byte, allowSecrets bool) (all []Setting, err
 		return nil, err
 	}
 
-	hasFirewall := slices.ContainsFunc(a, func(d document) bool { return machineconfig.IsFirewallDocument(d.kind, d.name) })
-	for _, doc := range d.Documents {
+	changed, all := splitFirewall(d.Documents, a, b)
+	for _, doc := range changed {
 		for _, s := range documentSettings(doc, a, b, allowSecrets) {
-			if hasFirewall && (machineconfig.IsFirewallDocument(s.kind, s.name) || s.kind == "NetworkDefaultActionConfig") {
-				s.SkipReason, s.DecidedByRecord = "no patch, but the firewall of the cluster decides this", true
+			if s.name == "EPHEMERAL" && ephemeralDisk(b) != ephemeralDisk(a) { // no other server has that disk
+				s.Scope = fleet.ScopeServer
 			}
 			i := slices.IndexFunc(all, func(o Setting) bool { return o.kind == s.kind && o.name == s.name && slices.Equal(o.path, s.path) })
 			if i < 0 {

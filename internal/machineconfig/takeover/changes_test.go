@@ -135,9 +135,9 @@ func TestTheRulesOfOurFirewallStayOutOfPatches(t *testing.T) {
 		return "---\n{apiVersion: v1alpha1, kind: NetworkRuleConfig, name: " + name + ", portSelector: {protocol: tcp, ports: [50000]}, ingress: [{subnet: " + from + "}]}\n"
 	}
 	const block = "---\n{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}\n"
-	theirs := plain + rule("own", "192.0.2.0/24") + rule("talos-manager-talos-tcp", "192.0.2.1/32")
+	theirs := plain + rule("own", "192.0.2.0/24") + rule("talos-manager-talos-tcp", "192.0.2.1/32") + block
 
-	for ours, want := range map[string]int{plain: 2, plain + rule("talos-manager-talos-tcp", "192.0.2.2/32") + block: 1} {
+	for ours, want := range map[string]int{plain: 1, plain + rule("talos-manager-talos-tcp", "192.0.2.2/32") + block: 1} {
 		all, err := takeover.DiffSettingsWithSecrets([]byte(ours), []byte(theirs))
 		if all = slices.DeleteFunc(all, func(s takeover.Setting) bool { return s.SkipReason != "" }); err != nil || len(all) != want {
 			t.Errorf("against %q, patches get %q, %v", ours, formatSettings(all), err)

@@ -65,6 +65,9 @@ func StructureKey(config []byte) (string, error) {
 // ExtractSettings returns the settings that config has and our config for the same node lacks; see DiffSettingsWithSecrets. Errors are of
 // kind fleet.Invalid.
 func ExtractSettings(config []byte, in machineconfig.Input) ([]Setting, error) {
+	if docs, err := parseDocuments(config); err == nil { // the comparison reports an error
+		in.EphemeralDisk = ephemeralDisk(docs)
+	}
 	ours, err := renderComparable(config, in)
 	if err != nil {
 		return nil, err

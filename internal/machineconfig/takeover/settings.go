@@ -22,6 +22,8 @@ type Setting struct {
 	SkipReason string
 	// DecidedByRecord is set if the cluster or server record decides the setting.
 	DecidedByRecord bool
+	// IsFirewall is set for the one setting that stands for all generated firewall documents.
+	IsFirewall bool
 	// AffectsTrust is set for the secrets with which a cluster's nodes authenticate each other. IsAcceptedCA is also set for
 	// additional trusted CAs.
 	AffectsTrust, IsAcceptedCA bool

@@ -1,0 +1,34 @@
+package foreign
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+var documentSeparator = regexp.MustCompile(`(?m)^---\s*?\n`)
+
+// withoutGeneratedRules removes the firewall documents of a manager from a patch that was copied from a node.
+func (im *importer) withoutGeneratedRules(at fleetfile.Position, text string) string {
+	if !machineconfig.MayCopyRules(machineconfig.Patch{Text: text}) {
+		return text
+	}
+	hasRules := false
+	rest := slices.DeleteFunc(documentSeparator.Split(text, -1), func(part string) bool {
+		docs, err := im.parse(at.File, part)
+		if err != nil || len(docs) != 1 {
+			return false
+		}
+		isRule := machineconfig.IsFirewallDocument(docs[0].value("kind"), docs[0].value("name"))
+		hasRules = hasRules || isRule
+		return isRule || docs[0].value("kind") == "NetworkDefaultActionConfig"
+	})
+	if !hasRules {
+		return text
+	}
+	im.skip(at, "the generated firewall rules in this patch: set firewall.on of the cluster instead")
+	return strings.Join(rest, "---\n")
+}

@@ -1,0 +1,49 @@
+package takeover
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
+)
+
+// A manager generates some documents from its records. In a patch, they would keep the addresses and disks of the past.
+
+// splitFirewall replaces the differences in generated firewall documents with one setting that no patch may contain.
+func splitFirewall(changed []diff.Document, ours, theirs []document) (rest []diff.Document, skipped []Setting) {
+	isRule := func(d document) bool { return machineconfig.IsFirewallDocument(d.kind, d.name) }
+	if !slices.ContainsFunc(ours, isRule) && !slices.ContainsFunc(theirs, isRule) {
+		return changed, nil
+	}
+	rest = slices.DeleteFunc(changed, func(d diff.Document) bool {
+		return machineconfig.IsFirewallDocument(d.Kind, d.Name) || d.Kind == "NetworkDefaultActionConfig"
+	})
+	if len(rest) == len(changed) {
+		return rest, nil
+	}
+	return rest, []Setting{{
+		kind: "NetworkRuleConfig", Text: "~ generated firewall rules", DecidedByRecord: true, IsFirewall: true,
+		SkipReason: "the cluster's firewall settings decide these. If it is off, the next apply opens all ports",
+	}}
+}
+
+// ephemeralSelector matches the disk selector that is generated for a server's EPHEMERAL disk.
+var ephemeralSelector = regexp.MustCompile(`^(?:disk\.wwid == ["']([^"']+)["']|["']/dev/disk/by-id/md-uuid-([0-9a-f:]+)["'] in disk\.symlinks)$`)
+
+// ephemeralDisk returns the disk that a config names for its EPHEMERAL volume, as an assignment has it, or "".
+func ephemeralDisk(docs []document) string {
+	match := yamlnode.Get(findRoot(docs, "VolumeConfig", "EPHEMERAL"), "provisioning", "diskSelector", "match")
+	if match == nil {
+		return ""
+	}
+	switch m := ephemeralSelector.FindStringSubmatch(match.Value); {
+	case m == nil:
+		return ""
+	case m[1] != "":
+		return "wwid:" + m[1]
+	default:
+		return "uuid:" + m[2]
+	}
+}
