@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -51,7 +52,7 @@ only what they name. The command shows what will close, and asks; then each chan
 }
 
 func (f *firewallCommand) addFlags(cmd *cobra.Command) {
-	f.flags.StringArrayVar(&f.ports, "port", nil, "open an own port on workers, or replace the one of that name: 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
+	f.flags.StringArrayVar(&f.ports, "port", nil, "open an own port on workers, or replace the one of that name: 443, 53/udp or 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
 		"and 'on controlplanes' or 'on all'; or just http, https, web or nodeports")
 	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "close the own port of this name")
 	addStructFlags(cmd, client.FirewallSettings{})
@@ -72,7 +73,7 @@ func (f *firewallCommand) completeOwnPorts(cmd *cobra.Command, args []string, wo
 			return nil, nil
 		}
 		saved, err := c.Firewall(ctx, args[0])
-		return mapSlice(saved.Settings.Ports, ownPortName), err
+		return mapSlice(saved.Settings.Ports, firewall.PortName), err
 	}, false)(cmd, nil, word)
 }
 
@@ -113,23 +114,22 @@ func (f *firewallCommand) checkAction(action string) error {
 
 // changedSettings returns the saved settings with the changes of the flags.
 func (f *firewallCommand) changedSettings(s client.FirewallSettings) (client.FirewallSettings, error) {
-	ports, names := s.Ports, mapSlice(s.Ports, ownPortName)
+	ports, names := s.Ports, mapSlice(s.Ports, firewall.PortName)
+	dropped := mapSlice(f.ports, firewall.PortName)
 	for _, name := range f.removed {
-		if !slices.Contains(names, name) {
+		switch {
+		case slices.Contains(names, name):
+			dropped = append(dropped, name)
+		case slices.Contains(names, firewall.PortName(name)): // written as it was added, such as 443/tcp
+			dropped = append(dropped, firewall.PortName(name))
+		default:
 			return s, fleet.Errorf(fleet.NotFound, "the firewall has no own port %q", name).WithHint("it has %s", cmp.Or(strings.Join(names, ", "), "none"))
 		}
 	}
 	readStructFlags(f.flags, &s)
 
-	dropped := append(mapSlice(f.ports, ownPortName), f.removed...)
-	s.Ports = append(slices.DeleteFunc(ports, func(port string) bool { return slices.Contains(dropped, ownPortName(port)) }), f.ports...)
+	s.Ports = append(slices.DeleteFunc(ports, func(port string) bool { return slices.Contains(dropped, firewall.PortName(port)) }), f.ports...)
 	return s, nil
-}
-
-// ownPortName returns "web" for "web: tcp 80" and for "web from cluster".
-func ownPortName(port string) string {
-	name, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimSpace(port), ":", " "), " ")
-	return strings.ToLower(name)
 }
 
 func (f *firewallCommand) change(ctx context.Context, c *client.Client, cluster string, settings client.FirewallSettings) error {

@@ -27,6 +27,11 @@ type Facts struct {
 	// KubeSpan is set if any node has it or is about to. Tunneled is set if all traffic between nodes takes it, and will go on to.
 	KubeSpan, Tunneled   bool
 	ControlPlanesRunPods bool // so they serve the own ports of workers too
+
+	// See fleet.NodeNetwork.
+	HostDNS                                bool
+	FirstLocalPort                         uint16
+	ControlPlaneListeners, WorkerListeners []fleet.Listener
 }
 
 // Member is a server that is a node, or is becoming one.
@@ -43,6 +48,8 @@ type Plan struct {
 	// Pods are the pod networks, if pods' packets travel between nodes without a tunnel.
 	Pods     []netip.Prefix
 	Tunneled bool // see Facts
+
+	firstLocalPort uint16 // the lowest source port of the nodes' own connections
 }
 
 // Service is a group of ports that are open to the same sources.

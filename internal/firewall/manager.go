@@ -12,6 +12,8 @@ import (
 const (
 	// AddressHistory is how long an address of the manager counts after its last use.
 	AddressHistory = 7 * 24 * time.Hour
+	// AddressInUseFor is how long an address is taken to be in use. Each replica records its own every hour.
+	AddressInUseFor = 2 * time.Hour
 	// provingTime is how long a new host may take to reach a node before its own idea of its address is doubted.
 	provingTime = 15 * time.Minute
 )
@@ -53,7 +55,7 @@ func doubt(a fleet.ManagerAddress, all []fleet.ManagerAddress, now time.Time) st
 	for _, other := range all {
 		// A public address needs no node on its own path: the only server there may not be installed yet.
 		isProven = isProven || other.Host == a.Host && other.Seen.IsValid() && !a.Local.IsPrivate()
-		if other.Host != a.Host || other.Local.Is4() != a.Local.Is4() || other.Local.IsPrivate() != a.Local.IsPrivate() { // another path to the nodes
+		if !isSamePath(a, other) {
 			continue
 		}
 		if other.Local != a.Local || a.Seen.IsValid() && other.Seen.IsValid() && other.Seen != a.Seen {
@@ -71,6 +73,31 @@ func doubt(a fleet.ManagerAddress, all []fleet.ManagerAddress, now time.Time) st
 		return fmt.Sprintf("a replica has not reached a node from %s", a.Local)
 	}
 	return ""
+}
+
+// isSamePath reports whether one host uses both addresses for the same kind of nodes.
+func isSamePath(a, b fleet.ManagerAddress) bool {
+	return a.Host == b.Host && a.Local.Is4() == b.Local.Is4() && a.Local.IsPrivate() == b.Local.IsPrivate()
+}
+
+// AddressesInUse returns the recent addresses, except those that their host has since replaced with a new one.
+func AddressesInUse(all []fleet.ManagerAddress, now time.Time) []fleet.ManagerAddress {
+	return slices.DeleteFunc(slices.Clone(all), func(a fleet.ManagerAddress) bool {
+		return now.Sub(a.LastAt) >= AddressInUseFor || slices.ContainsFunc(all, func(b fleet.ManagerAddress) bool {
+			return isSamePath(a, b) && a.Local != b.Local && b.FirstAt.After(a.LastAt)
+		})
+	})
+}
+
+// UnprovenAddresses returns the addresses in use from which the manager has never reached a node.
+func UnprovenAddresses(all []fleet.ManagerAddress, now time.Time) (unproven []netip.Addr) {
+	for _, a := range AddressesInUse(all, now) {
+		proves := func(b fleet.ManagerAddress) bool { return b.Host == a.Host && b.Local == a.Local && b.Seen.IsValid() }
+		if !slices.ContainsFunc(all, proves) {
+			unproven = append(unproven, a.Local)
+		}
+	}
+	return unproven
 }
 
 func bestAddress(a fleet.ManagerAddress) netip.Addr {

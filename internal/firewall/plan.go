@@ -22,6 +22,9 @@ const (
 	KubeSpanPort   = 51820
 )
 
+// TalosAPITitle is the title of the service through which the manager reaches a node.
+const TalosAPITitle = "Talos' API"
+
 // NewPlan returns the plan for normalized settings. It refuses settings under which the cluster would break, or that would not hold.
 func NewPlan(s fleet.FirewallSettings, f Facts) (Plan, error) {
 	if !s.On {
@@ -33,10 +36,14 @@ func NewPlan(s fleet.FirewallSettings, f Facts) (Plan, error) {
 	}
 
 	p := planner{Plan: Plan{Private: f.Private, Tunneled: f.Tunneled}, settings: s, facts: f}
+	p.firstLocalPort = uint16(minKnown(int(f.FirstLocalPort), defaultFirstLocalPort))
 	p.collectSources()
 	p.addAPIs()
 	p.addNodeServices()
 	p.addCNIs()
+	p.addHostDNS()
+	p.ControlPlanes = append(p.ControlPlanes, p.featureServices(f.ControlPlaneListeners)...)
+	p.Workers = append(p.Workers, p.featureServices(f.WorkerListeners)...)
 	for _, port := range own {
 		p.addOwnPort(port)
 	}
@@ -100,7 +107,7 @@ func (p *planner) addAPIs() {
 	p.addToControlPlanes(kubernetes)
 
 	talos := Service{ // control planes pass calls on
-		Name: "talos", Title: "Talos' API", Protocol: fleet.TCP, Ports: ports(TalosPort), Who: describe(s.Talos, "the manager", "control planes"),
+		Name: "talos", Title: TalosAPITitle, Protocol: fleet.TCP, Ports: ports(TalosPort), Who: describe(s.Talos, "the manager", "control planes"),
 		Nodes: p.controlPlanes, Other: Merge(append(parseNetworks(s.Talos), manager.Networks...)), Internal: p.private || p.Tunneled,
 	}
 	if IsEverywhere(talos.Other) {
@@ -128,16 +135,14 @@ func describe(networks []string, always ...string) string {
 // addNodeServices adds what nodes need of each other. Talos lets everything in that comes through KubeSpan.
 func (p *planner) addNodeServices() {
 	trustd := Service{Name: "trustd", Title: "trustd", Protocol: fleet.TCP, Ports: ports(TrustdPort), Who: "nodes", Nodes: p.peers, Internal: p.private}
-	kubelet := Service{Name: "kubelet", Title: "kubelet", Protocol: fleet.TCP, Ports: ports(KubeletPort), Who: "pods", Pods: p.pods, Internal: p.private}
 	if p.Tunneled { // a new worker needs trustd before its tunnel is up; this way it changes no rule
 		trustd.Who, trustd.Nodes, trustd.Other = WordEverywhere, nil, Everywhere()
 		p.note("trustd (port %d) is open to all, protected by the cluster's token. Inside KubeSpan, every node reaches every port of the others.", TrustdPort)
-	} else { // a pod such as metrics-server reaches other nodes with the address of its own node
-		kubelet.Who, kubelet.Nodes = "nodes, pods", p.peers
+	} else {
 		p.addToControlPlanes(Service{Name: "etcd", Title: "etcd", Protocol: fleet.TCP, Ports: ports(EtcdClientPort, EtcdPeerPort), Who: "control planes", Nodes: p.controlPlanes, Internal: p.private})
 	}
 	p.addToControlPlanes(trustd)
-	p.addToAll(kubelet)
+	p.addToAll(p.openToCluster(Service{Name: "kubelet", Title: "kubelet", Protocol: fleet.TCP, Ports: ports(KubeletPort)}))
 	if p.facts.KubeSpan { // WireGuard does not answer strangers
 		p.addToAll(Service{Name: "kubespan", Title: "KubeSpan", Protocol: fleet.UDP, Ports: ports(KubeSpanPort), Who: WordEverywhere, Other: Everywhere()})
 	}

@@ -73,7 +73,7 @@ func (r ProviderRules) Allows(protocol fleet.Protocol, port uint16, from netip.A
 }
 
 // String returns the rule without its name: "tcp 50000 from 192.0.2.9".
-func (r ProviderRule) String() string { return r.PortsText() + " from " + r.FromText() }
+func (r ProviderRule) String() string { return r.PortsText() + " from " + FormatNetworks(r.From) }
 
 // PortsText returns what the rule lets in: "tcp 2379-2380", "icmp" or "everything".
 func (r ProviderRule) PortsText() string {
@@ -86,13 +86,13 @@ func (r ProviderRule) PortsText() string {
 	return string(r.Protocol) + " " + r.Ports.String()
 }
 
-// FromText returns the rule's sources in words. It shortens a long list.
-func (r ProviderRule) FromText() string {
-	if IsEverywhere(r.From) {
+// FormatNetworks returns merged networks in words. It shortens a long list.
+func FormatNetworks(networks []netip.Prefix) string {
+	if IsEverywhere(networks) {
 		return WordEverywhere
 	}
-	texts := make([]string, len(r.From))
-	for i, p := range r.From {
+	texts := make([]string, len(networks))
+	for i, p := range networks {
 		switch texts[i] = FormatNetwork(p); p {
 		case allIPv4():
 			texts[i] = "all IPv4"

@@ -127,9 +127,19 @@ func TestProviderRules(t *testing.T) {
 			r3 + "tcp 2379-2380; tcp 4240-4250; tcp 6443; tcp 9962-10250; tcp 50000-50001; udp 8472", "opens all of tcp 4240-4250, tcp 9962-10250",
 		},
 		{
-			"so an own port is refused", fleet.HetznerRobot, plane,
-			on{onCilium, onOwnPorts("https on all")},
-			"the own ports of control planes do not fit into Robot's firewall: of its 10 rules the cluster takes 9 and SSH one, and they need 1", "",
+			"its ranges are joined to make room for an ingress controller", fleet.HetznerRobot, plane,
+			on{onCilium, onOwnPorts("web on all")},
+			r3 + "tcp 80; tcp 443; tcp 2379-6443; tcp 9962-10250; tcp 50000-50001; udp 8472", "Talos closes the ports in between",
+		},
+		{
+			"with Flannel too", fleet.HetznerRobot, plane,
+			on{onOwnPorts("web on all")},
+			r3 + "tcp 80; tcp 443; tcp 2379-2380; tcp 6443-10250; tcp 50000-50001; udp 4789", "opens all of tcp 6443-10250",
+		},
+		{
+			"but not across the NodePorts", fleet.HetznerRobot, plane,
+			on{onCilium, onOwnPorts("web on all", "mail: tcp 25,587 on all")},
+			"the own ports of control planes do not fit into Robot's firewall: of its 10 rules the cluster takes 6 and SSH one, and they need 4", "",
 		},
 		{"its workers have room", fleet.HetznerRobot, worker, on{onCilium, onOwnPorts("web")}, r3 + "tcp 80; tcp 443; tcp 4240-4250; tcp 9962-10250; tcp 50000; udp 8472", ""},
 		{

@@ -17,6 +17,9 @@ const (
 	robotMaxSources  = 3   // of one port; each takes a rule
 	robotMaxNetworks = 2   // that may reach every port
 	nearbyPorts      = 300 // so far apart, two ports of the cluster share a rule to make room for own ports
+
+	firstNodePort         = 30000
+	defaultFirstLocalPort = 32768 // of Linux
 )
 
 // Robot's firewall is stateless, so answers need rules. Pods connect from any port above 1023. UDP has no flag for answers, so only
@@ -25,8 +28,8 @@ func tcpAnswers(from ...netip.Prefix) ProviderRule {
 	return ProviderRule{Name: "tcp-answers", Protocol: fleet.TCP, Ports: fleet.PortRange{First: 1024, Last: math.MaxUint16}, From: from, Ack: true}
 }
 
-func udpAnswers(from ...netip.Prefix) ProviderRule {
-	return ProviderRule{Name: "udp-answers", Protocol: fleet.UDP, Ports: fleet.PortRange{First: 32768, Last: math.MaxUint16}, From: from}
+func udpAnswers(first uint16, from ...netip.Prefix) ProviderRule {
+	return ProviderRule{Name: "udp-answers", Protocol: fleet.UDP, Ports: fleet.PortRange{First: first, Last: math.MaxUint16}, From: from}
 }
 
 // opening is a range of ports with its sources. It takes one of Robot's rules for each IPv4 source.
@@ -38,8 +41,9 @@ type opening struct {
 }
 
 type robotCompiler struct {
-	head     []ProviderRule // ICMP, answers and whole networks
-	openings []opening
+	head           []ProviderRule // ICMP, answers and whole networks
+	openings       []opening
+	firstLocalPort uint16
 }
 
 // forRobot never names a node's address: ten rules cannot hold them, and this way a join changes nothing at Robot.
@@ -48,7 +52,9 @@ func (p Plan) forRobot(s Situation) (ProviderRules, error) {
 	if p.Private.IsValid() { // the firewall filters the vSwitch too
 		networks = append(networks, p.Private)
 	}
-	c := robotCompiler{head: []ProviderRule{{Name: "icmp", Protocol: ICMP, From: []netip.Prefix{allIPv4()}}, tcpAnswers(allIPv4()), udpAnswers(allIPv4())}}
+	c := robotCompiler{firstLocalPort: p.firstLocalPort, head: []ProviderRule{
+		{Name: "icmp", Protocol: ICMP, From: []netip.Prefix{allIPv4()}}, tcpAnswers(allIPv4()), udpAnswers(p.firstLocalPort, allIPv4()),
+	}}
 	for _, n := range widenNetworks(onlyIPv4(Merge(networks)), robotMaxNetworks) {
 		c.head = append(c.head, ProviderRule{Name: "cluster-network", From: []netip.Prefix{n}})
 	}
@@ -66,7 +72,7 @@ func (p Plan) forRobot(s Situation) (ProviderRules, error) {
 
 	result := ProviderRules{Rules: c.ipv4Rules(), OpenIPv6: true}
 	if len(onlyIPv4(networks)) == len(networks) {
-		result.closeIPv6(c.openings)
+		result.closeIPv6(c.openings, c.firstLocalPort)
 	}
 	result.addSSH(p.sshSources(s.Phase), s.IPv6Only)
 	result.Notes = c.notes(result.OpenIPv6)
@@ -81,7 +87,7 @@ func (c *robotCompiler) add(s Service, phase Phase, isPrivate func(netip.Prefix)
 		o.openToAll()
 	}
 	for _, o.Ports = range s.Ports {
-		if len(o.From) > 0 && (o.Protocol != fleet.UDP || !coversPorts(udpAnswers().Ports, o.Ports)) {
+		if len(o.From) > 0 && (o.Protocol != fleet.UDP || !coversPorts(udpAnswers(c.firstLocalPort).Ports, o.Ports)) {
 			c.openings = append(c.openings, o)
 		}
 	}
@@ -102,8 +108,9 @@ func (c *robotCompiler) count(withOwn bool) int {
 	return n
 }
 
-// makeRoom opens more than the plan does until the rules fit, the least harmful way first. Own ports cannot widen the cluster's
-// ranges much, except while that keeps strangers from a server in maintenance mode.
+// makeRoom opens more than the plan does until the rules fit, the least harmful way first. Custom rules never widen the cluster's
+// ranges over the NodePorts, which a CNI may serve before Talos filters them, except while that keeps strangers from a server
+// in maintenance mode.
 func (c *robotCompiler) makeRoom(phase Phase) {
 	for {
 		switch isFull := c.count(true) > robotRoom; {
@@ -115,6 +122,7 @@ func (c *robotCompiler) makeRoom(phase Phase) {
 		case phase != Running && c.joinClosest(math.MaxUint16):
 		case c.dropSources(true):
 		case c.count(false) > robotRoom && c.joinClosest(math.MaxUint16):
+		case c.joinClosestUpTo(firstNodePort, math.MaxUint16):
 		default:
 			return
 		}
@@ -123,13 +131,16 @@ func (c *robotCompiler) makeRoom(phase Phase) {
 
 // joinClosest makes one range of the closest two with the same sources, and reports whether any were at most limit apart. An own port
 // is joined only where that opens nothing else.
-func (c *robotCompiler) joinClosest(limit int) bool {
+func (c *robotCompiler) joinClosest(limit int) bool { return c.joinClosestUpTo(math.MaxUint16, limit) }
+
+// joinClosestUpTo is joinClosest for the ranges that start at port or below.
+func (c *robotCompiler) joinClosestUpTo(port uint16, limit int) bool {
 	first, second, least := -1, -1, limit+1
 	for i, a := range c.openings {
 		for j, b := range c.openings {
 			gap := int(b.Ports.First) - int(a.Ports.Last)
 			isCandidate := i != j && a.Protocol == b.Protocol && a.Ports.First <= b.Ports.First && slices.Equal(a.From, b.From)
-			if isCandidate && gap < least && (gap <= 1 || !a.own && !b.own) {
+			if isCandidate && b.Ports.First <= port && gap < least && (gap <= 1 || !a.own && !b.own) {
 				first, second, least = i, j, gap
 			}
 		}
@@ -170,8 +181,8 @@ func (c *robotCompiler) ipv4Rules() []ProviderRule {
 }
 
 // closeIPv6 adds the rules for IPv6 if they fit. They cannot name a source, and ICMPv6 always passes.
-func (r *ProviderRules) closeIPv6(openings []opening) {
-	added := []ProviderRule{tcpAnswers(allIPv6()), udpAnswers(allIPv6())}
+func (r *ProviderRules) closeIPv6(openings []opening, firstLocalPort uint16) {
+	added := []ProviderRule{tcpAnswers(allIPv6()), udpAnswers(firstLocalPort, allIPv6())}
 	for _, o := range openings {
 		if len(onlyIPv4(o.From)) < len(o.From) {
 			added = append(added, ProviderRule{Name: o.Name, Protocol: o.Protocol, Ports: o.Ports, From: []netip.Prefix{allIPv6()}})
@@ -226,7 +237,8 @@ func (c *robotCompiler) notes(openIPv6 bool) (notes []string) {
 			return !IsEverywhere(o.From) && len(onlyIPv4(o.From)) < len(o.From)
 		})
 	}
-	return append(notes, "Robot lets UDP answers in only at ports from 32768 on. DNS and time of nodes work; pods that use QUIC or ask an outside DNS server themselves may fail.")
+	return append(notes, fmt.Sprintf("Robot lets UDP answers in only at ports from %d on. "+
+		"DNS and time of nodes work; pods that use QUIC or ask an outside DNS server themselves may fail.", c.firstLocalPort))
 }
 
 func onlyIPv4(networks []netip.Prefix) []netip.Prefix {

@@ -131,7 +131,33 @@ type ownPort struct {
 
 var ownPortPattern = regexp.MustCompile(`^([^\s:]+)(?:\s*:\s*(tcp\+udp|tcp|udp)[ /]*([-0-9, ]+?))?(?:\s+from\s+(.+?))?(?:\s+on\s+(workers|controlplanes|all))?$`)
 
-const ownPortHint = `write "NAME: tcp 80,443", with "from NETWORK,…" or "from cluster", and "on controlplanes" or "on all", if needed; or just http, https, web or nodeports`
+const ownPortHint = `write 443, 53/udp or "NAME: tcp 80,443", with "from NETWORK,…" or "from cluster", and "on controlplanes" or "on all", if needed; or just http, https, web or nodeports`
+
+// shortPortPattern matches "80", "tcp 443", "53/udp" and "dns: 53/udp", each with optional sources and nodes.
+var shortPortPattern = regexp.MustCompile(
+	`^(?:([^\s:]+) ?: ?)?(?:(tcp\+udp|tcp|udp)[ /]?)?(\d[-\d, ]*?)(?:/(tcp\+udp|tcp|udp))?( (?:from|on) .*)?$`)
+
+// expandShortPort returns a custom rule in lower case, and gives a short one a protocol and a name: "tcp-80: tcp 80".
+func expandShortPort(line string) string {
+	line = strings.ToLower(strings.Join(strings.Fields(line), " "))
+	m := shortPortPattern.FindStringSubmatch(line)
+	if m == nil {
+		return line
+	}
+	name, protocol, ports, rest := m[1], m[2]+m[4], m[3], m[5]
+	if name != "" && protocol == "" { // "udp:53" and "80:8080" are not names
+		return line
+	}
+	protocol = cmp.Or(protocol, "tcp")
+	name = cmp.Or(name, strings.ReplaceAll(protocol, "+", "-")+"-"+strings.Join(splitList(ports), "-and-"))
+	return name + ": " + protocol + " " + ports + rest
+}
+
+// PortName returns the name of a custom rule: "web" for "web: tcp 80" and "web from cluster", and "tcp-80" for "80".
+func PortName(line string) string {
+	name, _, _ := strings.Cut(strings.ReplaceAll(expandShortPort(line), ":", " "), " ")
+	return name
+}
 
 func parseOwnPorts(lines []string) (all []ownPort, err error) {
 	for _, line := range lines {
@@ -157,7 +183,7 @@ func parseOwnPort(line string) (p ownPort, err error) {
 	if len(line) > maxLineSize {
 		return p, fleet.Errorf(fleet.Invalid, "own port %.40q… is longer than %d bytes", line, maxLineSize).WithHint("use larger networks")
 	}
-	m := ownPortPattern.FindStringSubmatch(strings.ToLower(strings.Join(strings.Fields(line), " ")))
+	m := ownPortPattern.FindStringSubmatch(expandShortPort(line))
 	if m != nil && m[2] == "" {
 		m[2], m[3], _ = strings.Cut(presets[m[1]], " ")
 	}

@@ -26,6 +26,24 @@ func TestSettingsAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestShortPortsGetAName(t *testing.T) {
+	for short, want := range map[string]string{
+		"80": "tcp-80: tcp 80", "443/TCP": "tcp-443: tcp 443", "tcp 443": "tcp-443: tcp 443", "udp/53": "udp-53: udp 53",
+		"https: 443/tcp": "https: tcp 443", "80, 443": "tcp-80-and-443: tcp 80,443", "80: tcp 8080": "80: tcp 8080",
+		"8000-8100/tcp+udp from 2001:db8::/32 on all": "tcp-udp-8000-8100: tcp+udp 8000-8100 from 2001:db8::/32 on all",
+	} {
+		got, err := Normalize(fleet.FirewallSettings{Ports: []string{short}})
+		if err != nil || got.Ports[0] != want || !strings.HasPrefix(want, PortName(short)+":") {
+			t.Errorf("%s is %q with the name %s, %v", short, got.Ports, PortName(short), err)
+		}
+	}
+	for _, ambiguous := range []string{"udp:53", "80:8080", "tcp 53/udp", "0"} {
+		if got, err := Normalize(fleet.FirewallSettings{Ports: []string{ambiguous}}); err == nil {
+			t.Errorf("%s is accepted as %q", ambiguous, got.Ports)
+		}
+	}
+}
+
 func TestBadSettingsAreRefusedWithTheCause(t *testing.T) {
 	type settings = fleet.FirewallSettings
 	for want, s := range map[string]settings{

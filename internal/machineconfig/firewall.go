@@ -107,15 +107,30 @@ func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, conseque
 	}}
 }
 
+// BlocksTalosAPI reports whether a config's ingress rules close the Talos API to an address. If that is invalid, only
+// generated rules that name addresses count: nobody has written them for this manager.
+func BlocksTalosAPI(text []byte, from netip.Addr) bool {
+	c, err := loadConfig(text)
+	if err != nil {
+		return false
+	}
+	if !from.IsValid() {
+		sources := networkOf(c).TalosFrom
+		return len(sources) > 0 && sources[0].Bits() > 0
+	}
+	return !slices.Contains(sampleAllowedSources(c.NetworkRules(), constants.ApidPort, from), from)
+}
+
 // sampleAllowedSources returns samples of the sources that may reach a TCP port: the first address of each allowed range and of
-// its public parts. With the default action "block", any rule for the port admits a source; with "accept", all rules must.
+// its public parts, and the allowed ones of extra.
+// With the default action "block", any rule for the port admits a source; with "accept", all rules must.
 // Source: Talos' nftables_chain_config.go.
-func sampleAllowedSources(firewall talos.NetworkRuleConfig, port uint16) []netip.Addr {
+func sampleAllowedSources(firewall talos.NetworkRuleConfig, port uint16, extra ...netip.Addr) []netip.Addr {
 	rules := slices.DeleteFunc(slices.Clone(firewall.Rules()), func(r talos.NetworkRule) bool {
 		return r.Protocol() != nethelpers.ProtocolTCP || !slices.ContainsFunc(r.PortRanges(), func(p [2]uint16) bool { return p[0] <= port && port <= p[1] })
 	})
 
-	samples := []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
+	samples := append([]netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}, extra...)
 	for _, p := range privateRanges() {
 		samples = append(samples, addressAfter(p))
 	}

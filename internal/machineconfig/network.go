@@ -2,7 +2,9 @@ package machineconfig
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
@@ -38,7 +40,11 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 	if c.Machine() == nil {
 		return n
 	}
-	n.Addresses = staticAddresses(c)
+	n.Addresses, n.Listeners, n.TalosFrom = staticAddresses(c), listenersOf(c), talosSources(ingress)
+	if dns := c.NetworkHostDNSConfig(); dns != nil {
+		n.HostDNS = dns.HostDNSEnabled() && dns.ForwardKubeDNSToHost()
+	}
+	_, _ = fmt.Sscan(c.SysctlConfig()["net.ipv4.ip_local_port_range"], &n.FirstLocalPort) // stays 0 if it is not set
 	if span := c.NetworkKubeSpanConfig(); span != nil && span.Enabled() {
 		n.KubeSpan, n.Tunneled = true, span.ForceRouting() && (span.Filters() == nil || len(span.Filters().ExcludeAdvertisedNetworks()) == 0)
 	}
@@ -63,6 +69,17 @@ func networkOf(c config.Provider) fleet.NodeNetwork {
 		n.Flannel = flannel.BackendPort().ValueOr(constants.FlannelDefaultBackendPort)
 	}
 	return n
+}
+
+// talosSources returns the sources of the first rule for the Talos API, which is the rule that names the manager.
+func talosSources(ingress fleet.Ingress) []netip.Prefix {
+	hasPort := func(r fleet.PortRange) bool { return r.Contains(constants.ApidPort) }
+	for _, r := range ingress.Rules {
+		if r.Protocol == fleet.TCP && slices.ContainsFunc(r.Ports, hasPort) {
+			return r.From
+		}
+	}
+	return nil
 }
 
 // includedSubnets returns the networks of a subnet filter. It skips negated entries.

@@ -2,7 +2,6 @@ package manage
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/firewall"
@@ -10,9 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
-
-// addressInUseFor is how long after its last record an address of the manager is taken to be in use. It is recorded every hour.
-const addressInUseFor = 2 * time.Hour
 
 // loadRetriedFirewallUpdates returns the failed updates that a new one is repeating. Their alerts last until one succeeds.
 func loadRetriedFirewallUpdates(ctx context.Context, s *store.Store) (failed []fleet.Operation, err error) {
@@ -42,10 +38,17 @@ func loadFirewallStates(ctx context.Context, s *store.Store, now time.Time) (map
 			return nil, err
 		}
 		states[f.ClusterID] = ""
-		for _, a := range addresses {
-			hasReached := slices.ContainsFunc(addresses, func(b fleet.ManagerAddress) bool { return b.Host == a.Host && b.Local == a.Local && b.Seen.IsValid() })
-			if !hasReached && now.Sub(a.LastAt) < addressInUseFor && !firewall.AdmitsManager(f.Ingress, a.Local) {
-				states[f.ClusterID] = a.Local.String()
+		unproven := firewall.UnprovenAddresses(addresses, now)
+		if len(unproven) == 0 {
+			continue
+		}
+		planes, err := s.Servers(ctx, store.ServerFilter{ClusterID: f.ClusterID, Role: fleet.ControlPlane, WithoutFacts: true})
+		if err != nil {
+			return nil, err
+		}
+		for _, node := range planes {
+			if a := firewall.BlockedAddress(unproven, node, f.Ingress); a.IsValid() {
+				states[f.ClusterID] = a.String()
 			}
 		}
 	}

@@ -22,6 +22,8 @@ type FirewallPlan struct {
 	Facts   firewall.Facts
 	Members []FirewallMember
 	Ingress fleet.ClusterIngress // the plan, compiled for Talos
+
+	unproven []netip.Addr // the manager's addresses that have reached no node
 }
 
 // FirewallMember is a server that the firewall lets in and protects.
@@ -64,6 +66,7 @@ func (r *Runner) PlanFirewall(ctx context.Context, c fleet.Cluster, record fleet
 	}
 
 	p.collectFacts(gone)
+	p.unproven = firewall.UnprovenAddresses(addresses, r.Now())
 	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, r.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)
 	p.Ingress = p.Plan.Ingress()
@@ -157,10 +160,9 @@ func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
 	}
 	for _, m := range p.Members {
 		f.Members = append(f.Members, firewall.Member{Role: m.Assignment.Role, Addresses: m.Addresses})
-		f.Pods = firewall.Merge(slices.Concat(f.Pods, m.Wanted.Pods, m.Running.Pods))
+		f.AddConfig(m.Assignment.Role, m.Wanted)
+		f.AddConfig(m.Assignment.Role, m.Running)
 		f.APIPort, f.Flannel = cmp.Or(f.APIPort, m.Running.APIPort), cmp.Or(f.Flannel, m.Wanted.Flannel)
-		f.ControlPlanesRunPods = f.ControlPlanesRunPods || m.Wanted.Untainted || m.Running.Untainted
-		f.KubeSpan = f.KubeSpan || m.Wanted.KubeSpan || m.Running.KubeSpan
 		f.Network.Private = f.Network.Private && slices.ContainsFunc(m.Addresses, f.Private.Overlaps) &&
 			!slices.ContainsFunc(m.Wanted.Subnets, func(p netip.Prefix) bool { return !f.Private.Overlaps(p) }) // it is about to leave it
 	}

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -78,9 +79,14 @@ func (r *Runner) CheckFirewallPlan(ctx context.Context, plan FirewallPlan) error
 	if err != nil {
 		return err
 	}
-	for _, a := range addresses {
-		if a.Seen.IsValid() && r.Now().Sub(a.LastAt) < 2*measureInterval && !plan.Allows(fleet.Worker, fleet.TCP, firewall.TalosPort, a.Seen) {
+	for _, a := range firewall.AddressesInUse(addresses, r.Now()) {
+		switch {
+		case !a.Seen.IsValid() || plan.Allows(fleet.Worker, fleet.TCP, firewall.TalosPort, a.Seen):
+		case a.Host == r.Host && a.Seen == a.Local:
 			return ShutOutError(plan.Cluster, a.Seen.String())
+		default: // another replica, or the manager before a move
+			expiry := a.LastAt.Add(firewall.AddressInUseFor).UTC().Format("15:04 MST")
+			return ShutOutError(plan.Cluster, fmt.Sprintf("%s (if it no longer uses that address, it expires at %s)", a.Seen, expiry))
 		}
 	}
 	return r.checkProviderFirewalls(ctx, plan)

@@ -33,7 +33,7 @@ func (r *Runner) MeasureManager(ctx context.Context, c fleet.Cluster) error {
 	for _, s := range oneServerPerPath(servers) {
 		local := r.localAddress(ctx, s)
 		isFresh := func(proven bool) bool {
-			return slices.ContainsFunc(known, func(a fleet.ManagerAddress) bool {
+			return slices.ContainsFunc(firewall.AddressesInUse(known, r.Now()), func(a fleet.ManagerAddress) bool {
 				return a.Host == r.Host && a.Local == local && (a.Seen.IsValid() || !proven) && r.Now().Sub(a.LastAt) < measureInterval
 			})
 		}

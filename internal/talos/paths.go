@@ -2,7 +2,9 @@ package talos
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"regexp"
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/resource/meta"
@@ -27,10 +29,27 @@ func (n *Node) CallThrough(ctx context.Context, other netip.Addr) error {
 	return n.wrapError("call to "+other.String(), err)
 }
 
-// CallThroughLarge is CallThrough with an answer that fills many packets, and holds no secret: the list of Talos' resource types.
+// CallThroughLarge has a control plane pass CallLarge on to another node.
 func (n *Node) CallThroughLarge(ctx context.Context, other netip.Addr) error {
-	_, err := safe.StateListAll[*meta.ResourceDefinition](client.WithNode(ctx, other.String()), n.c.COSI)
-	return n.wrapError("large call to "+other.String(), err)
+	return n.CallLarge(client.WithNode(ctx, other.String()))
+}
+
+// CallLarge asks for an answer that fills many packets, and holds no secret: the list of Talos' resource types.
+func (n *Node) CallLarge(ctx context.Context) error {
+	_, err := safe.StateListAll[*meta.ResourceDefinition](ctx, n.c.COSI)
+	return n.wrapError("large call", err)
+}
+
+// timeoutText matches timeouts. Those of a forwarded call arrive only as text.
+var timeoutText = regexp.MustCompile(`(?i)deadline ?exceeded|i/o timeout|timed out|RST_STREAM with error code: CANCEL`)
+
+// FailureText returns why a call has failed, without the name of the call. It returns "" for nil and for a timeout.
+func FailureText(err error) string {
+	call, ok := errors.AsType[*callError](err)
+	if !ok || timeoutText.MatchString(call.Unwrap().Error()) {
+		return ""
+	}
+	return ErrorText(call.Unwrap())
 }
 
 // IsHandshakeTimeout reports whether a TCP connection was made and TLS then got no answer. gRPC says so only in words.

@@ -119,6 +119,9 @@ func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) erro
 			behind = append(behind, m.Name)
 		}
 	}
+	if address := plan.Lockout(); address.IsValid() && len(behind) > 0 {
+		return operation.LockoutError(address)
+	}
 
 	for _, g := range unfilteredNodes(plan) {
 		run.Warn(ctx, "%s", g.Says)

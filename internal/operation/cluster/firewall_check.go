@@ -84,6 +84,12 @@ type checkedNode struct {
 
 func (n *checkedNode) isControlPlane() bool { return n.Assignment.Role == fleet.ControlPlane }
 
+// isLockedOut reports whether the rules that a node has explain why it does not answer the manager.
+func (c *firewallCheck) isLockedOut(n *checkedNode) bool {
+	return c.plan.BlockedAddress(n.FirewallMember).IsValid() &&
+		!slices.ContainsFunc(c.nodes, func(other *checkedNode) bool { return other.answers })
+}
+
 func (o *Operations) runCheck(ctx context.Context, cluster fleet.Cluster) (client.FirewallCheck, error) {
 	plan, err := o.LoadFirewallPlan(ctx, cluster.ID)
 	if err != nil && fleet.KindOf(err) != fleet.Refused {

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -27,6 +28,8 @@ type checkedPath struct {
 type pathResult struct {
 	firewall.Path
 	reach, basis, large string
+	failure             string // the error, unless it is a timeout
+	isSlow              bool   // a timeout may come from load, and proves nothing
 	tunnelIsDown        bool
 	isExplained         bool // the node does not answer the manager either
 	toControlPlane      bool
@@ -45,8 +48,18 @@ func (c *firewallCheck) tryPaths(ctx context.Context) (paths []*checkedPath) {
 	}
 	lastRetry := time.Now().Add(checkStageTimeout / 2)
 	probeAll(ctx, paths, maxParallelCalls, func(ctx context.Context, p *checkedPath) {
-		if tryPath(ctx, p); p.large != client.LargePass && !p.isExplained && !p.tunnelIsDown && time.Now().Before(lastRetry) { // a busy node misses one timeout too
+		tryPath(ctx, p)
+		if p.large == client.LargePass || p.isExplained || p.tunnelIsDown || !p.from.answers {
+			return
+		}
+		isConfirmed := false // a busy node misses timeouts too
+		if time.Now().Before(lastRetry) {
+			wasFast := p.endsAreFast(ctx)
 			tryPath(ctx, p)
+			isConfirmed = p.large == client.LargePass || wasFast && p.endsAreFast(ctx)
+		}
+		if !isConfirmed && p.failure == "" {
+			p.reach, p.large, p.isSlow = client.CheckUnknown, client.CheckNotTried, true
 		}
 	})
 	return paths
@@ -78,16 +91,26 @@ func tryPath(ctx context.Context, p *checkedPath) {
 
 	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThrough(ctx, target) })
 	p.tunnelIsDown = err != nil && peerOf(p.from, p.to).State == "down" // then an old connection may still look established
-	switch {
+	switch p.failure = talos.FailureText(err); {
 	case err == nil:
-		if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThroughLarge(ctx, target) }); err != nil {
+		err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return p.from.conn.CallThroughLarge(ctx, target) })
+		if p.failure = talos.FailureText(err); p.failure != "" {
+			p.large = client.CheckNotTried
+		} else if err != nil {
 			p.large = client.LargeLost
 		}
-	case !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || p.isConnected(ctx)): // the first message of TLS already fills a packet
+	case p.failure == "" && !p.tunnelIsDown && (talos.IsHandshakeTimeout(err) || p.isConnected(ctx)): // the first message of TLS already fills a packet
 		p.large = client.LargeLost
 	default:
 		p.reach, p.large, p.isExplained = client.ReachNo, client.CheckNotTried, !p.to.answers
 	}
+}
+
+// endsAreFast reports whether both nodes send the large answer straight to the manager in half the time that the path had.
+func (p *checkedPath) endsAreFast(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout/2)
+	defer cancel()
+	return p.from.conn.CallLarge(ctx) == nil && p.to.conn.CallLarge(ctx) == nil
 }
 
 // isConnected reports whether the target has a connection from the control plane.
@@ -200,7 +223,8 @@ func (c *firewallCheck) reportWorkerPaths(controlPlanes []*checkedNode) {
 
 func (c *firewallCheck) addPath(from, to client.NodeGroup, r pathResult) {
 	row := client.CheckedPath{From: from, To: to, Via: r.Via, Reach: r.reach, ReachBasis: r.basis, MTU: r.MTU, Large: r.large}
-	row.Fault = r.reach == client.ReachNo || r.large == client.LargeLost || r.LinkLimit > 0 || r.TunnelLimit > 0
+	row.Fault = r.reach == client.ReachNo || r.large == client.LargeLost || r.LinkLimit > 0 || r.TunnelLimit > 0 ||
+		r.isSlow || r.failure != ""
 	if overhead, known := c.podOverhead(); known && r.MTU > 0 {
 		row.PodMTU = r.MTU - overhead
 	}
@@ -214,11 +238,15 @@ func (c *firewallCheck) addPath(from, to client.NodeGroup, r pathResult) {
 func (c *firewallCheck) addPathFaults(from, to client.NodeGroup, r pathResult) {
 	between := fmt.Sprintf("from %s to %s (%s)", from.Label, to.Label, r.Via)
 	switch {
-	case r.reach != client.ReachNo || r.isExplained:
+	case r.isExplained:
 	case r.tunnelIsDown:
 		c.addFault(fleet.Advicef("open UDP port %d between them, and watch the peers: %s", firewall.KubeSpanPort, fleet.Command("node network", from.Names[0])), "KubeSpan is down %s", between)
-	default:
-		c.addFault(c.blockedHint(), "no connection %s", between)
+	case r.failure != "":
+		c.addFault(fleet.Advicef("look at the nodes: %s", fleet.Command("cluster health", c.plan.Cluster.Name)), "calls %s fail: %s", between, r.failure)
+	case r.isSlow:
+		c.addFault(fleet.Advicef("the nodes or the manager may be under load, so repeat the check"), "no answer in time %s", between)
+	case r.reach == client.ReachNo:
+		c.addFault(c.blockedHint(), "no answer %s", between)
 	}
 
 	lost := "may be lost"

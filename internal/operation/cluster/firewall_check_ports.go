@@ -119,6 +119,11 @@ const (
 func (c *firewallCheck) reportPortFaults() {
 	var faults groups[portFault]
 	for _, n := range c.nodes {
+		if c.isLockedOut(n) {
+			err := operation.LockoutError(c.plan.BlockedAddress(n.FirewallMember))
+			c.addFault(fleet.AdviceOf(err), "%v", err)
+			continue
+		}
 		var open, closed []string
 		isSilent := !n.answers
 		for _, p := range n.ports {
@@ -179,6 +184,8 @@ func (c *firewallCheck) reportPorts() {
 func (c *firewallCheck) judgePort(n *checkedNode, p checkedPort) portResult {
 	r := portResult{checkedPort: p, stranger: c.followsFor(n, p, strangerLike(n.public))}
 	switch {
+	case p.protocol == fleet.TCP && p.port == firewall.TalosPort && c.isLockedOut(n):
+		return portResult{checkedPort: p, manager: client.PortClosed, stranger: client.PortClosed, fault: true}
 	case n.seen.IsValid():
 		r.manager = c.followsFor(n, p, n.seen)
 	case r.stranger == client.PortOpen, c.plan.IsOn() && (p.port == firewall.TalosPort || n.isControlPlane() && p.port == c.apiPort()) && p.protocol == fleet.TCP:

@@ -39,6 +39,7 @@ type checkLab struct {
 	mu     sync.Mutex
 	dialed []string
 	leaks  string // an address that answers whatever the rules say
+	slow string // an address that answers late
 }
 
 func newCheckLab(t *testing.T, dedicated, cloud []string) *checkLab {
@@ -61,7 +62,20 @@ func (l *checkLab) dial(ctx context.Context, network, addr string) (net.Conn, er
 		conn, _ := net.Pipe()
 		return conn, nil
 	}
-	return l.Sim.Dial(ctx, network, addr)
+	conn, err := l.Sim.Dial(ctx, network, addr)
+	if err == nil && addr == l.slow {
+		conn = slowConn{conn}
+	}
+	return conn, err
+}
+
+// slowConn is a connection to a busy node: short answers arrive in time, and long ones do not.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 512)])
+	time.Sleep(time.Duration(n) * 400 * time.Microsecond)
+	return n, err
 }
 
 // want checks the cluster, and looks for lines in the result. Each fault must be among them.
@@ -70,7 +84,7 @@ func (l *checkLab) want(lines ...string) {
 	l.dialed = nil
 	start := time.Now()
 	check, err := l.ops.CheckFirewall(l.t.Context(), "prod")
-	if took := time.Since(start); err != nil || took > 10*time.Second {
+	if took := time.Since(start); err != nil || took > 10*time.Second && l.slow == "" {
 		l.t.Fatalf("after %s: %v", took, err)
 	}
 
@@ -224,5 +238,26 @@ func TestACheckFindsAWrongMTUAndItsSetting(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		l.want("fault: KubeSpan is down from control-plane-1 to worker-1")
+	})
+}
+
+func TestACheckBlamesNoFirewallOrMTUForOtherFailures(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const passes = "control-plane-1 to worker-1, public: yes measured, 1500 1450, pass"
+		nodes := []string{"control-plane-1", "worker-1"}
+		l := newCheckLab(t, nil, nodes)
+		l.BootNodes(t, nodes...)
+		l.must(nil, l.Reconciler.ReconcileNodes(t.Context()))
+		l.want(passes)
+
+		l.slow = l.Server(t, "control-plane-1").IPv4 + ":50000"
+		l.want("fault: no answer in time from control-plane-1 to worker-1")
+		l.slow = ""
+
+		l.WaitSuccess(t, l.Start(t, verb.RotateCA, "prod", `{"yes": true}`).ID)
+		l.WaitSuccess(t, l.Start(t, verb.Reboot, "worker-1", `{"yes": true}`).ID) // ends the control plane's connection
+		time.Sleep(time.Minute * 2 / operationtest.FastSpeed)
+		l.want(passes)
 	})
 }

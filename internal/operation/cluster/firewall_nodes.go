@@ -151,7 +151,12 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 
 // silentNodePause waits for a healthy node. Without the new rules it would shut out a node that joins.
 func (u *ingressUpdate) silentNodePause(m operation.FirewallMember, err error) error {
+	hint := fleet.Advicef("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
+	if address := u.plan.Lockout(); address.IsValid() { // another replica may still reach it
+		err = operation.LockoutError(address)
+		hint = fleet.AdviceOf(err)
+	}
 	return workflow.Wait("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")", u.Paced(ingressPollInterval)).WithTimeout(u.Paced(ingressNodeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: m.Address(), Servers: []string{m.Name}}).
-		WithHint("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
+		WithHint("%s", hint)
 }

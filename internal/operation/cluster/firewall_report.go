@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -59,7 +60,33 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 		r.Warnings = append(r.Warnings, accessWarnings(plan)...)
 		return r, nil
 	}
-	return r, o.addFirewallProgress(ctx, &r, plan, providers)
+	err = o.addFirewallProgress(ctx, &r, plan, providers)
+	addLockout(&r, plan)
+	return r, err
+}
+
+// addLockout corrects the report of a manager that is locked out: the plan's rules for the Talos API are not in effect.
+func addLockout(r *client.Firewall, plan operation.FirewallPlan) {
+	address := plan.Lockout()
+	if !address.IsValid() {
+		return
+	}
+	err := operation.LockoutError(address)
+	r.Summary, r.Manager, r.Notes = "the manager is locked out", []string{address.String()}, nil
+	r.Problem = &client.Problem{Text: err.Error(), Hint: fleet.HintOf(err), Kind: client.Kind(fleet.Refused)}
+	if r.Operation == "" {
+		r.State = client.FirewallPending
+	}
+
+	var admitted []netip.Prefix
+	for _, m := range plan.Members {
+		admitted = append(admitted, m.Running.TalosFrom...)
+	}
+	for i, s := range r.Services {
+		if s.Name == firewall.TalosAPITitle {
+			r.Services[i].From = cmp.Or(firewall.FormatNetworks(firewall.Merge(admitted)), client.CheckUnknown)
+		}
+	}
 }
 
 // planForReport returns a plan that has the settings also if they are refused.
@@ -92,11 +119,18 @@ func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall
 		return nil
 	}
 
-	var behind []string
+	var behind, inherited []string
 	for _, f := range providers { // one for each member
-		if (last.ID != "" || plan.IsOn()) && (plan.IsBehind(f.Member) || !f.InEffect) {
+		switch isManaged := last.ID != "" || plan.IsOn(); {
+		case isManaged && (plan.IsBehind(f.Member) || !f.InEffect):
 			behind = append(behind, f.Member.Name)
+		case !isManaged && f.Member.Running.Ingress != "":
+			inherited = append(inherited, f.Member.Name)
 		}
+	}
+	if len(inherited) > 0 {
+		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: inherited, Says: "The rules of an earlier manager still run on " +
+			fleet.JoinTruncated(inherited, namedNodes) + ", and admit no new node. Turn the firewall on to replace them."})
 	}
 	if len(behind) > 0 {
 		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: behind, Says: "Not updated yet: " + fleet.JoinTruncated(behind, namedNodes) + "."})

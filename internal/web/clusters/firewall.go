@@ -64,7 +64,7 @@ func (s *Site) loadFirewallState(ctx context.Context, f frame, report client.Fir
 		return state, nil, err
 	}
 	state.FileNote = page.FileParts(files).Note(c.ID, "firewall")
-	if report.State == client.FirewallRefused {
+	if report.Problem != nil && report.State != client.FirewallStopped { // a failed update has its own box
 		state.Refusal = new(s.loadFirewallRefusal(ctx, c.ID, *report.Problem))
 	}
 	if report.Operation == "" {

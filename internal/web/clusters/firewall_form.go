@@ -62,7 +62,7 @@ func applyFlags(fields, flags url.Values) {
 func editPorts(text string, add, remove []string) string {
 	add = nonEmptyLines(strings.Join(add, "\n"))
 	kept := slices.DeleteFunc(nonEmptyLines(text), func(line string) bool {
-		return slices.Contains(remove, portName(line)) || hasPortNamed(add, portName(line))
+		return slices.Contains(remove, firewall.PortName(line)) || hasPortNamed(add, firewall.PortName(line))
 	})
 	return strings.Join(append(kept, add...), "\n")
 }
@@ -76,13 +76,8 @@ func nonEmptyLines(text string) (lines []string) {
 	return lines
 }
 
-func portName(line string) string {
-	name, _, _ := strings.Cut(strings.ReplaceAll(line, ":", " "), " ")
-	return strings.ToLower(name)
-}
-
 func hasPortNamed(lines []string, name string) bool {
-	return slices.ContainsFunc(lines, func(line string) bool { return portName(line) == name })
+	return slices.ContainsFunc(lines, func(line string) bool { return firewall.PortName(line) == name })
 }
 
 // portOffer is a checkbox that adds own ports.
@@ -102,7 +97,7 @@ func portOffers(ports string, warnings []client.FirewallWarning) []portOffer {
 			all = append(all, portOffer{"Open " + strings.Join(w.Ports, " and "), w.Text, w.Ports})
 		}
 	}
-	return slices.DeleteFunc(all, func(o portOffer) bool { return hasPortNamed(nonEmptyLines(ports), portName(o.Ports[0])) })
+	return slices.DeleteFunc(all, func(o portOffer) bool { return hasPortNamed(nonEmptyLines(ports), firewall.PortName(o.Ports[0])) })
 }
 
 // LoadFirewallFormPage loads the form that switches a firewall on or changes it, or the preview of that form.

@@ -68,7 +68,7 @@ func firewallFormPage(form page.ActionForm, fields url.Values, offers []portOffe
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: form.Name, Name: "ports", Label: "Own ports", Value: fields.Get("ports"), Hint: "One on each line, such as “mail: tcp 25,587” or “db: tcp 5432 from 203.0.113.0/24”. They are open on workers; for other nodes add “on controlplanes” or “on all”."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: form.Name, Name: "ports", Label: "Own ports", Value: fields.Get("ports"), Hint: "One on each line, such as “443”, “53/udp”, “mail: tcp 25,587” or “db: tcp 5432 from 203.0.113.0/24”. They are open on workers; for other nodes add “on controlplanes” or “on all”."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

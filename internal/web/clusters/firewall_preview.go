@@ -112,8 +112,8 @@ func firewallOnCommand(c fleet.Cluster, saved, s client.FirewallSettings) page.C
 		}
 	}
 	for _, old := range saved.Ports {
-		if !hasPortNamed(s.Ports, portName(old)) {
-			words = append(words, "--remove-port", portName(old))
+		if !hasPortNamed(s.Ports, firewall.PortName(old)) {
+			words = append(words, "--remove-port", firewall.PortName(old))
 		}
 	}
 

@@ -4,7 +4,8 @@ group: system
 description: |
   Lets containerd answer with its metrics, for Prometheus, at /v1/metrics.
 traps:
-  - Everybody who reaches the port can read them. Listen on the private address, or close the port with a firewall.
+  - Everybody who reaches the port can read them. Listen on the private address, or turn on the cluster's firewall,
+    which opens the port only to nodes and pods.
   - Until Talos 1.13 all settings of containerd are one file and a reboot applies it. To set several things there use the
     recipe containerd.
 parameters:
