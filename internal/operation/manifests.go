@@ -27,7 +27,7 @@ func ApplyManifest(ctx context.Context, k *kube.Cluster, manifest map[string]any
 	if d.Before, d.After = redactor.Lines(d.Before), redactor.Lines(d.After); err == nil {
 		return d, nil
 	}
-	text := redactor.String(talos.ErrorText(err))
+	text := redactor.String(err.Error())
 	if half := maxManifestErrorBytes / 2; len(text) > maxManifestErrorBytes {
 		text = strings.ToValidUTF8(text[:half]+" … "+text[len(text)-half:], "")
 	}

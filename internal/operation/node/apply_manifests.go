@@ -14,8 +14,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// manifestTimeout covers Talos' retry interval for manifests that failed before.
-const manifestTimeout = 2 * time.Minute
+const (
+	manifestPollInterval = 10 * time.Second
+	manifestTimeout      = 2 * time.Minute // covers Talos' retry interval for manifests that failed before
+)
 
 func (plan applyPlan) changesManifests() bool {
 	isManifest := func(change string) bool { return strings.Contains(change, "Manifest") }
@@ -44,7 +46,7 @@ func (o *Operations) verifyManifests(ctx context.Context, run *workflow.Run, req
 	case why == "":
 		return nil
 	}
-	return workflow.Wait(what+": "+why, o.Paced(servicePollInterval)).WithTimeout(o.Paced(manifestTimeout)).
+	return workflow.Wait(what+": "+why, o.Paced(manifestPollInterval)).WithTimeout(o.Paced(manifestTimeout)).
 		WithHint("the node has the new config. Fix or remove the manifest's patch, then: %s", operation.RetryCommand(run))
 }
 

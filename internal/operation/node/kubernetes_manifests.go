@@ -113,7 +113,7 @@ func (o *Operations) previewManifestChanges(ctx context.Context, req operation.R
 		if err != nil {
 			text.Is = "it stays as it is: " + talos.ErrorText(err)
 		} else if len(d.ChangedBy) > 0 && !forcesConflicts(req) {
-			text.Name = nameDrift(d) + " is skipped; --force-conflicts would apply this"
+			text.Is = "skipped. With --force-conflicts:\n" + text.Is
 		}
 		all = append(all, text)
 	})
