@@ -17,6 +17,27 @@ groups:
         annotations:
           summary: Talos Manager recovered from a panic
           description: Search its log for "recovered a panic", and report the stack trace.
+      - alert: TalosManagerDatabaseNotWritable
+        expr: talos_manager_database_writable == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Talos Manager cannot write to its database
+          description: Health checks and operations are not stored. Check the free disk space and the manager's log.
+      - alert: TalosClusterStateStale
+        expr: max without (instance, pod) (talos_manager_cluster_state_stale) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: the stored state is stale, so an outage would raise no alert"
+          description: "`talos-manager status` shows the reason. Until it is fixed, check the cluster with kubectl."
+      - alert: TalosAuditEntriesUnsent
+        expr: max without (instance, pod) (talos_manager_audit_entries_unsent) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} audit entries have not reached the {{ $labels.receiver }} receiver"
+          description: The audit log page and the manager's log show the error.
       - alert: TalosClusterNotWell
         expr: max without (instance, pod) (talos_manager_cluster_troubles{urgent="true"}) > 0
         for: 5m

@@ -178,7 +178,7 @@ func toOperation(o fleet.Operation, n names) client.Operation {
 	}
 	for _, s := range o.Steps {
 		out.Steps = append(out.Steps, client.Step{
-			Name: s.Name, State: string(s.State), Attempts: s.Attempts,
+			Name: s.Name, State: string(s.State), Attempts: s.Attempts, Skipped: s.WasSkipped(),
 			StartedAt: s.StartedAt, FinishedAt: s.FinishedAt, Error: s.Error,
 		})
 	}

@@ -31,10 +31,24 @@ func (a *api) verbRoutes(h huma.API) {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
 			}}}
 		}
-		addRoute(a, h, name, path, v.TitleWithTarget(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
+		title := v.TitleWithTarget(v.Title, "a "+string(v.Target()))
+		start := func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
-		}, statusAccepted, describe, withAction(v.Action()))
+		}
+		startRollout := func(ctx context.Context, in *rolloutInput) (*body[client.Operation], error) {
+			plain := &verbInput{in.ByRef, in.Body}
+			if !in.Previewed {
+				return start(ctx, plain)
+			}
+			o, err := a.Operations.StartPreviewed(ctx, access.Actor(ctx), v.Kind, in.Ref, plain.optionsJSON(), in.Unreachable)
+			return a.operationResponse(ctx, o, err)
+		}
+		if v.IsRollout() {
+			addRoute(a, h, name, path, title, startRollout, statusAccepted, describe, withAction(v.Action()))
+		} else {
+			addRoute(a, h, name, path, title, start, statusAccepted, describe, withAction(v.Action()))
+		}
 		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.Target())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
 			return a.previewOperation(ctx, v, in)
 		}, describe, withAction("preview-operation"))
@@ -45,6 +59,13 @@ func (a *api) verbRoutes(h huma.API) {
 type verbInput struct {
 	ByRef
 	Body *map[string]any
+}
+
+type rolloutInput struct {
+	ByRef
+	Previewed   bool     `query:"previewed" doc:"the user has confirmed a preview: ask before skipping any node that it did not name"`
+	Unreachable []string `query:"unreachable,explode" doc:"the unreachable nodes of that preview"`
+	Body        *map[string]any
 }
 
 func (in *verbInput) optionsJSON() []byte {
@@ -66,7 +87,7 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
-		Approval: result.Approval,
+		Approval: result.Approval, Unreachable: result.Plan.Unreachable,
 	}
 	if result.Question.Text == "" {
 		out.Finds = result.Question.Title

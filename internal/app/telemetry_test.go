@@ -52,6 +52,9 @@ func scrapeMetrics(t *testing.T) string {
 	if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: clusters[0].ID, Destination: "/backups", Interval: 7 * 24 * time.Hour}); err != nil {
 		t.Fatal(err)
 	}
+	if err := a.Store.MarkChecked(t.Context(), clusters[0].ID, 0, -time.Hour); err != nil {
+		t.Fatal(err)
+	}
 	a.telemetry.RecordOperation(finishedOperation())
 
 	ask := func(login bool) (int, string) {
@@ -140,6 +143,7 @@ func TestMetricsFollowPrometheusConventions(t *testing.T) {
 		`talos_manager_operations_ended_total{kind="cluster.backup",state="failed"} 0`, // an alert needs the zero to see an increase
 		`talos_manager_operation_step_duration_seconds_sum{kind="server.install",step="boot it"} 20`, `talos_manager_operations_active{kind="cluster.backup",state="pending"} 1`,
 		`talos_manager_certificate_authority_expiry_timestamp_seconds{authority="etcd",cluster="`,
+		`talos_manager_database_writable 1`, `talos_manager_cluster_state_stale{cluster="demo"} 1`,
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("there is no %s in\n%s", want, text)

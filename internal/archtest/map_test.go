@@ -124,7 +124,7 @@ var allowedImports = map[string][]string{
 	"internal/telemetry":      {"audit", "fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "access", "agekey", "app", "backup", "demo", "drill", "extension", "field", "filelock", "firewall", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
+	"internal/cli": {"/client", "access", "agekey", "app", "audit", "backup", "demo", "drill", "extension", "field", "filelock", "firewall", "fleet", "fleetfile", "fleetfile/foreign", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "rails", "restoretest", "snapshot", "sops", "verb", "wait"},
 	// wiring
 	"internal/app": {
 		"access", "agekey", "api", "app/core", "audit", "backup", "bootconfig", "filelock", "fleet", "httpd",

@@ -7,7 +7,10 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -49,11 +52,21 @@ func toWire(e store.AuditEntry) client.AuditEntry {
 		Seq: e.Seq, ID: e.ID, At: e.At, Person: e.Person, PersonID: e.PersonID, Role: e.Role, Login: string(e.Login), Token: e.Token,
 		Address: e.Address, Way: string(e.Way), Program: e.Program, Request: e.Request, Action: e.Action, Result: string(e.Result),
 		Kind: e.Kind, Object: e.Object, ObjectID: e.ObjectID, Cluster: e.Cluster, ClusterID: e.ClusterID, Text: e.Text, Mark: e.Mark,
+		Operation: e.Operation, Outcome: e.Outcome, Options: e.Options,
 	}
 	for _, c := range e.Changes {
 		out.Changes = append(out.Changes, client.AuditChange(c))
 	}
 	return out
+}
+
+// FormatOptions returns the options of an entry as "mode=hard yes=true".
+func FormatOptions(e client.AuditEntry) string {
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(e.Options)) {
+		pairs = append(pairs, name+"="+e.Options[name])
+	}
+	return strings.Join(pairs, " ")
 }
 
 // exportBatch limits the entries that an export holds in memory.

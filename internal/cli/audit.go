@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/audit"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -57,6 +58,12 @@ func writeAuditRows(t *table, entries []client.AuditEntry) {
 			header, row = append(header, "TOKEN", "WAY", "FROM", "CLUSTER"), append(row, e.Token, e.Way, e.Address, e.Cluster)
 		}
 		text := e.Text
+		if len(e.Options) > 0 {
+			text += " (" + audit.FormatOptions(e) + ")"
+		}
+		if e.Outcome != "" {
+			text = e.Outcome + ": " + text
+		}
 		if e.Mark != "" {
 			text = "[" + e.Mark + "] " + text
 		}
@@ -96,6 +103,9 @@ func writeAuditEntry(t *table, e client.AuditEntry) {
 		{"Action", e.Action},
 		{"Result", e.Result},
 		{"Text", e.Text},
+		{"Operation", e.Operation},
+		{"Outcome", e.Outcome},
+		{"Options", audit.FormatOptions(e)},
 		{"Mark", e.Mark},
 		{"Object", strings.TrimSpace(e.Kind + " " + cmp.Or(e.Object, e.ObjectID))},
 		{"Cluster", e.Cluster},
@@ -156,7 +166,7 @@ func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 	fs.StringVar(&f.Cluster, "cluster", "", "only in this cluster, also a deleted one")
 	fs.StringVar(&f.Way, "way", "", "only by this way: page, api, command, kubeconfig or manager")
 	fs.StringVar(&f.Result, "result", "", "only with this result: done, refused, failed or unknown")
-	fs.StringVar(&f.Search, "search", "", "only with this in the text, object, address, request, mark or changes")
+	fs.StringVar(&f.Search, "search", "", "only with this in the text, object, address, request, operation, options, mark or changes")
 	fs.StringVar(&f.since, "since", "", "only from this time on: 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
 	fs.StringVar(&f.until, "until", "", "only before this time, written like --since")
 	fs.Int64Var(&f.Before, "before", 0, "only entries before this number")

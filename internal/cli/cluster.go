@@ -190,7 +190,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 				return p.showOperationPreviews(ctx, c, verb.Endpoint, args[:1], e)
 			}
 			if !confirmed && p.isInteractive() { // scripts predate the question
-				if err := p.confirmPreviews(ctx, c, verb.Endpoint, args[:1], e); err != nil {
+				if _, err := p.confirmPreviews(ctx, c, verb.Endpoint, args[:1], e); err != nil {
 					return err
 				}
 			}

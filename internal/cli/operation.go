@@ -183,6 +183,9 @@ func writeOperationDetails(t *table, o client.Operation, similarCount int) {
 			fmt.Fprintln(t.w)
 			t.row("STEP", "STATE", "TOOK", "ATTEMPTS", "ERROR")
 		}
+		if s.Skipped {
+			s.State = client.Skipped
+		}
 		t.row(s.Name, s.State, formatStepDuration(s, t.now), formatAttempts(s.Attempts), s.Error)
 	}
 }

@@ -107,11 +107,15 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 			return err
 		}
 	}
-	if err := p.confirmOperations(ctx, c, v, refs, options); err != nil {
+	previews, err := p.confirmOperations(ctx, c, v, refs, options)
+	if err != nil {
 		return err
 	}
 	w.since = time.Now()
 	return p.startOperations(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
+		if v.IsRollout() && len(previews) > 0 {
+			return c.StartPreviewed(ctx, previews[slices.Index(refs, ref)].OperationPreview, ref, options)
+		}
 		start := func() (client.Operation, error) { return c.StartOperation(ctx, v.Kind, ref, options) }
 		if w.wait && v.ReadOnly {
 			return p.retryWhileBusy(ctx, w, start)
@@ -201,19 +205,17 @@ func (p *program) optionsFromFlags(cmd *cobra.Command, v verb.Verb) (options map
 
 // confirmOperations asks the operations' questions up front, unless --yes was given, and then sets the option yes. It fails if
 // any operation would be rejected.
-func (p *program) confirmOperations(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
+func (p *program) confirmOperations(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) ([]targetPreview, error) {
 	if !v.NeedsConfirmation() || options["yes"] == true {
-		return nil
+		return nil, nil
 	}
-	if err := p.confirmPreviews(ctx, c, v, refs, options); err != nil {
-		return err
-	}
-	options["yes"] = true
-	return nil
+	previews, err := p.confirmPreviews(ctx, c, v, refs, options)
+	options["yes"] = err == nil
+	return previews, err
 }
 
 // confirmPreviews previews the operations and has the user confirm each question. It asks nothing if any operation would be rejected.
-func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
+func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) ([]targetPreview, error) {
 	previews := make([]targetPreview, len(refs))
 	var problems []error
 	for i, ref := range refs {
@@ -221,9 +223,9 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 		previews[i], problems = targetPreview{ref, preview}, append(problems, previewError(preview, err))
 	}
 	if err := errors.Join(problems...); err != nil {
-		return err
+		return nil, err
 	}
-	return p.confirmEach(ctx, c, v.Target(), previews)
+	return previews, p.confirmEach(ctx, c, v.Target(), previews)
 }
 
 // targetPreview is the preview of an operation on the server or cluster ref.

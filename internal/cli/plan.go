@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -203,7 +204,15 @@ func formatPlanSummary(plan client.Plan, saved bool) string {
 	if changed == 1 {
 		text = "1 server changes, " + map[bool]string{true: "with", false: "without"}[reboots > 0] + " a reboot"
 	}
-	text += fmt.Sprintf("; %d do not change", len(plan.Unchanged))
+	var silent []string
+	for _, b := range plan.Silent {
+		silent = append(silent, b.Servers...)
+	}
+	unchanged := slices.DeleteFunc(slices.Clone(plan.Unchanged), func(s client.PlanServer) bool { return slices.Contains(silent, s.Name) })
+	text += fmt.Sprintf("; %d do not change", len(unchanged))
+	if len(silent) > 0 {
+		text += fmt.Sprintf("; %d not compared", len(silent))
+	}
 	if upgrades > 0 {
 		text += fmt.Sprintf("; %d to upgrade", upgrades)
 	}

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -70,6 +71,13 @@ func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindSettings, servers, func(s fleet.Server) time.Time { return s.DriftedSince })
 	c.Fact = namesHave(names) + " run other settings than the saved ones"
 	c.Meaning = "A change was saved and not applied, or was made on the " + pick(len(names), "node", "nodes") + " directly."
+	hasOldKubelet := func(s fleet.Server) bool {
+		return s.KubernetesVersion != "" && s.KubernetesVersion != d.cluster.KubernetesVersion
+	}
+	if i := slices.IndexFunc(servers, hasOldKubelet); i >= 0 {
+		c.Meaning = fmt.Sprintf("%s runs kubelet %s, but the cluster has Kubernetes %s. Applying the machine config also changes the kubelet.",
+			names[i], servers[i].KubernetesVersion, d.cluster.KubernetesVersion)
+	}
 	command := fleet.Command("cluster apply", d.cluster.Name)
 	if len(servers) == 1 {
 		command = fleet.Command("server apply", servers[0].Ref())

@@ -140,6 +140,9 @@ func ofNewCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) Condition 
 		return groups.busy.condition(Working, Busy, "Coming up")
 	case groups.unadopted.count > 0:
 		return groups.unadopted.condition(Attention, Unadopted, "")
+	case groups.imported > 0:
+		adopt := fleet.Command("cluster adopt", c.Name, "--leave-settings")
+		return Condition{Attention, NotBootstrapped, importedWord, "Its nodes may be running. Open their port 50000, then: " + adopt.Command, c.CreatedAt}
 	}
 	return Condition{Attention, NotBootstrapped, "Not installed", "Install its control planes", c.CreatedAt}
 }
@@ -176,12 +179,12 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is a node that is known to run"}
 	}
 
-	reason := ""
-	if rest := counts.ControlPlanes + counts.Workers - counts.ReadyControlPlanes - counts.ReadyWorkers - groups.unadopted.count; rest > 0 {
+	reason, unadopted := "", groups.unadopted.count+groups.imported
+	if rest := counts.ControlPlanes + counts.Workers - counts.ReadyControlPlanes - counts.ReadyWorkers - unadopted; rest > 0 {
 		reason = fmt.Sprintf("Not installed yet: %d of its servers", rest)
 	}
-	if groups.unadopted.count > 0 {
-		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", reason, groups.unadopted.count), ". ")
+	if unadopted > 0 {
+		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", reason, unadopted), ". ")
 	}
 	if h.SchedulingWarning != "" {
 		reason = strings.TrimPrefix(reason+". Warning: "+h.SchedulingWarning, ". ")
@@ -210,6 +213,7 @@ func levelWithNodesDown(counts Cluster) Level {
 type nodeGroups struct {
 	down, stopped, asking, busy nodeGroup
 	unadopted                   nodeGroup       // already running, but not taken over
+	imported                    int             // imported as nodes, and not reached since
 	lastReady                   time.Time       // when the last node became Ready
 	growing                     bool            // a busy server is being installed or is joining
 	operation                   fleet.Operation // running on the whole cluster; zero if there is none
@@ -277,6 +281,10 @@ func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 			groups.growing = groups.growing || n.State != fleet.Ready && n.State != fleet.Unhealthy
 		case Unadopted:
 			groups.unadopted.addNode(n)
+		case NotInstalled:
+			if n.Condition.Word == importedWord {
+				groups.imported += 1 + n.Others
+			}
 		case Ready:
 			groups.lastReady = laterTime(groups.lastReady, n.Condition.Since)
 		}

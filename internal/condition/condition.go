@@ -93,6 +93,8 @@ func (c Condition) WithCordon(since time.Time) Condition {
 	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Reason, "It takes no new pods"), since}
 }
 
+const importedWord = "Imported, not reached"
+
 // ofServerState returns the condition of a server from its state, when no operation determines it.
 func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	cancelled := ""
@@ -112,12 +114,14 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	}
 
 	switch {
-	case !s.Assignment.Assigned() && s.StateReason != "":
+	case !s.Assignment.Assigned() && s.StateReason != "" && s.StateReason != fleet.ImportedReason:
 		return Condition{Attention, Free, "Free", s.StateReason, s.StateSince}
 	case !s.Assignment.Assigned():
 		return Condition{Level: "", Code: Free, Word: "Free", Reason: cancelled}
 	case s.IsUnadopted():
 		return Condition{Attention, Unadopted, "Runs already", s.StateReason, s.StateSince}
+	case s.IsImportedOnly():
+		return Condition{Attention, NotInstalled, importedWord, s.StateReason, s.StateSince}
 	case s.Assignment.Draft:
 		return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Reason: "Its assignment is a draft. Publish it before you install"}
 	}

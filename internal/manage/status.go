@@ -17,8 +17,9 @@ type FleetStatus struct {
 	at            time.Time
 	servers       map[string]*fleet.Operation
 	clusters      map[string][]fleet.Operation
-	cordonedSince map[string]time.Time // by server ID
-	offSince      map[string]time.Time // by server ID
+	cordonedSince map[string]time.Time       // by server ID
+	offSince      map[string]time.Time       // by server ID
+	freshness     map[string]store.Freshness // by cluster ID
 
 	causes func() map[string][]condition.Cause // by cluster ID; derived on first use, because only clusters need them
 }
@@ -46,6 +47,9 @@ func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 		}
 	}
 
+	if out.freshness, err = s.Freshness(ctx); err != nil {
+		return out, err
+	}
 	all, err := s.Operations(ctx, store.OperationFilter{Latest: true, StillRelevant: true})
 	for i, op := range all {
 		if op.ServerID != "" {
@@ -66,7 +70,17 @@ func (s FleetStatus) IsBusy(serverID string) bool {
 	return op != nil && !op.State.IsFinal()
 }
 
+// Freshness returns the age of a cluster's stored state.
+func (s FleetStatus) Freshness(clusterID string) store.Freshness { return s.freshness[clusterID] }
+
 func (s FleetStatus) ServerCondition(v fleet.Server) condition.Condition {
+	if f := s.freshness[v.Assignment.ClusterID]; v.IsNode() {
+		return s.lastServerCondition(v).AsStale(f.StaleReason, f.CheckedAt)
+	}
+	return s.lastServerCondition(v)
+}
+
+func (s FleetStatus) lastServerCondition(v fleet.Server) condition.Condition {
 	cond := condition.OfServer(s.withPower(v), s.servers[v.ID])
 	if since, cordoned := s.cordonedSince[v.ID]; cordoned {
 		return cond.WithCordon(since)
@@ -107,11 +121,13 @@ func (s FleetStatus) GroupedClusterCondition(c fleet.Cluster, groups []store.Nod
 }
 
 func (s FleetStatus) conditionNode(v fleet.Server, others int) condition.Node {
-	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: s.withPower(v).State, Condition: s.ServerCondition(v), Others: others}
+	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: s.withPower(v).State, Condition: s.lastServerCondition(v), Others: others}
 }
 
 func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node) condition.Cluster {
-	return condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes()[c.ID], s.at)
+	out, f := condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes()[c.ID], s.at), s.freshness[c.ID]
+	out.Condition = out.AsStale(f.StaleReason, f.CheckedAt)
+	return out
 }
 
 // FilterByCondition restricts f to the servers whose condition has one of the codes. If f includes missing servers, they match too.

@@ -41,7 +41,7 @@ func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 		}
 	}
 
-	if why == s.StateReason || why == "" && !s.IsUnadopted() {
+	if why == s.StateReason || why == "" && !s.IsUnadopted() && !s.IsImportedOnly() {
 		return true, nil
 	}
 	if err := r.Store.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {

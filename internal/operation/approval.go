@@ -201,7 +201,7 @@ func (r *Runner) describeLoss(ctx context.Context, run *workflow.Run) (loss stri
 		if err != nil {
 			return "", err
 		}
-		if q, err = def.Confirmation(ctx, req); err != nil {
+		if q, err = buildConfirmation(ctx, run, req, def.Confirmation); err != nil {
 			return "", err
 		}
 	}

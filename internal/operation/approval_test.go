@@ -88,13 +88,13 @@ func wantWipes(t *testing.T, l *operationtest.SmallLab, want int) {
 	}
 }
 
-// auditMarks returns the actions and marks of the marked entries of the audit log.
+// auditMarks returns the actions and marks of the marked entries of the audit log, except outcomes.
 func auditMarks(t *testing.T, l *operationtest.Lab) (text string) {
 	t.Helper()
 	all, err := l.Store.AuditEntries(t.Context(), store.AuditFilter{})
 	check(t, err)
 	for _, e := range all {
-		if e.Mark != "" {
+		if e.Mark != "" && e.Outcome == "" {
 			text += e.Person + " " + e.Action + ": " + e.Mark + "\n"
 		}
 	}

@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -57,6 +58,9 @@ func (r *Runner) Kinds() []workflow.Kind {
 	return all
 }
 
+// rolloutStepTimeout lets a step query all nodes, and retry the slow ones.
+const rolloutStepTimeout = time.Minute
+
 // stepsOf returns the operation's steps, preceded by its approval and its confirmation if it has them.
 func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, error) {
 	return func(run *workflow.Run) ([]workflow.Step, error) {
@@ -64,7 +68,13 @@ func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, e
 		if def.Confirmation != nil {
 			steps = append([]workflow.Step{r.confirmationStep(def.Confirmation)}, steps...)
 		}
-		return r.withApprovalStep(run, r.waitingForConfigsLock(steps)), err
+		steps = slices.Clone(r.withApprovalStep(run, r.waitingForConfigsLock(steps)))
+		if def.IsRollout() {
+			for i := range steps {
+				steps[i].Timeout = max(steps[i].Timeout, rolloutStepTimeout)
+			}
+		}
+		return steps, err
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -115,6 +116,10 @@ func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 	}
 	redactSecrets, err := r.Renderer.RedactFunc(ctx)
 	if err != nil {
+		return nil, err
+	}
+	entry := store.AuditEntry{Action: "server.read-file", Kind: "server", ObjectID: s.ID, Text: "read " + name + " on " + s.Name}
+	if err := r.Store.AddAuditEntry(ctx, entry); err != nil {
 		return nil, err
 	}
 	return redactSecrets(text), nil

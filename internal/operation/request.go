@@ -24,7 +24,7 @@ type Request struct {
 	Unsaved []patches.LayerChange
 
 	etcd   *etcdCache    // if nil, etcd is queried every time
-	dryRun *DryRunResult // nil unless this is a dry run
+	dryRun *DryRunResult // nil outside of dry runs and confirmations
 }
 
 // NodePlan describes what a roll-out would do to each node.
@@ -133,11 +133,7 @@ func (r *Runner) start(ctx context.Context, actor, kind, ref string, options []b
 	if err != nil {
 		return op, err
 	}
-	subject := req.Server.ID
-	if def.Target() == verb.Cluster {
-		subject = req.Cluster.ID
-	}
-	return op, r.Audit(ctx, actor, kind, string(def.Target()), subject, def.Noun+" of "+req.targetName())
+	return op, r.AuditRequested(ctx, op, def.Noun+" of "+req.targetName())
 }
 
 // DryRun reports what Start would do once no other operation is in its way.
@@ -242,7 +238,7 @@ func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (
 		if err != nil {
 			return err
 		}
-		q, err := buildQuestion(ctx, req)
+		q, err := buildConfirmation(ctx, run, req, buildQuestion)
 		if err != nil || q.Text == "" {
 			return err
 		}

@@ -267,6 +267,12 @@ func (t *Trial) fetchRunning(ctx context.Context, running RunningConfigFunc) map
 		return all
 	}
 
+	for _, s := range t.servers {
+		if s.before.IsImportedOnly() || s.before.IsUnadopted() {
+			all[s.before.ID] = runningConfig{err: fleet.Errorf(fleet.Unavailable, "not adopted yet, so the running config is unknown")}
+		}
+	}
+
 	var mu sync.Mutex
 	var wg panics.WaitGroup
 	slots := make(chan struct{}, maxConcurrentQueries)

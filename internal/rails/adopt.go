@@ -57,7 +57,25 @@ func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, ops *clus
 		}
 		all = append(all, describeAdoption(here, adopted))
 	}
-	return all, nil
+	return all, c.markUnreached(ctx, m)
+}
+
+// markUnreached marks the newly imported nodes that were not adopted, so that nobody takes them for servers to install.
+func (c *converter) markUnreached(ctx context.Context, m *manage.Manager) error {
+	now, err := loadExisting(ctx, m.Store)
+	if err != nil {
+		return err
+	}
+	for _, n := range c.nodes {
+		s := now.servers[n.key()]
+		if !c.isNewNode(n) || s.State != fleet.Known || s.StateReason != "" {
+			continue
+		}
+		if err := m.Store.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Known, fleet.ImportedReason); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // waitingServers returns the cluster of a row, and the IDs of its imported servers that are not nodes yet. It returns none if a rule

@@ -46,8 +46,16 @@ const (
 	onRequest
 )
 
+// minStateLifetime is the shortest time after a check until the state of a cluster is stale.
+const minStateLifetime = 5 * time.Minute
+
 func (r *Reconciler) reconcileClusterNodes(ctx context.Context, clusterID string, why trigger) error {
-	_, err := runTask(ctx, r, "nodes "+clusterID, why, func() (struct{}, error) { return struct{}{}, r.updateNodes(ctx, clusterID, why) })
+	_, err := runTask(ctx, r, "nodes "+clusterID, why, func() (struct{}, error) {
+		began := time.Now()
+		err := r.updateNodes(ctx, clusterID, why) // a cluster that is down is an error, and a result too
+		validFor := max(minStateLifetime, maxFailedRounds*r.CheckInterval)
+		return struct{}{}, errors.Join(err, r.Store.MarkChecked(ctx, clusterID, time.Since(began), validFor))
+	})
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // asAnna returns the context of a new request by an operator who administers cluster c1.
@@ -133,5 +134,26 @@ func TestARestoreKeepsNewerAuditEntries(t *testing.T) {
 		wantActions(t, s, "old", "newer", "elsewhere", "database.restore")
 		must(s.CopyTo(ctx, backup))(t)
 		wantActions(t, backup, "old", "elsewhere", "newer", "database.restore")
+	})
+}
+
+func TestDeferredWorkIsAuditedUnderItsUser(t *testing.T) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
+		by := store.RequesterOf(store.WithAuditMark(asAnna(t.Context()), "approved by ben"))
+		ctx, op := store.WithRequester(t.Context(), by), fleet.Operation{ID: "o1", Kind: "server.destroy", ServerID: "s1", Actor: "laptop"}
+		requireNoError(t, s.CreateOperation(ctx, op, []byte("{}")))
+		requireNoError(t, s.AuditRequested(ctx, op, nil, "destruction"))
+		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{State: fleet.Failed})
+		for i, e := range wantActions(t, s, "server.destroy", "operation.end") {
+			if e.Person != "anna" || e.Mark != by.Mark || e.Operation != op.ID || e.Outcome != []string{"requested", "failed"}[i] {
+				t.Errorf("%+v", e)
+			}
+		}
+
+		limited := &rights.Caller{Rights: rights.Set{{Level: rights.Level{Role: rights.Operator}, ClusterID: "c1"}}}
+		requireNoError(t, s.Audit(rights.WithCaller(t.Context(), limited), "olga", "token.create", "token", "t1", "created"))
+		if role := auditLog(t, s)[2].Role; role != "operator in some clusters" {
+			t.Errorf("role %q", role)
+		}
 	})
 }

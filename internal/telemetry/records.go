@@ -25,6 +25,8 @@ var (
 	nodeReadyDesc        = newDesc("node_ready", "Whether a node is Ready in Kubernetes. Servers that are not installed yet are none.", "cluster", "node", "role")
 	clusterConditionDesc = newDesc("cluster_condition", "How a cluster does; always 1.", "cluster", "condition")
 	clusterTroublesDesc  = newDesc("cluster_troubles", "What is not well with a cluster now. The urgent ones keep it or a node from working.", "cluster", "urgent")
+	clusterStaleDesc     = newDesc("cluster_state_stale", "Whether the metrics of a cluster and its nodes show only the last known state.", "cluster")
+	databaseWritableDesc = newDesc("database_writable", "Whether this replica can write to the database.")
 	caExpiryDesc         = newDesc("certificate_authority_expiry_timestamp_seconds", "When a certificate authority of a cluster ends.", "cluster", "authority")
 	lastBackupDesc       = newDesc("cluster_backup_last_timestamp_seconds", "When etcd of a cluster was last backed up.", "cluster")
 	backupDueDesc        = newDesc("cluster_backup_due_timestamp_seconds", "When the next backup of a cluster is due by its plan, or since when.", "cluster")
@@ -35,7 +37,10 @@ var (
 
 // Describe implements prometheus.Collector.
 func (r *recordsCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc} {
+	for _, d := range []*prometheus.Desc{
+		activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, clusterStaleDesc,
+		databaseWritableDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc,
+	} {
 		ch <- d
 	}
 }
@@ -47,6 +52,7 @@ func (r *recordsCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
+	gauge(databaseWritableDesc, boolValue(r.Store.CheckWritable(ctx) == nil))
 	for d, read := range map[*prometheus.Desc]func(context.Context, func(*prometheus.Desc, float64, ...string)) error{
 		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, accountUpDesc: r.collectAccounts,
 	} {
@@ -54,6 +60,13 @@ func (r *recordsCollector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.NewInvalidMetric(d, err)
 		}
 	}
+}
+
+func boolValue(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 type setGaugeFunc = func(*prometheus.Desc, float64, ...string)
@@ -97,17 +110,14 @@ func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc
 		if b.State == fleet.Known || b.State == fleet.Installing {
 			continue
 		}
-		ready := 0.0
-		if b.State == fleet.Ready {
-			ready = 1
-		}
-		set(nodeReadyDesc, ready, names[b.ClusterID], b.Name, string(b.Role))
+		set(nodeReadyDesc, boolValue(b.State == fleet.Ready), names[b.ClusterID], b.Name, string(b.Role))
 	}
 	for code, n := range counts {
 		set(serversDesc, n, code)
 	}
 	for _, c := range all {
 		set(clusterConditionDesc, 1, c.Name, string(standing.ClusterCondition(c, nodes[c.ID]).Code))
+		set(clusterStaleDesc, boolValue(standing.Freshness(c.ID).StaleReason != ""), c.Name)
 		if err := r.collectCluster(ctx, c, set); err != nil {
 			return err
 		}
@@ -168,11 +178,7 @@ func (r *recordsCollector) collectBackups(ctx context.Context, c fleet.Cluster, 
 func (r *recordsCollector) collectAccounts(ctx context.Context, set setGaugeFunc) error {
 	all, err := r.Store.Accounts(ctx)
 	for _, a := range all {
-		up := 1.0
-		if a.Problem != "" {
-			up = 0
-		}
-		set(accountUpDesc, up, a.Name)
+		set(accountUpDesc, boolValue(a.Problem == ""), a.Name)
 		budgets, err := r.Budgets(ctx, a.ID)
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ func TestAChildsQuestionIsAnsweredOnThePageOfItsRollout(t *testing.T) {
 	l.updateOperation(t, child, workflow.Change{State: fleet.Asking, Question: old, Release: true})
 	l.get(t, address, http.StatusOK).assertText(t, "2 pods cannot leave", "Give up")
 
-	l.submit(t, p, address+"/leave-out", oneValue("node", "web-4"), http.StatusOK).assertText(t, "Left out: admin wanted that")
+	l.submit(t, p, address+"/leave-out", oneValue("node", "web-4"), http.StatusOK).assertText(t, "Skipped: admin wanted that")
 	l.submit(t, p, address+"/pause", nil, http.StatusOK).assertText(t, "admin paused it", "Resume")
 }
 

@@ -100,7 +100,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	if g, err := o.Store.WorkerGroup(ctx, f.group.ID); err != nil || !g.IsRemoving(m.ID) {
 		return hold, cmp.Or[error](err, store.ErrStale)
 	}
-	err = o.startRemoval(ctx, removal.Actor, serverID, m.Server)
+	err = o.startRemoval(store.WithRequester(ctx, removal.By), removal.Actor, serverID, m.Server)
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {
 		hold = fleet.GroupHold{Reason: fmt.Sprintf("%s cannot be removed: %s", m.Name, err), NeedsPerson: true, Hint: fleet.AdviceOf(err)}
 	}

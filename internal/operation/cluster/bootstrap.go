@@ -30,7 +30,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.Bootstrap.Kind, "cluster", cluster.ID, "bootstrap "+cluster.Name)
+	return op, o.AuditRequested(ctx, op, "bootstrap "+cluster.Name)
 }
 
 // EnsureBootstrap starts the bootstrap of a control plane's cluster, unless it is done or under way.

@@ -161,6 +161,7 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, st
 		return busy
 	default:
 		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTimeout))
+		run.SetOutcome("Defragmentation not confirmed")
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.Endpoint.Kind, "cluster", cluster.ID, cluster.Name+": endpoint "+cluster.Endpoint+" -> "+options.Endpoint)
+	return op, o.AuditRequested(ctx, op, cluster.Name+": endpoint "+cluster.Endpoint+" -> "+options.Endpoint)
 }
 
 func (o *Operations) endpointDefinition() operation.Definition {
@@ -248,6 +249,7 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointPollInterval))
 	}
 	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)
+	run.SetOutcome(fmt.Sprintf("Endpoint changed, %d skipped", len(names)))
 	return nil
 }
 

@@ -74,7 +74,9 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.WaitSuccess(t, op.ID)
+		if got := l.WaitSuccess(t, op.ID).Outcome; got != "Endpoint changed, 1 skipped" {
+			t.Errorf("outcome %q", got)
+		}
 		if !l.LogContains(t, op.ID, "control-plane-2 did not answer and have the old endpoint") {
 			t.Error("nobody says who has the old endpoint")
 		}

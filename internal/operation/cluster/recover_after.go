@@ -36,6 +36,7 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	for i, err := range errs {
 		if err != nil {
 			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.UnwrapCallError(err)), fleet.Command("server reboot", workers[i].Ref()))
+			run.SetOutcome("Recovered, not all kubelets restarted")
 		} else {
 			run.Log(ctx, "the kubelet of %s restarts", workers[i].Name)
 		}
@@ -63,6 +64,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverPollInterval))
 	case err != nil:
 		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
+		run.SetOutcome("Recovered, kube-system not restarted")
 	case len(manual) > 0:
 		run.Warn(ctx, "the pods of kube-system restart, except these, whose pods you must delete: %s", strings.Join(manual, ", "))
 	default:

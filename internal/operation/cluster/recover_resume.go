@@ -73,7 +73,7 @@ func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run,
 func skipIfEtcdRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if r, err := loadRecoveryState(run); err != nil || r.FoundRunning {
-			return err
+			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
 	}

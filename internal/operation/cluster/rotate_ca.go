@@ -240,7 +240,7 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 	}
 	options := req.Options.(verb.RotateCAOptions)
 	if !rotatesKubernetes(req) || options.Restart == "none" {
-		return nil
+		return run.NotNeeded(nil)
 	}
 	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {

@@ -32,7 +32,7 @@ func (o *Operations) BootFromDisk(ctx context.Context, actor, ref string) (fleet
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.Boot.Kind, "server", s.ID, "boot "+s.Name+" from its disks")
+	return op, o.AuditRequested(ctx, op, "boot "+s.Name+" from its disks")
 }
 
 func (o *Operations) bootDefinition() operation.Definition {

@@ -62,6 +62,12 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 
 // installWarnings lists options that have no effect, and what would go wrong after a successful install.
 func (o *Operations) installWarnings(ctx context.Context, s fleet.Server, options Options) (all []Problem) {
+	if s.IsImportedOnly() {
+		all = append(all, Problem{
+			Text: s.Name + " was imported as a node, and may be running: an install restarts it without a drain",
+			Hint: "if it is a node, open its port 50000 to the manager, and adopt it instead",
+		})
+	}
 	if options.ViaManager && !o.usesImageCache(options) {
 		all = append(all, Problem{
 			Text: "the server downloads its image from the source, not from the manager: HOST is not set",

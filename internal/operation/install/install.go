@@ -88,7 +88,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	if err := o.EnsureBootstrap(ctx, actor, s); err != nil { // the first step tries again
 		o.Log.Warn("bootstrap not ordered yet", "server", s.ID, "error", err)
 	}
-	return op, o.Audit(ctx, actor, verb.Install.Kind, "server", s.ID, "install Talos on "+s.Name)
+	return op, o.AuditRequested(ctx, op, "install Talos on "+s.Name)
 }
 
 func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) error {

@@ -117,6 +117,7 @@ func (o *Operations) syncEndpoint(ctx context.Context, run *workflow.Run, s flee
 	changed, err := o.ApplyEndpoint(ctx, &cluster, s)
 	if err != nil {
 		run.Warn(ctx, "it is not certain that the node has the endpoint %s: %v", cluster.Endpoint, err)
+		run.SetOutcome("Installed, endpoint not verified")
 	} else if changed {
 		run.Log(ctx, "the endpoint changed meanwhile: the node has %s now", cluster.Endpoint)
 	}

@@ -33,7 +33,7 @@ func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Ru
 			return err
 		}
 		if boot.MaintenanceFingerprint != "" {
-			return nil
+			return run.NotNeeded(nil)
 		}
 		return do(ctx, run)
 	}

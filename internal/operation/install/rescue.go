@@ -31,7 +31,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.Rescue.Kind, "server", s.ID, "boot "+s.Name+" into the rescue system")
+	return op, o.AuditRequested(ctx, op, "boot "+s.Name+" into the rescue system")
 }
 
 func (o *Operations) checkRescuable(ctx context.Context, s fleet.Server) error {
@@ -225,7 +225,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	}
 
 	if reuse, err := reusesRescue(run); reuse || err != nil {
-		return err
+		return run.NotNeeded(err)
 	}
 	var boot rescueState
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
@@ -293,7 +293,7 @@ func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) er
 	}
 
 	if reuse, err := reusesRescue(run); reuse || err != nil {
-		return err
+		return run.NotNeeded(err)
 	}
 	var boot rescueState
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {

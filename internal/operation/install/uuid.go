@@ -39,7 +39,7 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.RecoverUUID.Kind, "server", s.ID, "give Talos on "+s.Name+" the UUID "+uuid+" again, by META")
+	return op, o.AuditRequested(ctx, op, "give Talos on "+s.Name+" the UUID "+uuid+" again, by META")
 }
 
 // resolveRecoveryUUID checks that the server's UUID can be recovered, and returns the UUID to restore.

@@ -34,7 +34,7 @@ func (o *Operations) SetVSwitch(ctx context.Context, actor, ref, vswitchID strin
 	if err != nil {
 		return op, err
 	}
-	return op, o.Audit(ctx, actor, verb.VSwitch.Kind, "server", s.ID, "move "+s.Name+" to another vSwitch")
+	return op, o.AuditRequested(ctx, op, "move "+s.Name+" to another vSwitch")
 }
 
 // checkVSwitchMove refuses a move that Robot would reject, or that cuts a node off from its cluster's private network.

@@ -84,7 +84,7 @@ func onlyIfRebooting(do func(context.Context, *workflow.Run) error) func(context
 	return func(ctx context.Context, run *workflow.Run) error {
 		state, err := loadApplyState(run)
 		if err != nil || !state.Reboots {
-			return err
+			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
 	}
@@ -177,7 +177,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		err = o.WaitForNetworkCanary(ctx, run, req, plan.Diff.NetworkChanges().ChangeNames())
 	}
 	if err != nil || plan.mode == "" {
-		return err
+		return run.NotNeeded(err)
 	}
 
 	if err := o.checkNodeName(ctx, req); err != nil {

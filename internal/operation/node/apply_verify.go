@@ -58,6 +58,7 @@ func (o *Operations) logApplyOutcome(ctx context.Context, run *workflow.Run, req
 	case !state.needsHealthCheck():
 	case state.WasUnhealthy:
 		run.Warn(ctx, "%s was not healthy before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
+		run.SetOutcome("Applied, health not verified")
 	default:
 		run.Log(ctx, "node %s is Ready", req.Server.Hostname())
 	}

@@ -266,7 +266,7 @@ func (o *Operations) deleteDestroyedNode(ctx context.Context, run *workflow.Run)
 func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error {
 	p, err := loadDestroyPlan(run)
 	if err != nil || !p.Ours {
-		return err
+		return run.NotNeeded(err)
 	}
 	return o.deleteOrdered(ctx, run, p.OrderID, func(own ownership) error {
 		req, err := o.RequestOf(ctx, run)

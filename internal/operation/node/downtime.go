@@ -35,9 +35,16 @@ type disruptionOptions interface {
 func (o *Operations) withDowntimeSteps(drain bool, action ...workflow.Step) []workflow.Step {
 	steps := slices.Concat(o.takeDownSteps(drain), action, o.afterBootSteps())
 	if drain {
-		steps = append(steps, workflow.Step{Name: "uncordon the node", Do: o.releaseCordon})
+		steps = append(steps, workflow.Step{Name: "uncordon the node", Do: o.uncordonIfCordoned})
 	}
 	return steps
+}
+
+func (o *Operations) uncordonIfCordoned(ctx context.Context, run *workflow.Run) error {
+	if state, err := loadDowntimeState(run); err != nil || state.Node == "" {
+		return run.NotNeeded(err)
+	}
+	return o.releaseCordon(ctx, run)
 }
 
 // afterBootSteps returns the steps that wait for Talos, the Kubernetes node and etcd.
@@ -79,7 +86,7 @@ func loadDowntimeState(run *workflow.Run) (state downtimeState, err error) {
 func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !o.needsDrain(req) {
-		return err
+		return run.NotNeeded(err)
 	}
 	pods, err := o.podsToEvict(ctx, req)
 	if err != nil {
@@ -200,7 +207,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	if !s.IsNode() {
-		return nil
+		return run.NotNeeded(nil)
 	}
 	state, err := loadDowntimeState(run)
 	if err != nil {
@@ -233,7 +240,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !req.Server.IsNode() || req.Cluster.BootstrappedAt.IsZero() {
-		return err
+		return run.NotNeeded(err)
 	}
 	state, err := loadDowntimeState(run)
 	if err != nil {
@@ -256,8 +263,8 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 // waitForEtcdCatchUp waits until the node's etcd has caught up. The operation holds the control plane lock until then.
 func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
+	if err != nil || !operation.HasVote(req) {
+		return run.NotNeeded(err)
 	}
 	return o.WaitForEtcdRejoin(ctx, req)
 }
@@ -291,7 +298,7 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 	}
 	text := fmt.Sprintf("It is a node of cluster %s. %s", req.Cluster.Name, pods)
 	if verb.ByKind(req.Kind).Part != "Talos" { // Talos upgrades and rollbacks mention this themselves
-		_, warning, err := o.stagedTalos(ctx, req.Server)
+		_, warning, err := o.stagedTalos(ctx, req.Server, "")
 		if err != nil {
 			return "", err
 		}

@@ -65,7 +65,7 @@ func loadEncryptState(run *workflow.Run) (progress encryptState, err error) {
 func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if progress, err := loadEncryptState(run); err != nil || !progress.DisksDiffer {
-			return err
+			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
 	}
@@ -146,7 +146,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 	}
 	progress, err := loadEncryptState(run)
 	if err != nil || !progress.DisksDiffer {
-		return err
+		return run.NotNeeded(err)
 	}
 	plan, err := o.planEncryption(ctx, req)
 	if err != nil {

@@ -22,7 +22,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	}
 	progress, err := loadEncryptState(run)
 	if err != nil || progress.KeyChangesNeeded == 0 {
-		return err
+		return run.NotNeeded(err)
 	}
 	rebootAndWait := func() error {
 		err := o.requestShutdownOnce(ctx, run, req, false, func() error { return o.sendReboot(ctx, run, req.Server, false) })

@@ -24,7 +24,7 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 	}
 	progress, err := loadEncryptState(run)
 	if err != nil || len(progress.VolumesToRecreate) == 0 {
-		return err
+		return run.NotNeeded(err)
 	}
 	state, err := loadDowntimeState(run)
 	if err != nil {
@@ -148,7 +148,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	}
 	progress, err := loadEncryptState(run)
 	if err != nil || !slices.Contains(progress.VolumesToRecreate, stateVolume) {
-		return err
+		return run.NotNeeded(err)
 	}
 	state, err := loadDowntimeState(run)
 	if err != nil {

@@ -38,7 +38,7 @@ const (
 func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !operation.HasVote(req) {
-		return err
+		return run.NotNeeded(err)
 	}
 	to := ""
 	node, err := o.Connect(ctx, req.Server)
@@ -63,7 +63,7 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 func (o *Operations) cordonIfDraining(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !o.needsDrain(req) {
-		return err
+		return run.NotNeeded(err)
 	}
 	return o.cordonForOperation(ctx, run, req)
 }
@@ -133,7 +133,7 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !o.needsDrain(req) {
-		return err
+		return run.NotNeeded(err)
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		overdue := o.Now().Sub(run.StepStarted()) > o.Paced(blockedTimeout)
@@ -159,7 +159,7 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !o.needsDrain(req) {
-		return err
+		return run.NotNeeded(err)
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		volumes, err := k.UnusedAttachedVolumes(ctx, req.Server.Hostname())

@@ -31,7 +31,7 @@ func (o *Operations) upgradeKubernetesDefinition() operation.Definition {
 			workflow.Step{Name: "upgrade the controller managers", Do: o.upgradeComponentFunc(fleet.ControllerManager)},
 			workflow.Step{Name: "upgrade the schedulers", Do: o.upgradeComponentFunc(fleet.Scheduler)},
 			workflow.Step{Name: "upgrade kube-proxy", Do: o.upgradeKubeProxy},
-			workflow.Step{Name: "upgrade the kubelets", Do: o.upgradeComponentFunc(fleet.Kubelet)},
+			workflow.Step{Name: kubeletsStep, Do: o.upgradeComponentFunc(fleet.Kubelet)},
 			workflow.Step{Name: "bring the manifests up to date", Do: o.applyManifests},
 			workflow.Step{Name: "check what runs", Do: o.verifyKubernetesUpgrade},
 		),
@@ -40,6 +40,7 @@ func (o *Operations) upgradeKubernetesDefinition() operation.Definition {
 
 const (
 	recordVersionStep    = "note the version"
+	kubeletsStep         = "upgrade the kubelets"
 	kubernetesKey        = "kubernetes"
 	componentKey         = "part"
 	finishedComponentKey = "rolled" // the last component that has reached all nodes
@@ -127,20 +128,19 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 		return err
 	}
 
-	due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
+	due, unreachable, err := o.planComponent(ctx, run, req, component)
 	if err != nil {
 		return err
 	}
-	if len(unreachable) > 0 && component != fleet.Kubelet {
-		return o.clusterNotReadyPause(req, "these nodes do not answer: "+fleet.JoinTruncated(unreachable, maxNamesInSentence))
-	}
 	if len(unreachable) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(rollout.ServerNames(unreachable), ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
 		r.Nodes = append(r.Nodes, rollout.Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name})
 	}
+	r.SkipUnreachable(unreachable)
+	run.SetOutcome("") // a control plane that was skipped earlier has caught up
 	if len(due) > 0 {
 		o.logComponentRollout(ctx, run, req.Cluster, component, u.To, rollout.ServerNames(due))
 	}
@@ -148,6 +148,18 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 		return err
 	}
 	return run.Set(ctx, componentKey, component)
+}
+
+// planComponent returns the nodes that need a component. Unreachable nodes can be skipped only for the kubelet.
+func (o *Operations) planComponent(ctx context.Context, run *workflow.Run, req operation.Request, component string) (due, skipped []rollout.PlannedNode, err error) {
+	if component == fleet.Kubelet {
+		return o.rollouts.PlanConfirmed(ctx, run, req, o.kubernetesSeries())
+	}
+	due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
+	if len(unreachable) > 0 {
+		err = o.clusterNotReadyPause(req, "these nodes do not answer: "+fleet.JoinTruncated(unreachable, maxNamesInSentence))
+	}
+	return due, nil, err
 }
 
 // recordComponentVersion makes the cluster's machine configs name the component's new version. The kubelets come last, so after
@@ -211,7 +223,8 @@ func (o *Operations) outdatedConfigReason(ctx context.Context, s fleet.Server, v
 	return "", err
 }
 
-// verifyKubernetesUpgrade waits until all control planes run the new version, and warns about kubelets that do not.
+// verifyKubernetesUpgrade waits until all control planes and kubelets run the new version. It warns about skipped and
+// unmanaged nodes.
 func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.Run) error {
 	req, u, err := o.loadKubernetesUpgrade(ctx, run)
 	if err != nil {
@@ -244,6 +257,9 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 		}
 	}
 
+	if err := o.waitForKubelets(run, req, servers, nodes, u.To); err != nil {
+		return err
+	}
 	var old []string
 	for _, n := range nodes {
 		if n.Version != u.To {
@@ -257,6 +273,23 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 	return nil
 }
 
+// waitForKubelets waits until Kubernetes reports the version for each server that was not skipped.
+func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, servers []fleet.Server, nodes []kube.Node, version string) error {
+	var state rollout.State
+	if _, err := run.Get(rollout.StateKey, &state); err != nil {
+		return err
+	}
+	for _, s := range servers {
+		isBehind := func(n kube.Node) bool { return n.Name == s.Hostname() && n.Version != version }
+		if slices.ContainsFunc(nodes, isBehind) && !state.IsSkipped(s.ID) {
+			return workflow.Wait("the kubelet of "+s.Name+" to run "+version, o.Paced(servicePollInterval)).
+				WithTimeout(o.Paced(componentStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{s.Name}}).
+				WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		}
+	}
+	return nil
+}
+
 // kubernetesRetryPoint resumes with the component at which the upgrade stopped, and scans the nodes again.
 func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
 	if !operation.HasReachedStep(op, recordVersionStep) { // it has not been confirmed yet
@@ -266,6 +299,9 @@ func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operatio
 		if err := o.checkKubernetesStillWanted(ctx, op); err != nil {
 			return "", nil, err
 		}
+	}
+	if operation.HasReachedStep(op, kubeletsStep) && op.Step != kubeletsStep { // the last check needs to know the skipped nodes
+		return "", nil, o.rollouts.ClearPauseAndStop(ctx, op.ID)
 	}
 	return "", operation.ValuesToClear(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 }

@@ -227,6 +227,9 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operatio
 		return err
 	case op.State == fleet.Succeeded:
 		run.Log(ctx, "%s runs Kubernetes %s", req.Cluster.Name, h.To)
+		if op.Outcome != "" {
+			run.SetOutcome("Kubernetes " + h.To + ": " + op.Outcome)
+		}
 		return nil
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).

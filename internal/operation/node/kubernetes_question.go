@@ -22,11 +22,11 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		return q, err
 	}
 	if u.From == u.To && req.Cluster.KubernetesUpgrade.Version == "" {
-		due, _, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
+		due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
 		if err != nil {
 			return q, err
 		}
-		if len(due) == 0 {
+		if len(due)+len(unreachable) == 0 {
 			return o.manifestsQuestion(ctx, req)
 		}
 	}

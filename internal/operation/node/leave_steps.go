@@ -111,6 +111,7 @@ func (o *Operations) deleteNodeOf(ctx context.Context, run *workflow.Run, req op
 	switch {
 	case paused && req.Options.(disruptionOptions).AllowsQuorumLoss():
 		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", req.Server.Hostname())
+		run.SetOutcome("Done, Node object not deleted")
 		return nil
 	case err == nil:
 		run.Log(ctx, "node %s deleted from Kubernetes", req.Server.Hostname())

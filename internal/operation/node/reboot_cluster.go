@@ -28,7 +28,11 @@ func (o *Operations) rebootClusterDefinition() operation.Definition {
 
 // previewReboot describes what takes effect when the node reboots.
 func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req operation.Request) (change rollout.Change, err error) {
-	version, warning, err := o.stagedTalos(ctx, req.Server)
+	boot, err := o.BootID(ctx, req.Server) // first, so that a silent node never counts as up to date
+	if err != nil {
+		return change, err
+	}
+	version, warning, err := o.stagedTalos(ctx, req.Server, boot)
 	if err != nil {
 		return change, err
 	}
@@ -42,7 +46,10 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 	expiryText := ""
 	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
 		until, known := o.KubeletCertificateExpiry(ctx, req.Server)
-		if known && until.Sub(o.Now()) < certExpiryWindow {
+		if !known {
+			return change, fleet.Errorf(fleet.Unavailable, "its kubelet certificate cannot be read")
+		}
+		if until.Sub(o.Now()) < certExpiryWindow {
 			expiryText = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}
 		change.UpToDate = expiryText == "" && !(options.OnlyPendingReboot && len(pending) > 0)
@@ -59,6 +66,5 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 	if warning := o.bootWarning(ctx, req.Server); warning != "" {
 		change.Summary, change.Warnings = strings.TrimSpace(change.Summary+" "+warning), append(change.Warnings, warning)
 	}
-	_, err = o.BootID(ctx, req.Server)
-	return change, err
+	return change, nil
 }

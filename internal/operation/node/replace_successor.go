@@ -220,7 +220,7 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child w
 func (o *Operations) labelSuccessor(ctx context.Context, run *workflow.Run) error {
 	state, s, err := o.loadSuccessor(ctx, run)
 	if err != nil || len(state.Labels)+len(state.Taints) == 0 {
-		return err
+		return run.NotNeeded(err)
 	}
 	return o.withKubernetes(ctx, run.Operation().ClusterID, func(k *kube.Cluster) error {
 		n, err := k.Node(ctx, s.Hostname())

@@ -102,6 +102,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 		run.Log(ctx, "%s is back", req.Server.Name)
 	case !all[0].HasStatus:
 		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: check that its data is gone", req.Server.Name)
+		run.SetOutcome("Reset, wipe not verified")
 	default:
 		run.Log(ctx, "%s is back with empty volumes", req.Server.Name)
 	}

@@ -140,7 +140,7 @@ const (
 func (o *Operations) uncordonAfterShutdown(ctx context.Context, run *workflow.Run) error {
 	state, err := loadDowntimeState(run)
 	if err != nil || state.Node == "" {
-		return err
+		return run.NotNeeded(err)
 	}
 	k, err := o.Kubernetes(ctx, run.Operation().ClusterID)
 	if err == nil {

@@ -54,7 +54,7 @@ func stepIndex(steps []workflow.Step, name string) int {
 func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if u, err := loadUpgradePlan(run); err != nil || u.UpToDate {
-			return err
+			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
 	}

@@ -50,13 +50,16 @@ func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (inst
 }
 
 // stagedTalos returns the Talos version that the node may run from its next boot on, and a warning that says so. Both are "" if
-// none is staged.
-func (o *Operations) stagedTalos(ctx context.Context, s fleet.Server) (version, warning string, err error) {
+// none is staged. boot is the current boot ID, or "" to query it.
+func (o *Operations) stagedTalos(ctx context.Context, s fleet.Server, boot string) (version, warning string, err error) {
 	installer, err := o.lastInstallerRun(ctx, s)
 	if err != nil || installer.BootID == "" || installer.WroteNothing {
 		return "", "", err
 	}
-	if boot, err := o.BootID(ctx, s); err != nil || boot != installer.BootID {
+	if boot == "" {
+		boot, err = o.BootID(ctx, s)
+	}
+	if err != nil || boot != installer.BootID {
 		return "", "", nil // it has rebooted since, or is unreachable
 	}
 	if installer.Problem != "" {

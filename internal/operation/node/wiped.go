@@ -105,7 +105,7 @@ func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) 
 	return func(ctx context.Context, run *workflow.Run) error {
 		req, err := o.RequestOf(ctx, run)
 		if err != nil || o.isAlreadyWiped(ctx, req) {
-			return err
+			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
 	}

@@ -18,7 +18,6 @@ import (
 )
 
 const (
-	planTimeout        = 8 * time.Second  // for all nodes; a step has a few seconds more
 	pausedPollInterval = 10 * time.Minute // resuming also wakes the roll-out
 	maxNamesInSentence = 5
 	maxNamesInPlan     = 40
@@ -41,11 +40,6 @@ type PlannedNode struct {
 	Change
 	Request operation.Request
 	err     error // it is unreachable, or would refuse
-}
-
-func (p *PlannedNode) isUnreachable() bool {
-	kind := fleet.KindOf(p.err)
-	return p.err != nil && (kind == fleet.Unavailable || kind == fleet.Forbidden || fleet.CauseOf(p.err).Code == fleet.CodeTalosUnreachable)
 }
 
 // SelectServers returns the nodes that a roll-out covers, in order: workers by location, then control planes.
@@ -121,52 +115,12 @@ func MaxUnavailable(options any, nodes int) (int, error) {
 	return max(1, n), nil
 }
 
-// PlanNodes previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
-func (c *Controller) PlanNodes(ctx context.Context, req operation.Request, spec Spec) (planned []PlannedNode, unreachable []string, err error) {
-	servers, err := c.SelectServers(ctx, req)
-	if err != nil {
-		return nil, nil, err
-	}
-	all := make([]PlannedNode, len(servers))
-	previewCtx, cancel := context.WithTimeout(ctx, planTimeout)
-	defer cancel()
-	operation.ForEachParallel(len(servers), func(i int) {
-		p := PlannedNode{Request: req.ForNode(spec.Verb.Kind, servers[i], spec.Options(req.Options))}
-		if p.Change, p.err = spec.Preview(previewCtx, req.Options, p.Request); p.err != nil && previewCtx.Err() != nil {
-			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
-		}
-		if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(previewCtx, servers[i]) {
-			p.ChangesNetwork, p.Notes = true, append(p.Notes, stagedNetworkNote)
-		}
-		if p.NewImage != "" {
-			p.Notes = append(p.Notes, newImageNote)
-		}
-		all[i] = p
-	})
-
-	for _, p := range all {
-		switch {
-		case p.isUnreachable():
-			unreachable = append(unreachable, p.Request.Server.Name)
-		case p.err != nil:
-			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Request.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
-		case !p.UpToDate:
-			planned = append(planned, p)
-		}
-	}
-	if len(unreachable) == len(all) && len(all) > 0 {
-		return nil, nil, fleet.Errorf(fleet.Refused, "no node of cluster %s says what it runs", req.Cluster.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: unreachable}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
-	}
-	return planned, unreachable, ctx.Err()
-}
-
 // Precheck refuses a roll-out that a node would reject, or that takes down a control plane which etcd's quorum needs.
 func (c *Controller) Precheck(ctx context.Context, req operation.Request, spec Spec) error {
 	if _, err := MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
-	planned, _, err := c.PlanNodes(ctx, req, spec)
+	planned, _, err := c.planRequest(ctx, req, spec)
 	if err != nil || req.Options.(interface{ AllowsQuorumLoss() bool }).AllowsQuorumLoss() {
 		return err
 	}
@@ -186,7 +140,7 @@ func (c *Controller) Precheck(ctx context.Context, req operation.Request, spec S
 // ConfirmationQuestion returns the confirmation question for a roll-out: what happens to which nodes, in which order, what stops, and how
 // long it takes. titleFormat has a %s for the node count. addPods appends to each node's Summary what happens to its pods.
 func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Request, spec Spec, titleFormat string, addPods func(context.Context, operation.Request, []PlannedNode) error) (fleet.Question, error) {
-	planned, unreachable, err := c.PlanNodes(ctx, req, spec)
+	planned, unreachable, err := c.planRequest(ctx, req, spec)
 	if err != nil {
 		return fleet.Question{}, err
 	}
@@ -316,7 +270,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	if err != nil {
 		return err
 	}
-	planned, unreachable, err := c.PlanNodes(ctx, req, spec)
+	planned, unreachable, err := c.PlanConfirmed(ctx, run, req, spec)
 	if err != nil {
 		return err
 	}
@@ -326,7 +280,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 			ref, _ := options.Change()
 			args = append(args, ref)
 		}
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(ServerNames(unreachable), ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {
@@ -342,6 +296,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 		state.Nodes = append(state.Nodes, n)
 		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
 	}
+	state.SkipUnreachable(unreachable)
 	if pending := state.IndexesWithStatus(NodePending); len(pending) == 0 {
 		run.Log(ctx, "the others %s", spec.UpToDateText)
 	} else {

@@ -40,7 +40,7 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) 
 	if sc.control, err = c.ControlOf(ctx, run.ID()); err != nil {
 		return err
 	}
-	if sc.maxUnavailable, err = MaxUnavailable(sc.req.Options, len(sc.state.Nodes)); err != nil {
+	if sc.maxUnavailable, err = MaxUnavailable(sc.req.Options, sc.state.countReachable()); err != nil {
 		return err
 	}
 
@@ -65,6 +65,7 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) 
 				}
 			}
 			if progressed, err = sc.finishRound(ctx); err == nil && !progressed {
+				sc.reportSkipped(ctx)
 				return nil
 			}
 		case len(pending) > 0 && len(active) == 0 && sc.control.StoppedBy != "":
@@ -117,6 +118,9 @@ func (sc *scheduler) refreshNodes(ctx context.Context) error {
 		case fleet.Succeeded:
 			n.Status, n.Reason, sc.state.Gates.Open = NodeDone, "", false
 			sc.run.Log(ctx, "%s is done", n.Name)
+			if op.Outcome != "" {
+				sc.run.SetOutcome(op.Outcome + " (" + n.Name + ")")
+			}
 		case fleet.Failed, fleet.Cancelled:
 			n.Status, n.Reason = NodeFailed, fmt.Sprintf("its %s %s", sc.Verb.Noun, operation.DescribeOutcome(op))
 			n.ImageFailed = sc.mayHaveNewImage(*n, op)
@@ -329,18 +333,25 @@ func (sc *scheduler) stop(ctx context.Context) error {
 	return workflow.ErrFenced
 }
 
-// finishRound logs the skipped nodes and prepares the next round, if there is one.
-func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err error) {
+// reportSkipped keeps a rollout that skipped nodes from ending as plainly done.
+func (sc *scheduler) reportSkipped(ctx context.Context) {
 	if skipped := sc.state.Names(sc.state.IndexesWithStatus(NodeSkipped)); len(skipped) > 0 {
 		sc.run.Warn(ctx, "left out: %s", strings.Join(skipped, ", "))
+		all := len(sc.state.Nodes)
+		sc.run.SetOutcome(fmt.Sprintf("%d of %d done, %d skipped", all-len(skipped), all, len(skipped)))
 	}
+}
+
+// finishRound prepares the next round, if there is one.
+func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err error) {
 	if !sc.state.NeedsAnotherRound {
 		return false, nil
 	}
-	planned, _, err := sc.c.PlanNodes(ctx, sc.req, sc.Spec)
+	planned, unreachable, err := sc.c.PlanConfirmed(ctx, sc.run, sc.req, sc.Spec)
 	if err != nil {
 		return false, err
 	}
+	sc.state.SkipUnreachable(unreachable)
 	sc.state.Round, sc.state.NeedsAnotherRound = fleet.NewID(), false
 	for _, p := range planned {
 		i := slices.IndexFunc(sc.state.Nodes, func(n Node) bool { return n.ServerID == p.Request.Server.ID && n.Status == NodeDone })

@@ -80,6 +80,16 @@ func (s *State) IndexesWithStatus(statuses ...NodeStatus) (all []int) {
 	return all
 }
 
+// IsSkipped reports whether the rollout has skipped a server.
+func (s *State) IsSkipped(serverID string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ServerID == serverID && n.Status == NodeSkipped })
+}
+
+// countReachable returns the base of a max unavailable in percent. Nodes that are down must not raise it.
+func (s *State) countReachable() int {
+	return len(slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return n.Reason == unreachableReason }))
+}
+
 // Names returns the names of the nodes at the indexes.
 func (s *State) Names(indexes []int) (names []string) {
 	for _, i := range indexes {

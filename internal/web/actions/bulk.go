@@ -75,7 +75,7 @@ func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string, extra ...string) b
 		if err != nil {
 			return fleet.Operation{}, err
 		}
-		return s.Operations.Start(r.Context(), actor, v.Kind, id, req.optionsJSON(confirmed))
+		return s.Operations.Start(r.Context(), actor, v.Kind, id, req.optionsJSON(confirmed.given))
 	}
 	return b
 }

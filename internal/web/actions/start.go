@@ -37,25 +37,35 @@ func (s *Site) start(r *http.Request, req request) (fleet.Operation, error) {
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	return s.Operations.Start(r.Context(), access.Actor(r.Context()), req.Kind, req.targetID(), req.optionsJSON(confirmed))
+	ctx, options := r.Context(), req.optionsJSON(confirmed.given)
+	if confirmed.given {
+		return s.Operations.StartPreviewed(ctx, access.Actor(ctx), req.Kind, req.targetID(), options, confirmed.unreachable)
+	}
+	return s.Operations.Start(ctx, access.Actor(ctx), req.Kind, req.targetID(), options)
+}
+
+// confirmation is what a click has confirmed.
+type confirmation struct {
+	given       bool
+	unreachable []string // the nodes that the page showed as skipped
 }
 
 // isConfirmed reports whether the click answers the operation's first question. If something is lost, it does so only if the
 // page showed that very question; otherwise the operation asks it on the page of its run. The name is required in both cases.
 // If nothing is lost, the page must have shown the warnings.
-func (s *Site) isConfirmed(r *http.Request, req request) (bool, error) {
+func (s *Site) isConfirmed(r *http.Request, req request) (confirmation, error) {
 	if len(req.losses()) == 0 {
 		return s.checkWarningsShown(r, req, req.targetID())
 	}
 	if err := req.checkTypedName(r); err != nil {
-		return false, err
+		return confirmation{}, err
 	}
 	shown := r.PostFormValue("shown")
 	if shown == "" {
-		return false, nil
+		return confirmation{}, nil
 	}
 	now, err := s.Operations.DryRun(r.Context(), req.Kind, req.targetID(), req.optionsJSON(false))
-	return shown == questionKey(req, now.Question), err
+	return confirmation{shown == questionKey(req, now.Question), now.Plan.Unreachable}, err
 }
 
 func (req request) checkTypedName(r *http.Request) error {

@@ -23,18 +23,18 @@ var errWarningsNotShown = errors.New("there are warnings that you have not seen"
 
 // checkWarningsShown runs the dry run, and returns errWarningsNotShown if it has other warnings than the page showed. If the dry
 // run fails, the click confirms nothing: the operation is then refused, or asks by itself.
-func (s *Site) checkWarningsShown(r *http.Request, req request, target string) (confirmed bool, err error) {
+func (s *Site) checkWarningsShown(r *http.Request, req request, target string) (confirmation, error) {
 	if !req.NeedsConfirmation() || req.IsPower() && req.values[req.PositionalOption().Name] == "on" { // there is no question
-		return true, nil
+		return confirmation{given: true}, nil
 	}
 	now, err := s.Operations.DryRun(r.Context(), req.Kind, target, req.optionsJSON(false))
 	if err != nil || now.Problem != nil {
-		return false, err
+		return confirmation{}, err
 	}
 	if key := warningsKey(now); key != "" && !slices.Contains(strings.Fields(r.PostFormValue(warnedField)), key) {
-		return false, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).WithHint("read them below, then press the button again")
+		return confirmation{}, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).WithHint("read them below, then press the button again")
 	}
-	return true, nil
+	return confirmation{true, now.Plan.Unreachable}, nil
 }
 
 // withDryRun returns a loader for a rejected form. If warnings are among the reasons, its page comes with the dry run.
@@ -113,6 +113,9 @@ func (t *nodeTexts) addWarnings(result operation.DryRunResult) {
 		return
 	}
 	t.add(result.Name, result.Warnings...)
+	for _, name := range result.Plan.Unreachable {
+		t.add(name, "Unreachable, and will be skipped.")
+	}
 	for _, step := range result.Plan.Steps {
 		t.add(step.Name, step.Warnings...)
 	}

@@ -105,6 +105,9 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 	if (cond.Code == condition.NoQuorum || cond.Code == condition.NoAPI) && c.Health.API.OK { // its health lags behind its faults
 		sum.Health = ""
 	}
+	if reason := status.Freshness(c.ID).StaleReason; reason != "" {
+		sum.Health = page.Capitalize(reason)
+	}
 	return sum
 }
 

@@ -41,7 +41,11 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		if v.Kind == verb.Firewall.Kind {
 			next.Back = []page.Option{{Value: "/clusters/" + cluster.ID + "/firewall", Name: "the firewall of " + cluster.Name}}
 		}
-		next.Offers, err = s.loadUpgradeOffers(ctx, v, cluster)
+		if v.IsRollout() && countDone(nodes) < len(nodes) {
+			next.Offers = skippedNodesOffers(ctx, v, cluster)
+		} else {
+			next.Offers, err = s.loadUpgradeOffers(ctx, v, cluster)
+		}
 	}
 	if err != nil && fleet.KindOf(err) != fleet.NotFound {
 		return next, err
@@ -55,6 +59,19 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		next.Offers = append(next.Offers, serverOffer)
 	}
 	return next, err
+}
+
+// skippedNodesOffers offers to repeat a rollout that skipped nodes, if the user may start it.
+func skippedNodesOffers(ctx context.Context, v verb.Verb, c fleet.Cluster) []offer {
+	command := v.Command()
+	if v.Kind == verb.KubernetesUpgradeVerb().Kind { // the machine configs have the new version already
+		command = "cluster apply"
+	}
+	actions := slices.DeleteFunc(page.Actions(ctx, page.Subject{Cluster: &c}), func(a page.Action) bool { return a.Command != command })
+	if len(actions) == 0 {
+		return nil
+	}
+	return []offer{{Title: "Skipped nodes", Meaning: "They lack this change. Roll it out to them when they are ready.", Actions: actions, Primary: true}}
 }
 
 // loadUpgradeOffers returns the cluster's further upgrades, if done is an upgrade.

@@ -76,7 +76,7 @@ func rolloutNode(n rollout.Node, child fleet.Operation, skipReason string, over 
 
 	switch {
 	case n.Status == rollout.NodeSkipped, n.Status == rollout.NodePending && skipReason != "":
-		node.Status = page.Status{Tone: page.Attention, Label: "Left out", Detail: cmp.Or(n.Reason, skipReason)}
+		node.Status = page.Status{Tone: page.Attention, Label: "Skipped", Detail: cmp.Or(n.Reason, skipReason)}
 	case n.Status == rollout.NodeDone:
 		node.Href, node.Status, node.Done = operationURL(n.OperationID), page.Status{Tone: page.Ok, Label: "Done"}, true
 	case node.OperationID != "": // the child is more current than the roll-out's state
@@ -103,7 +103,9 @@ func (d rolloutData) updateHeading(h *heading, op fleet.Operation) {
 
 	switch {
 	case op.State == fleet.Succeeded && len(d.Nodes) > 0:
-		h.Status = finalStatus(d.Nodes)
+		if h.Status = finalStatus(d.Nodes); op.Outcome != "" {
+			h.Status.Tone, h.Status.Label = page.Attention, op.Outcome
+		}
 	case op.State.IsFinal():
 	case d.Control.StoppedBy != "":
 		h.Status.Detail += " It stops after the nodes that are under way, as " + d.Control.StoppedBy + " asked."

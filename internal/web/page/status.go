@@ -34,10 +34,10 @@ func ConditionStatus(c condition.Condition) Status { return Status{c.Level, c.Wo
 func OperationStatus(op fleet.Operation) Status { return ConditionStatus(condition.OfOperation(op)) }
 
 func StepStatus(s fleet.OperationStep) Status {
-	switch s.State {
-	case fleet.Pending:
+	switch {
+	case s.State == fleet.Pending:
 		return Status{"", "To do", ""}
-	case fleet.Skipped:
+	case s.WasSkipped():
 		return Status{Skipped, "Skipped", ""}
 	}
 	return OperationStatus(fleet.Operation{State: s.State})

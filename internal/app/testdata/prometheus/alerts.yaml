@@ -139,3 +139,16 @@ tests:
               description: Search its log for "recovered a panic", and report the stack trace.
       - {eval_time: 90m, alertname: TalosManagerPanic, exp_alerts: []}
       - {eval_time: 110m, alertname: TalosManagerPanic, exp_alerts: *panic}
+  - interval: 1m
+    input_series:
+      - {series: talos_manager_database_writable, values: '1x10 0x30'}
+      - {series: 'talos_manager_cluster_state_stale{cluster="prod"}', values: '0x10 1x30'}
+      - {series: 'talos_manager_audit_entries_unsent{receiver="webhook"}', values: '0x10 3x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname!="TalosManagerDown"}', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing", alertname!="TalosManagerDown"})'
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TalosManagerDatabaseNotWritable"}', value: 1}
+          - {labels: '{alertname="TalosClusterStateStale"}', value: 1}
+          - {labels: '{alertname="TalosAuditEntriesUnsent"}', value: 1}

@@ -1,0 +1,38 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const unreachableKey = "unreachable"
+
+// StartPreviewed is like Start after the user has confirmed a preview. unreachable names the nodes that the preview left out.
+func (r *Runner) StartPreviewed(ctx context.Context, actor, kind, ref string, options []byte, unreachable []string) (fleet.Operation, error) {
+	return r.start(ctx, actor, kind, ref, options, func(ctx context.Context, req workflow.Request) (fleet.Operation, error) {
+		req.Unreachable = append([]string{}, unreachable...) // nil would mean that there was no preview
+		return r.Enqueue(ctx, req)
+	})
+}
+
+// ConfirmedUnreachable returns the nodes that a rollout's confirmed plan named as unreachable: the plan of the preview, or else
+// that of the operation's own question.
+func ConfirmedUnreachable(run *workflow.Run) (names []string, err error) {
+	if names = run.Operation().Unreachable; names == nil {
+		_, err = run.Get(unreachableKey, &names)
+	}
+	return names, err
+}
+
+// buildConfirmation returns a running operation's question, and records the nodes that it names as unreachable. After an answer
+// it keeps those that the user saw.
+func buildConfirmation(ctx context.Context, run *workflow.Run, req Request, build func(context.Context, Request) (fleet.Question, error)) (fleet.Question, error) {
+	req.dryRun = &DryRunResult{}
+	q, err := build(ctx, req)
+	if _, answered := run.Answer(); err != nil || answered || !req.dryRun.Plan.Known {
+		return q, err
+	}
+	return q, run.Set(ctx, unreachableKey, req.dryRun.Plan.Unreachable)
+}
