@@ -159,6 +159,10 @@
 # Environment: OIDC_SCOPES.
 #oidc-scopes: ""
 
+# When logins send prompt=consent, which some providers need for a refresh token: auto, always or never.
+# Environment: OIDC_CONSENT.
+#oidc-consent: auto
+
 # Only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace.
 # Environment: OIDC_DOMAIN.
 #oidc-domain: ""

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -65,11 +66,22 @@ func (a *Access) checkUnconfirmed(i store.SignOnIdentity) error {
 		return notConfirmed(i, "the manager no longer uses the provider "+i.Issuer)
 	case i.RefreshToken == "":
 		return notConfirmed(i, cmp.Or(i.Problem, "the provider gives no refresh token, so a login lasts 15 minutes"))
+	case strings.Contains(i.Problem, signon.MaybeRemoved): // no grace period, but an outage must not delete tokens either
+		return notConfirmed(i, i.Problem).WithHint("try again in a minute, or log in again")
 	case a.now().Sub(i.ConfirmedAt).Abs() >= silenceTTL:
 		return notConfirmed(i, "the provider has not confirmed it for an hour: "+cmp.Or(i.Problem, "no answer yet")).
 			WithHint("try again when the provider is back; people with a password can still log in")
 	}
 	return nil
+}
+
+// ssoExpiry returns when a user's access stops for lack of a refresh token, or the zero time if it does not.
+func (a *Access) ssoExpiry(ctx context.Context, personID string) time.Time {
+	i, err := a.store.IdentityOf(ctx, personID)
+	if err != nil || i.RefreshToken != "" { // users with a password have no identity
+		return time.Time{}
+	}
+	return i.ConfirmBy
 }
 
 func notConfirmed(i store.SignOnIdentity, reason string) *fleet.Error {

@@ -134,7 +134,8 @@ func (a *Access) identityProblem(i store.SignOnIdentity) string {
 	case i.Problem != "":
 		return i.Problem
 	case i.RefreshToken == "":
-		return "no refresh token came, so a login lasts 15 minutes: allow the scope offline_access"
+		return "no refresh token came, so a login lasts 15 minutes: allow this client the scope offline_access and the grant refresh_token, " +
+			"and check the settings oidc-scopes and oidc-consent"
 	case a.SignOn.Config().Issuer != signon.Google && !slices.Contains(i.Claims, a.SignOn.Config().GroupsClaim): // Google never sends groups
 		return "the claim " + a.SignOn.Config().GroupsClaim + " did not come"
 	}

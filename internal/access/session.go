@@ -39,11 +39,6 @@ func IsLoginCookie(name string) bool {
 	return strings.HasPrefix(strings.TrimPrefix(name, hostPrefix), SessionCookie)
 }
 
-// IsHTTPS reports whether the browser used HTTPS, to the manager or to a proxy.
-func IsHTTPS(r *http.Request) bool {
-	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
-}
-
 func (a *Access) sessionCookieName(r *http.Request) string {
 	if IsHTTPS(r) {
 		return hostPrefix + a.cookieName + "-person"

@@ -195,7 +195,8 @@ func (a *Access) LogoutByProvider(ctx context.Context, token string) error {
 	if err != nil || !found || i.Blocked() {
 		return err
 	}
-	if first, err := a.store.UseOnce(ctx, sha256Hex("logout "+logout.ID), logout.ExpiresAt.Add(maxClockSkew)); err != nil || !first {
+	hash := sha256Hex("logout " + logout.ID)
+	if used, err := a.store.IsUsed(ctx, hash); err != nil || used {
 		return err
 	}
 
@@ -203,6 +204,10 @@ func (a *Access) LogoutByProvider(ctx context.Context, token string) error {
 		return err
 	}
 	if err := a.store.RemoveSessions(ctx, store.Person{ID: i.PersonID, Name: i.Name}, ""); err != nil {
+		return err
+	}
+	// The token counts as used only now, so that the provider's retry finishes a logout that failed halfway.
+	if first, err := a.store.UseOnce(ctx, hash, logout.ExpiresAt.Add(maxClockSkew)); err != nil || !first {
 		return err
 	}
 	a.recordSignOn(ctx, "login.end", i.PersonID, fmt.Sprintf("ended the sessions of %s, who logged out at %s", i.Name, a.SignOn.Host()))

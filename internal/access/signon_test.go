@@ -299,6 +299,14 @@ func TestALoginThatCannotBeConfirmedLasts15Minutes(t *testing.T) {
 	l.config.Scopes = []string{"profile"}
 	l.SignOn = signon.New(l.config)
 	anna := l.logIn("anna")
+	ctx := rights.WithCaller(t.Context(), personCaller(l.person("anna"), rights.BySingleSignOn))
+	me, err := l.Me(ctx)
+	l.must(err)
+	token, err := l.CreateToken(ctx, client.NewToken{Name: "ci"})
+	l.must(err)
+	if left := me.SSOExpiresAt.Sub(l.now()).Round(time.Second); left != 15*time.Minute || !token.SSOExpiresAt.Equal(me.SSOExpiresAt) {
+		t.Errorf("the login expires in %s, and the token at %s", left, token.SSOExpiresAt)
+	}
 	l.advance(14 * time.Minute)
 	l.want(anna, "anna: operator")
 	l.advance(time.Minute)
@@ -440,4 +448,45 @@ func TestAnAdministratorWhomTheProviderRefusesDoesNotCountAsTheLast(t *testing.T
 	l.advance(15 * time.Minute)
 	l.want(anna, "unauthorized: single sign-on has ended for anna")
 	l.wantError(l.DisableFirstAdministrator(t.Context()), fleet.Refused, "nobody could manage")
+}
+
+func TestTheProviderCanRetryAFailedLogout(t *testing.T) {
+	l := newSignOnLab(t, storetest.SQLite(t))
+	session, logout := l.logIn("anna"), l.provider.LogoutToken(t, "1")
+	_, err := l.store.SQLite().ExecContext(t.Context(), `CREATE TRIGGER fail BEFORE DELETE ON sessions BEGIN SELECT RAISE(ABORT, 'disk error'); END`)
+	l.must(err)
+	l.wantError(l.LogoutByProvider(t.Context(), logout), fleet.Internal, "disk error")
+
+	_, err = l.store.SQLite().ExecContext(t.Context(), `DROP TRIGGER fail`)
+	l.must(err)
+	l.must(l.LogoutByProvider(t.Context(), logout))
+	l.want(session, "unauthorized")
+}
+
+// failingDex answers a refresh as Dex does when its connector fails.
+type failingDex struct{}
+
+func (failingDex) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method != http.MethodPost {
+		return http.DefaultTransport.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusInternalServerError)
+	_, err := w.WriteString(`{"error":"invalid_request"}`)
+	return w.Result(), err
+}
+
+func TestAFailedRefreshAtDexSuspendsAccessWithoutDeletingTokens(t *testing.T) {
+	l := newSignOnLab(t, storetest.SQLite(t))
+	session, token, working := l.logIn("anna"), l.tokenOf("anna"), l.SignOn
+	l.config.Transport = failingDex{}
+	l.SignOn = signon.New(l.config)
+	l.advance(15 * time.Minute)
+	l.want(session, "has either removed the user")
+	l.want(token, "has either removed the user")
+
+	l.SignOn = working
+	l.advance(time.Minute)
+	l.want(token, "anna: operator")
 }

@@ -49,7 +49,7 @@ func (a *Access) Me(ctx context.Context) (client.Me, error) {
 		return client.Me{}, err
 	}
 	names, err := a.store.ClusterNames(ctx)
-	me := client.Me{Person: h.Person, Roles: NameBindings(h.Rights, names)}
+	me := client.Me{Person: h.Person, Roles: NameBindings(h.Rights, names), SSOExpiresAt: a.ssoExpiry(ctx, h.PersonID)}
 	if h.Token != "" {
 		me.Token = new(a.describeToken(h.own, names))
 	}
@@ -62,7 +62,7 @@ func (a *Access) CreateToken(ctx context.Context, n client.NewToken) (client.Cre
 	if err != nil {
 		return client.CreatedToken{}, err
 	}
-	t := store.Token{Name: n.Name, Actor: h.Actor(), OwnerID: h.PersonID, Roles: h.Rights, ExpiresAt: n.ExpiresAt}
+	t := store.Token{Name: h.storedName(ctx, n.Name), Actor: h.Actor(), OwnerID: h.PersonID, Roles: h.Rights, ExpiresAt: n.ExpiresAt}
 	if n.Roles != nil {
 		if t.Roles, err = a.ResolveBindings(ctx, n.Roles); err != nil {
 			return client.CreatedToken{}, err
@@ -86,13 +86,16 @@ func (a *Access) CreateToken(ctx context.Context, n client.NewToken) (client.Cre
 	if err != nil {
 		return client.CreatedToken{}, err
 	}
-	created := createdToken(t, text, NameBindings(tokenCeiling(t), names))
+	created := a.createdToken(ctx, t, text, NameBindings(tokenCeiling(t), names))
 	event := fmt.Sprintf("created %s: %s, %s", t.Name, DescribeBindings(created.Roles), h.describeEnd(t))
 	return created, a.store.Audit(ctx, h.Actor(), "token.create", "token", t.ID, event)
 }
 
-func createdToken(t store.Token, text string, roles []client.RoleBinding) client.CreatedToken {
-	return client.CreatedToken{ID: t.ID, Name: t.Name, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, Token: text, Roles: roles}
+func (a *Access) createdToken(ctx context.Context, t store.Token, text string, roles []client.RoleBinding) client.CreatedToken {
+	return client.CreatedToken{
+		ID: t.ID, Name: t.Name, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, Token: text, Roles: roles,
+		SSOExpiresAt: a.ssoExpiry(ctx, ownerID(t)),
+	}
 }
 
 // RenewToken gives a token a new secret, also after its end.
@@ -131,7 +134,7 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 	if err != nil {
 		return client.CreatedToken{}, err
 	}
-	created := createdToken(renewed, text, NameBindings(tokenRights(renewed), names))
+	created := a.createdToken(ctx, renewed, text, NameBindings(tokenRights(renewed), names))
 	created.PreviousExpiresAt = renewed.Previous.ExpiresAt
 	return created, a.store.Audit(ctx, h.Actor(), "token.renew", "token", t.ID, fmt.Sprintf("renewed %s of %s: %s", t.Name, ownerName(t), h.describeEnd(renewed)))
 }
@@ -229,6 +232,14 @@ func (a *Access) findToken(ctx context.Context, ref string) (tokenHolder, store.
 	if err != nil {
 		return h, store.Token{}, err
 	}
-	t, err := store.FindToken(h.tokens, ref)
+	t, err := store.FindToken(h.tokens, h.storedName(ctx, ref))
 	return h, t, err
+}
+
+// storedName returns ref as rights.ScopedName stores it, unless it is invalid or already identifies one of the caller's tokens.
+func (h tokenHolder) storedName(ctx context.Context, ref string) string {
+	if _, err := store.FindToken(h.tokens, ref); err == nil || fleet.CheckName("token", ref) != nil {
+		return ref
+	}
+	return rights.ScopedName(ctx, ref, h.PersonID)
 }

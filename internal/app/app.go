@@ -166,7 +166,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	a.Access.Log, a.Access.PublicURL, a.Access.CheapHashes = o.Log, a.Settings.URL, o.QuickSecrets
 	a.Access.SignOn = a.newSignOn(o)
 	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
-	a.Handler = a.newHandler(o)
+	a.Handler = a.Access.AssumeHTTPS(a.newHandler(o))
 	return a.syncConfiguredAccounts(ctx)
 }
 

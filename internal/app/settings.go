@@ -72,6 +72,7 @@ var List = []Setting{
 	{"oidc-client-secret", "OIDC_CLIENT_SECRET", "", "secret of that client; empty: a public client", true},
 	{"oidc-groups-claim", "OIDC_GROUPS_CLAIM", "groups", "claim that has a person's groups", false},
 	{"oidc-scopes", "OIDC_SCOPES", "", "scopes to ask for, comma-separated; empty: openid, profile and email, and offline_access and groups if the provider offers them", false},
+	{"oidc-consent", "OIDC_CONSENT", "auto", "when logins send prompt=consent, which some providers need for a refresh token: auto, always or never", false},
 	{"oidc-domain", "OIDC_DOMAIN", "", "only people with a verified e-mail address of this domain may log in; for Google, only people of this Workspace", false},
 	{"hetzner-cloud-api-token", "HETZNER_CLOUD_API_TOKEN", "", "token of a Cloud project, to add an account at the start", true},
 	{"hetzner-webservice-user", "HETZNER_WEBSERVICE_USER", "", "user of the Robot webservice, to add an account at the start", false},

@@ -19,6 +19,14 @@ func (p *settingsParser) parseSignOn(managerURL string) signon.Config {
 		return signon.Config{}
 	}
 
+	switch consent := p.values["oidc-consent"]; consent {
+	case "auto", "":
+	case "always", "never":
+		c.Consent = new(consent == "always")
+	default:
+		p.fail("oidc-consent", "%q is not auto, always or never", consent)
+	}
+
 	switch err := signon.CheckIssuer(c.Issuer); {
 	case c.Issuer == "" || c.ClientID == "":
 		p.fail("oidc-client-id", "oidc-issuer and oidc-client-id go together")

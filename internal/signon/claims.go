@@ -79,7 +79,8 @@ func (p *Provider) addUserInfo(ctx context.Context, d *discovery, token *oauth2.
 	}
 
 	if c["email"] != nil && c.text("email") != more.text("email") {
-		delete(more, "email_verified") // it is about another address
+		delete(more, "email_verified") // they are about another address
+		delete(more, "xms_edov")
 	}
 	for name, value := range more {
 		if c[name] == nil {
@@ -97,8 +98,13 @@ func (p *Provider) checkDomain(c claims) error {
 	}
 	domain := c.text("hd")
 	if p.config.Issuer != Google {
-		if fmt.Sprint(c["email_verified"]) != "true" { // some providers send it as text
-			return refuse("only people of %s may log in, and %s has not verified this e-mail address", p.config.Domain, p.Host())
+		verified := c["email_verified"]
+		if verified == nil { // Entra never sends it, but can say that the owner of the address's domain is verified
+			verified = c["xms_edov"]
+		}
+		if fmt.Sprint(verified) != "true" { // some providers send it as text
+			return refuse("only people of %s may log in, and %s has not verified this e-mail address", p.config.Domain, p.Host()).
+				WithHint("the provider must send the claim email_verified; for Entra, add the optional claims email and xms_edov")
 		}
 		_, domain, _ = strings.Cut(c.text("email"), "@")
 	}

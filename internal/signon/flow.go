@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -35,10 +36,27 @@ func (p *Provider) Begin(ctx context.Context) (Attempt, string, error) {
 
 	a := Attempt{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier()}
 	options := []oauth2.AuthCodeOption{oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)}
-	if p.config.Issuer == Google { // it has no scope offline_access, and gives a refresh token only with a new consent
-		options = append(options, oauth2.AccessTypeOffline, oauth2.ApprovalForce, oauth2.SetAuthURLParam("hd", p.config.Domain))
+	if p.config.Issuer == Google { // it has no scope offline_access
+		options = append(options, oauth2.AccessTypeOffline, oauth2.SetAuthURLParam("hd", p.config.Domain))
+	}
+	if p.needsConsent(d) {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "consent"))
 	}
 	return a, d.oauth.AuthCodeURL(a.State, options...), nil
+}
+
+var entraHost = regexp.MustCompile(`^sts\.windows\.net$|\.(microsoftonline\.(com|us|cn)|ciamlogin\.com|b2clogin\.com)$`)
+
+// needsConsent reports whether a login must ask for consent to get a refresh token (OpenID Connect Core 11). Entra issues one
+// without it, and the prompt would lock out the users of tenants in which only administrators may consent.
+func (p *Provider) needsConsent(d *discovery) bool {
+	switch {
+	case p.config.Consent != nil:
+		return *p.config.Consent
+	case entraHost.MatchString(p.Host()):
+		return false
+	}
+	return p.config.Issuer == Google || slices.Contains(d.oauth.Scopes, oidc.ScopeOfflineAccess)
 }
 
 // Finish ends a login. answer is the query that the provider sent the browser back with.
@@ -120,6 +138,10 @@ func (p *Provider) Refresh(ctx context.Context, subject, refreshToken string) (i
 	return p.identify(ctx, d, token, c)
 }
 
+// MaybeRemoved is part of the error text for an answer that means either a removed user or an outage. Dex responds with status 500
+// and invalid_request whenever its connector fails to refresh a user. The text is stored, so it must not change.
+const MaybeRemoved = "has either removed the user or lost its upstream provider"
+
 // tokenError classifies an error of the token endpoint. The standard's word for a grant that has ended is invalid_grant, but not
 // every provider uses it. So each refusal counts, unless it is about the client or the provider itself.
 func (p *Provider) tokenError(err error, secrets ...string) error {
@@ -132,6 +154,8 @@ func (p *Provider) tokenError(err error, secrets ...string) error {
 	case e.ErrorCode == "invalid_client" || e.ErrorCode == "unauthorized_client":
 		return fleet.Errorf(fleet.Unavailable, "%s does not accept the manager as its client: %s", p.Host(), reason).
 			WithHint("check the settings oidc-client-id and oidc-client-secret")
+	case status == http.StatusInternalServerError && e.ErrorCode == "invalid_request":
+		return p.unavailable(MaybeRemoved, errors.New(e.Response.Status+" "+reason))
 	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests,
 		slices.Contains([]string{"", "server_error", "temporarily_unavailable"}, e.ErrorCode):
 		return p.unavailable("does not work", errors.New(e.Response.Status+" "+reason)) // not the body, which may have tokens

@@ -41,6 +41,7 @@ type Config struct {
 	GroupsClaim  string
 	Scopes       []string          // nil chooses from those that the provider offers
 	Domain       string            // "" accepts all
+	Consent      *bool             // whether to send prompt=consent; nil decides by the provider
 	Transport    http.RoundTripper // nil for the default
 }
 

@@ -180,6 +180,9 @@ func TestTheClaimsThatProvidersDocument(t *testing.T) {
 		"one group as a text, own scopes, and no name": {stub{
 			config: signon.Config{Scopes: []string{"teams"}}, claims: `{"groups":"ops"}`,
 		}, "1", "ops", "openid teams"},
+		"Entra with a verified domain": {stub{
+			config: signon.Config{Domain: "firm.example"}, claims: `{"email":"anna@firm.example","xms_edov":true}`,
+		}, "anna@firm.example", "", usual},
 		"a verified address of the domain": {stub{
 			config: signon.Config{Domain: "firm.example"}, claims: `{"email":"anna@Firm.example","email_verified":"true"}`,
 		}, "anna@Firm.example", "", usual},
@@ -200,6 +203,25 @@ func TestTheClaimsThatProvidersDocument(t *testing.T) {
 				t.Errorf("the login asked for %v", c.asked)
 			}
 		})
+	}
+}
+
+func TestOfflineAccessAsksForConsent(t *testing.T) {
+	const entra = "https://login.microsoftonline.com/tenant/v2.0"
+	for why, c := range map[string]struct {
+		config signon.Config
+		prompt string
+	}{
+		"the standard requires it":   {signon.Config{}, "consent"},
+		"no offline access":          {signon.Config{Scopes: []string{"profile"}}, ""},
+		"Entra would lock users out": {signon.Config{Issuer: entra}, ""},
+		"always":                     {signon.Config{Issuer: entra, Consent: new(true)}, "consent"},
+		"never":                      {signon.Config{Consent: new(false)}, ""},
+	} {
+		s := stub{config: c.config}
+		if _, err := s.logIn(t); err != nil || s.asked.Get("prompt") != c.prompt {
+			t.Errorf("%s: asked for %v: %v", why, s.asked, err)
+		}
 	}
 }
 
@@ -254,6 +276,7 @@ func TestABadLoginIsRefusedWithItsReason(t *testing.T) {
 
 		{"only people of firm.example", refused, stub{config: google, claims: `{"email":"anna@firm.example","email_verified":true}`}},
 		{"only people of firm.example", refused, stub{config: firm, claims: `{"hd":"firm.example","email":"anna@other.example","email_verified":true}`}},
+		{"xms_edov", refused, stub{config: firm, claims: `{"email":"anna@firm.example","email_verified":false,"xms_edov":true}`}},
 		{"has not verified", refused, stub{config: firm, claims: `{"email":"anna@firm.example"}`, userinfo: `{"sub":"1","email":"anna@other.example","email_verified":true}`}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
