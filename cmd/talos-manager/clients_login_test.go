@@ -19,10 +19,14 @@ func (cs *clientSuite) testOwnAccess(t *testing.T) {
 	admin.want("kubectl --kubeconfig anna.yaml get secrets", 0)
 	admin.want("kubectl --kubeconfig anna.yaml get secrets -n kube-system", 1, "Forbidden")
 
+	reader := admin.withNewToken("auditor", "--role reader --secrets")
+	reader.want("talos-manager talosctl demo -- get members", 0, "control-plane-1")
+	reader.want("talos-manager talosctl demo -- etcd snapshot db", 1, "not authorized")
+	reader.want("talos-manager talosctl demo -- --context demo health --wait-timeout 5s", 7, "talos-manager cluster health demo")
+
 	operator := admin.withNewToken("operator", "--role operator")
-	operator.want("talos-manager talosctl demo -- get members", 0, "control-plane-1")
-	operator.want("talos-manager talosctl demo -- etcd snapshot db", 1, "not authorized")
-	operator.want("talos-manager talosctl demo -- get machineconfig", 1, "not authorized")
+	operator.want("talos-manager talosctl demo -- get manifests", 7, "join token", "talos-manager node --help")
+	operator.want("talos-manager node services worker-1", 0, "kubelet")
 	operator.want("talos-manager cluster kubeconfig demo --login --merge", 0)
 	operator.want("kubectl cordon worker-1", 0)
 	operator.want("kubectl uncordon worker-1", 0)

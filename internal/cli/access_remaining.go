@@ -19,7 +19,9 @@ func (p *program) accessRemaining() *cobra.Command {
 		Long: `List the access to clusters that does not end when a person or token is removed: files that last, and the keys of the CAs, which
 administrators and people who read secrets could copy. A CA rotation ("cluster rotate-ca") ends both. It does not end what
 somebody has left in a cluster: service account tokens, bindings, pods. Nor can it replace the service account key or the CA
-of etcd: see docs/security.md.`,
+of etcd: see docs/security.md.
+
+It also lists former holders of read-only Talos certificates. They could read the join token and the Secrets of inline manifests.`,
 		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --person anna",
 		Args:    expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -49,8 +51,10 @@ func writeRemainingAccess(t *table, all []client.RemainingAccess) {
 		if i == 0 {
 			t.row("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
 		}
-		through := "a file: " + a.As
+		through, until := "a file: "+a.As, a.Until.Local().Format(time.DateOnly)
 		switch {
+		case a.Through == client.ThroughManifests:
+			through, until = "manifests: was "+a.As+" until "+a.Left.Local().Format(time.DateOnly), "no expiry"
 		case !a.Left.IsZero():
 			through = "keys: was " + a.As + " until " + a.Left.Local().Format(time.DateOnly)
 		case a.Through == client.ThroughKeys:
@@ -60,7 +64,7 @@ func writeRemainingAccess(t *table, all []client.RemainingAccess) {
 		if len(a.Opens) > 1 {
 			opens = "both"
 		}
-		t.row(a.Cluster, a.Holder, opens, a.Until.Local().Format(time.DateOnly), through)
+		t.row(a.Cluster, a.Holder, opens, until, through)
 	}
 }
 
@@ -84,7 +88,11 @@ func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, per
 
 // suggestRotation prints the command that ends the access, for each cluster.
 func (p *program) suggestRotation(all []client.RemainingAccess) {
-	for _, cluster := range slices.Compact(mapSlice(all, func(a client.RemainingAccess) string { return a.Cluster })) {
+	rotatable := slices.DeleteFunc(slices.Clone(all), func(a client.RemainingAccess) bool { return a.Through == client.ThroughManifests })
+	if len(rotatable) < len(all) {
+		p.notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/security.md")
+	}
+	for _, cluster := range slices.Compact(mapSlice(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
 		p.notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
 	}
 }

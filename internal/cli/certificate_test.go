@@ -176,3 +176,25 @@ func TestTheCredentialCommandSaysWhyAClusterMayRefuse(t *testing.T) {
 	t.Setenv("KUBERNETES_EXEC_INFO", fmt.Sprintf(`{"spec": {"cluster": {"certificate-authority-data": %s}}}`, someCA))
 	l.want("a kubeconfig from before a rotation", 0, true, 1, "hint: talos-manager cluster kubeconfig prod --login --merge")
 }
+
+func TestOnlyAMergedLoginKubeconfigHasTheBinarysPath(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	own, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	p := &program{err: &stderr}
+	if got := p.kubeconfigCommand(false); got != own || !strings.Contains(stderr.String(), "not in your PATH") {
+		t.Errorf("outside the PATH: %s, with the notes %q", got, &stderr)
+	}
+
+	link := filepath.Join(dir, "talos-manager")
+	if err := os.Symlink(own, link); err != nil {
+		t.Fatal(err)
+	}
+	if shared, merged := p.kubeconfigCommand(false), p.kubeconfigCommand(true); shared != "talos-manager" || merged != link {
+		t.Errorf("a separate file runs %s, and a merged one %s", shared, merged)
+	}
+}

@@ -54,7 +54,8 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 
 func (p *program) clusterKubeconfig() *cobra.Command {
 	var login bool
-	cmd := p.credentialsCommand(credentialKind{
+	var cmd *cobra.Command
+	cmd = p.credentialsCommand(credentialKind{
 		name: "kubeconfig", short: "Fetch a kubeconfig",
 		long: `With --login, fetch a kubeconfig without secrets: kubectl gets certificates of 30 minutes from the manager, with the rights of
 your role. Every role may have one.
@@ -62,7 +63,10 @@ your role. Every role may have one.
 With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubeconfig from a control plane.`,
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) {
 			if login {
-				return func(ctx context.Context, cluster string) ([]byte, error) { return p.loginKubeconfig(ctx, c, cluster) }
+				merge, _ := cmd.Flags().GetBool("merge")
+				return func(ctx context.Context, cluster string) ([]byte, error) {
+					return p.loginKubeconfig(ctx, c, cluster, merge)
+				}
 			}
 			return c.Kubeconfig
 		},
@@ -118,6 +122,9 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 			if kind.api == "kubernetes" {
 				p.warnIfEndpointDown(ctx, c, args[0])
 			}
+			if slices.Contains(request.As, "os:reader") || slices.Contains(request.As, "os:operator") {
+				p.notef("warning: its holder can read the join token and the Secrets of inline manifests")
+			}
 			if file == "" {
 				_, err = p.out.Write(text)
 				return err
@@ -148,6 +155,7 @@ func (k credentialKind) addOwnRoleHint(err error, cluster string) error {
 		way := fleet.Command("cluster kubeconfig", cluster, "--login", "--merge")
 		if k.api == "talos" {
 			way = fleet.Command("talosctl", cluster, "--", "version")
+			e.Hint = `use the "node" commands if you may not read secrets, or ` + e.Hint
 		}
 		e.Hint = "use your own role: " + way.Command + ". Or " + e.Hint
 	}

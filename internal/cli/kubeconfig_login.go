@@ -24,7 +24,7 @@ import (
 const kubectlReuse = 25 * time.Minute
 
 // loginKubeconfig returns a kubeconfig without secrets. It fetches a certificate, which proves that the kubeconfig will get one.
-func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster string) ([]byte, error) {
+func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster string, merge bool) ([]byte, error) {
 	_, public, err := generateKey()
 	if err != nil {
 		return nil, err
@@ -39,25 +39,28 @@ func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster
 		p.notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
 	}
 	return machineconfig.LoginKubeconfig{
-		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities), Program: programPath(), ManagerURL: c.URL(), Context: p.context,
+		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities), Program: p.kubeconfigCommand(merge), ManagerURL: c.URL(), Context: p.context,
 	}.Bytes()
 }
 
-// programPath returns a full path, because programs started from a desktop have a short PATH. It prefers a link on the PATH to its
-// target, which a package manager moves at each upgrade.
-func programPath() string {
+// kubeconfigCommand returns how a kubeconfig runs this binary. A separate file has its bare name, so that a team can share it. The
+// user's own, merged file has a full path, because desktop applications have a short PATH.
+func (p *program) kubeconfigCommand(merge bool) string {
+	const name = "talos-manager"
 	own, err := os.Executable()
 	if err != nil {
-		return "talos-manager"
+		return name
 	}
-	link, err := exec.LookPath("talos-manager")
-	if err != nil {
-		return own
-	}
+	link, _ := exec.LookPath(name) // preferred to its target, which a package manager moves at each upgrade
 	a, _ := os.Stat(own)
 	b, _ := os.Stat(link)
-	if filepath.IsAbs(link) && os.SameFile(a, b) {
+	switch inPath := filepath.IsAbs(link) && os.SameFile(a, b); {
+	case inPath && merge:
 		return link
+	case inPath:
+		return name
+	case !merge:
+		p.notef("warning: this binary is not in your PATH, so the kubeconfig names its location and works only on this computer")
 	}
 	return own
 }

@@ -55,7 +55,8 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 		return err
 	}
 	m.LoginID = me.Token.ID
-	p.notef("logged in as %s until %s", stripControlChars(me.Person), me.Token.ExpiresAt.Local().Format(layoutWithZone))
+	p.notef("logged in as %s until %s", stripControlChars(me.Person), earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(layoutWithZone))
+	p.warnOfSSOExpiry(me.SSOExpiresAt)
 	p.notef("rights: %s", stripControlChars(access.DescribeBindings(me.Roles)))
 	if err := p.useContext(ctx, name, m); err != nil {
 		return err
@@ -187,13 +188,14 @@ func (p *program) whoamiCommand() *cobra.Command {
 			if me.Token != nil {
 				defer p.noteTokenEnds(*me.Token)
 			}
+			defer p.warnOfSSOExpiry(me.SSOExpiresAt)
 			return p.show(me, func(t *table) {
 				t.field("Manager", c.URL())
 				t.field("Person", me.Person)
 				t.field("Rights", access.DescribeBindings(me.Roles))
 				if me.Token != nil {
 					t.field("Token", me.Token.Name)
-					t.field("Ends", t.formatTimeLeft(me.Token.ExpiresAt))
+					t.field("Ends", t.formatTimeLeft(earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt)))
 				}
 			})
 		}),

@@ -12,6 +12,7 @@ import (
 	"github.com/siderolabs/crypto/x509"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -23,7 +24,8 @@ func (p *program) talosctlCommand() *cobra.Command {
 		Use: "talosctl CLUSTER -- ARGUMENTS...", Short: "Run talosctl with your own rights in a cluster",
 		Long: `Run talosctl with a talosconfig that works for 30 minutes. It asks a control plane unless you name a node with -n.
 
-Operators with the right to read secrets get the role os:operator, administrators with it os:admin, and all others os:reader.`,
+This needs the permission to read secrets, because the Talos API reveals the join token and inline Secrets. Without it, use the
+"node" commands. Readers get the role os:reader, operators os:operator, and administrators os:admin.`,
 		Example: "  talos-manager talosctl prod -- get members\n  talos-manager talosctl prod -- -n 203.0.113.7 logs kubelet",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash > 1 || dash < 0 && len(args) > 1 { // -o and --context would not reach talosctl
@@ -37,9 +39,13 @@ Operators with the right to read secrets get the role os:operator, administrator
 			if err != nil {
 				return &usageError{text: "talosctl is not installed here", hint: "get it from https://github.com/siderolabs/talos/releases"}
 			}
-			file, err := p.writeTalosconfig(cmd.Context(), args[0])
+			file, role, err := p.writeTalosconfig(cmd.Context(), args[0])
 			if err != nil {
 				return err
+			}
+			if role == "os:reader" && talosctlSubcommand(args[1:]) == "health" { // it would retry the denied call until its timeout
+				return fleet.Errorf(fleet.Forbidden, "talosctl health checks etcd, which your role os:reader may not do").
+					WithHint("use the manager's checks: %s", fleet.Command("cluster health", args[0]))
 			}
 
 			// talosctl replaces this process, so it has the terminal, the signals and the exit code.
@@ -50,21 +56,30 @@ Operators with the right to read secrets get the role os:operator, administrator
 	}
 }
 
-// writeTalosconfig writes a talosconfig to the cache, and returns its path. talosctl cannot renew a certificate while it runs, so
+// talosctlSubcommand returns the first argument that is neither a flag nor a flag's value, or "" for --help.
+func talosctlSubcommand(args []string) string {
+	flags := pflag.FlagSet{Usage: func() {}, ParseErrorsAllowlist: pflag.ParseErrorsAllowlist{UnknownFlags: true}}
+	if flags.Parse(args) != nil {
+		return ""
+	}
+	return flags.Arg(0)
+}
+
+// writeTalosconfig writes a talosconfig to the cache. talosctl cannot renew a certificate while it runs, so
 // each run starts with a nearly new one.
-func (p *program) writeTalosconfig(ctx context.Context, cluster string) (string, error) {
+func (p *program) writeTalosconfig(ctx context.Context, cluster string) (path, role string, err error) {
 	manager, err := p.clientOptions()
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	request := certificateRequest{manager: manager, cluster: cluster, api: fleet.TalosAPI, reuse: shortReuse}
 	file, err := request.cacheFile()
 	if err != nil {
-		return "", fleet.Errorf(fleet.Invalid, "no folder for the talosconfig: %w", err).WithHint("set HOME or XDG_CACHE_HOME to a folder that you may write")
+		return "", "", fleet.Errorf(fleet.Invalid, "no folder for the talosconfig: %w", err).WithHint("set HOME or XDG_CACHE_HOME to a folder that you may write")
 	}
 	pair, err := p.certificate(ctx, request)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 
 	config := clientconfig.NewConfig(pair.Cluster, pair.Endpoints, []byte(pair.Authorities),
@@ -72,7 +87,7 @@ func (p *program) writeTalosconfig(ctx context.Context, cluster string) (string,
 	config.Contexts[config.Context].Nodes = pair.Nodes
 	text, err := config.Bytes()
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	return file + talosconfigSuffix, wrapWriteError(replaceFile(file+talosconfigSuffix, text))
+	return file + talosconfigSuffix, pair.As, wrapWriteError(replaceFile(file+talosconfigSuffix, text))
 }

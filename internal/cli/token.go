@@ -54,12 +54,27 @@ func (p *program) showSecret(t client.CreatedToken) error {
 	if len(t.Roles) > 0 { // earlier releases have none
 		p.notef("rights: %s", access.DescribeBindings(t.Roles))
 	}
+	p.warnOfSSOExpiry(t.SSOExpiresAt)
 	until := ""
-	if !t.ExpiresAt.IsZero() {
-		until = ", good until " + t.ExpiresAt.Local().Format(layoutWithZone)
+	if end := earliestExpiry(t.ExpiresAt, t.SSOExpiresAt); !end.IsZero() {
+		until = ", good until " + end.Local().Format(layoutWithZone)
 	}
 	p.notef("token %s%s; it is not shown again:", t.Name, until)
 	return p.show(t, func(out *table) { fmt.Fprintln(out.w, t.Token) })
+}
+
+// earliestExpiry returns the earlier of two times, where zero means never.
+func earliestExpiry(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func (p *program) warnOfSSOExpiry(expiry time.Time) {
+	if !expiry.IsZero() {
+		p.notef("warning: the SSO provider issued no refresh token, so this works for only 15 minutes after each SSO login")
+	}
 }
 
 // parseExpiry parses a duration from now, or a date, which means the end of that day. An empty text yields the zero time.

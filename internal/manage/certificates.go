@@ -19,15 +19,17 @@ import (
 // and the allowance for clocks, it must stay below an hour.
 const CertificateLifetime = 30 * time.Minute
 
-// ClusterRole returns the Talos role or Kubernetes group of a level. Those that lead to secrets need the right to read secrets:
-// administrators of both APIs read all of them, and os:operator takes etcd snapshots and captures packets.
+// ClusterRole returns the Talos role or Kubernetes group of a level. It returns "" for Talos without the permission to read
+// secrets, because even os:reader reads the join token and the Secrets of inline manifests.
 func ClusterRole(api fleet.API, l rights.Level) string {
 	operates, administers := l.Role.Includes(rights.Operator), l.Role.Includes(rights.Administrator)
 	if api == fleet.TalosAPI {
 		switch {
-		case administers && l.Secrets:
+		case !l.Secrets:
+			return ""
+		case administers:
 			return "os:admin"
-		case operates && l.Secrets:
+		case operates:
 			return "os:operator"
 		}
 		return "os:reader"
@@ -52,7 +54,7 @@ func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.N
 	if err != nil {
 		return cert, err
 	}
-	if err := rights.Check(ctx, rights.Level{Role: rights.Reader}, c.ID); err != nil {
+	if err := checkMayHoldCertificate(ctx, api, c.ID); err != nil {
 		return cert, err
 	}
 	if err := m.certificateLimits.take(caller.Person, m.Now()); err != nil {
@@ -81,6 +83,16 @@ func (m *Manager) IssueCertificate(ctx context.Context, ref string, req client.N
 		return client.Certificate{}, err
 	}
 	return cert, nil
+}
+
+func checkMayHoldCertificate(ctx context.Context, api fleet.API, clusterID string) error {
+	err := rights.Check(ctx, rights.Level{Role: rights.Reader, Secrets: api == fleet.TalosAPI}, clusterID)
+	if api != fleet.TalosAPI || fleet.KindOf(err) != fleet.Forbidden {
+		return err
+	}
+	return fleet.Errorf(fleet.Forbidden, "the Talos API reveals the join token and inline Secrets: %w", err).
+		WithHint("use node services, logs, dmesg, events, top, disks, network or containers instead (talos-manager node --help), or %s",
+			fleet.HintOf(err))
 }
 
 // certificateName returns "talos-manager:anna", or "talos-manager:anna/ci" for a token of hers.

@@ -21,6 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
 func asAnna(t *testing.T, set ...rights.Binding) context.Context {
@@ -51,16 +52,21 @@ func TestACertificateHasTheCallersRightsInItsCluster(t *testing.T) {
 		secrets           bool
 		talos, kubernetes string
 	}{
-		{rights.Reader, false, "os:reader", "talos-manager:reader"},
+		{rights.Reader, false, "", "talos-manager:reader"},
 		{rights.Reader, true, "os:reader", "talos-manager:reader"},
-		{rights.Operator, false, "os:reader", "talos-manager:operator"},
+		{rights.Operator, false, "", "talos-manager:operator"},
 		{rights.Operator, true, "os:operator", "talos-manager:operator"},
-		{rights.Administrator, false, "os:reader", "talos-manager:operator"},
+		{rights.Administrator, false, "", "talos-manager:operator"},
 		{rights.Administrator, true, "os:admin", "talos-manager:administrator"},
 	} {
 		ctx := asAnna(t, bind(c.role, c.secrets, prod.ID), bind(rights.Administrator, true, staging.ID))
 		for api, want := range map[string]string{"talos": c.talos, "kubernetes": c.kubernetes} {
-			got := managetest.OK(l.IssueCertificate(ctx, "prod", client.NewCertificate{Opens: api, PublicKey: newPublicKey(t)}))(t)
+			got, err := l.IssueCertificate(ctx, "prod", client.NewCertificate{Opens: api, PublicKey: newPublicKey(t)})
+			if want == "" {
+				managetest.AssertRefused(t, string(c.role), err, fleet.Forbidden, "join token", "node services")
+				continue
+			}
+			managetest.Must(t, err)
 			block, _ := pem.Decode([]byte(got.Certificate))
 			cert := managetest.OK(x509.ParseCertificate(block.Bytes))(t)
 			if cert.Subject.CommonName != "talos-manager:anna/laptop" || !slices.Equal(cert.Subject.Organization, []string{want}) {
@@ -164,4 +170,40 @@ func TestRemainingAccessOutlivesItsHolderUntilARotation(t *testing.T) {
 	want("while nodes trust the old CA", ctx, client.RemainingAccessFilter{Cluster: "prod"}, all...)
 	round(func(c *fleet.Cluster) { c.AcceptedSecrets = nil })
 	want("after the rotation of one CA", ctx, client.RemainingAccessFilter{Person: "bob"}, "prod bob keys kubernetes gone=true")
+}
+
+func TestRemainingAccessListsFormerReadersOfManifests(t *testing.T) {
+	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
+		l := managetest.New(t).Another(t, d)
+		prod := l.AddCluster(t, "prod")
+		l.AddCluster(t, "staging")
+		issuedEarlier := func(person, api string, secrets bool) {
+			caller := &rights.Caller{Person: person, Token: "ci", Rights: rights.Set{bind(rights.Reader, secrets, prod.ID)}}
+			managetest.Must(t, l.Store.AddAuditEntry(rights.WithCaller(t.Context(), caller), store.AuditEntry{
+				Action: "cluster.certificate", Kind: "cluster", ObjectID: prod.ID, Text: "certificate for the " + api + " API of prod signed",
+			}))
+		}
+		issuedEarlier("anna", "Talos", false)
+		issuedEarlier("anna", "Talos", false)
+		issuedEarlier("admin", "Talos", false)
+		issuedEarlier("ben", "Kubernetes", false)
+		issuedEarlier("carl", "Talos", true)
+		file := manage.GrantRequest{API: fleet.TalosAPI, Holder: "dora", Roles: []string{"os:reader"}, Lifetime: time.Hour}
+		managetest.OK(l.IssueGrant(t.Context(), "admin", "prod", file))(t)
+		l.Now = func() time.Time { return time.Now().Add(2 * time.Hour) }
+
+		for person, want := range map[string][]string{"": {"prod anna", "prod token ci", "prod dora"}, "anna": {"prod anna"}} {
+			for _, ctx := range []context.Context{t.Context(), asAnna(t, bind(rights.Reader, false, prod.ID))} {
+				var got []string
+				for _, a := range managetest.OK(l.RemainingAccess(ctx, client.RemainingAccessFilter{Person: person}))(t) {
+					if a.Through == client.ThroughManifests {
+						got = append(got, a.Cluster+" "+a.Holder)
+					}
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("person %q: got %q, want %q", person, got, want)
+				}
+			}
+		}
+	})
 }

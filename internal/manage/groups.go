@@ -17,7 +17,7 @@ import (
 
 // PreviewWorkerGroup returns what a change of a group would order, cost and delete, and the request that says yes to that.
 func (m *Manager) PreviewWorkerGroup(ctx context.Context, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
-	p, err := m.planNamedGroup(ctx, clusterRef, name, r)
+	p, err := m.planNamedGroup(ctx, clusterRef, name, r, checkMayQuote)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
@@ -36,7 +36,7 @@ func (m *Manager) SetWorkerGroup(ctx context.Context, actor, clusterRef, name st
 }
 
 func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name string, r client.WorkerGroupChange) (client.WorkerGroupPlan, error) {
-	p, err := m.planNamedGroup(ctx, clusterRef, name, r)
+	p, err := m.planNamedGroup(ctx, clusterRef, name, r, checkMaySpend)
 	if err != nil {
 		return client.WorkerGroupPlan{}, err
 	}
@@ -71,7 +71,10 @@ func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name st
 	return p.describe(), nil
 }
 
-func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r client.WorkerGroupChange) (*groupPlan, error) {
+// planNamedGroup plans a change. checkAccess must pass if the change involves an account or its prices.
+func (m *Manager) planNamedGroup(
+	ctx context.Context, clusterRef, name string, r client.WorkerGroupChange, checkAccess func(context.Context) error,
+) (*groupPlan, error) {
 	c, err := m.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return nil, err
@@ -87,6 +90,9 @@ func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r
 
 	var account fleet.Account
 	if g.ID == "" && !r.End || r.Account != "" {
+		if err := checkAccess(ctx); err != nil {
+			return nil, err
+		}
 		if account, err = m.groupAccount(ctx, c, r.Account); err != nil {
 			return nil, err
 		}
@@ -96,7 +102,7 @@ func (m *Manager) planNamedGroup(ctx context.Context, clusterRef, name string, r
 	}
 	p, err := m.planGroup(ctx, c, g, account, r, r.Count != nil)
 	if err == nil && (p.monthly != (fleet.Price{}) || len(p.resume.readopted) > 0) {
-		err = checkMaySpend(ctx)
+		err = checkAccess(ctx)
 	}
 	if err == nil && p.purchase != nil {
 		err = m.CheckPurchase(ctx, *p.purchase)
@@ -109,6 +115,14 @@ func checkMaySpend(ctx context.Context) error {
 	return rights.Check(ctx, rights.Level{Role: rights.Administrator})
 }
 
+// checkMayQuote admits requests that see all accounts. Others are told which role the change itself needs.
+func checkMayQuote(ctx context.Context) error {
+	if !rights.ScopeOf(ctx).Limited {
+		return nil
+	}
+	return checkMaySpend(ctx)
+}
+
 func checkSameAccount(g fleet.WorkerGroup, account fleet.Account) error {
 	if g.ID == "" || g.AccountID == account.ID {
 		return nil
@@ -118,9 +132,6 @@ func checkSameAccount(g fleet.WorkerGroup, account fleet.Account) error {
 
 // groupAccount returns the account with this name. For "" it is the only Cloud project of the cluster's servers, or else of all.
 func (m *Manager) groupAccount(ctx context.Context, c fleet.Cluster, name string) (fleet.Account, error) {
-	if err := checkMaySpend(ctx); err != nil {
-		return fleet.Account{}, err
-	}
 	if name != "" {
 		return m.Store.Account(ctx, name)
 	}

@@ -6,21 +6,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// DismissPrecaution removes p from a cluster's checklist for good. An alert channel is dismissed for all clusters.
-func (m *Manager) DismissPrecaution(ctx context.Context, actor, ref string, p fleet.Precaution) error {
-	c, err := m.Store.Cluster(ctx, ref)
-	if err != nil {
-		return err
-	}
+// SetPrecautionDismissed removes p from a cluster's checklist, or puts it back. The alert channel counts for all clusters.
+func (m *Manager) SetPrecautionDismissed(ctx context.Context, actor string, c fleet.Cluster, p fleet.Precaution, dismissed bool) error {
 	if p.Goal() == "" {
 		return fleet.Errorf(fleet.Invalid, "%q cannot be taken off the checklist", string(p))
 	}
-	clusterID, text := c.ID, c.Name+" is fine without "+p.Goal()
+	clusterID, subject := c.ID, c.Name+" is"
 	if p == fleet.PrecautionAlertChannel {
-		clusterID, text = "", "all clusters are fine without "+p.Goal()
+		clusterID, subject = "", "all clusters are"
 	}
-	if err := m.Store.DismissPrecaution(ctx, clusterID, p); err != nil {
+	write, verb, text := m.Store.DismissPrecaution, "checklist.dismiss", subject+" fine without "+p.Goal()
+	if !dismissed {
+		write, verb, text = m.Store.RestorePrecaution, "checklist.restore", subject+" checked for "+p.Goal()+" again"
+	}
+	if err := write(ctx, clusterID, p); err != nil {
 		return err
 	}
-	return m.Store.Audit(ctx, actor, "checklist.dismiss", "cluster", c.ID, text)
+	return m.Store.Audit(ctx, actor, verb, "cluster", c.ID, text)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // RemainingAccess lists the access to clusters that does not end with a person or token: keys that they could have copied, and
-// files that last. It is derived from the age of each CA, so a rotation clears it.
+// files that last. It is derived from the age of each CA, so a rotation clears it. Secrets read from Talos' manifests stay listed.
 func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessFilter) (all []client.RemainingAccess, err error) {
 	clusters, err := m.clustersOrAll(ctx, f.Cluster)
 	if err != nil {
@@ -31,8 +31,13 @@ func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessF
 		if err != nil {
 			return nil, err
 		}
+		readers, err := m.formerManifestReaders(ctx, &c, grants)
+		if err != nil {
+			return nil, err
+		}
 
 		all = append(all, knownKeys(&c, holders)...)
+		all = append(all, slices.DeleteFunc(readers, func(a client.RemainingAccess) bool { return f.Person != "" && a.Holder != f.Person })...)
 		for _, g := range grants {
 			if g.ExpiresAt.After(m.Now()) && (f.Person == "" || slices.Contains([]string{g.Holder, g.IssuedBy, g.Person}, f.Person)) {
 				all = append(all, client.RemainingAccess{
@@ -43,6 +48,28 @@ func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessF
 		}
 	}
 	return all, nil
+}
+
+// formerManifestReaders lists who could read the cluster's manifests with a limited Talos role: through their login without the
+// permission to read secrets, or with a talosconfig that no longer works.
+func (m *Manager) formerManifestReaders(ctx context.Context, c *fleet.Cluster, grants []fleet.Grant) (all []client.RemainingAccess, err error) {
+	add := func(holder, role string, expired time.Time) {
+		all = append(all, client.RemainingAccess{
+			Cluster: c.Name, Holder: holder, Through: client.ThroughManifests, Opens: []string{string(fleet.KubernetesAPI)},
+			As: role, Left: expired,
+		})
+	}
+	holders, err := m.Store.UnprivilegedTalosHolders(ctx, c.ID)
+	for _, h := range holders {
+		add(h.Name, "os:reader", h.LastIssued.Add(CertificateLifetime))
+	}
+	for _, g := range grants {
+		readsManifests := slices.Contains(g.Roles, "os:reader") || slices.Contains(g.Roles, "os:operator")
+		if g.API == fleet.TalosAPI && readsManifests && !g.ExpiresAt.After(m.Now()) {
+			add(g.Holder, strings.Join(g.Roles, ", "), g.ExpiresAt)
+		}
+	}
+	return all, err
 }
 
 func (m *Manager) clustersOrAll(ctx context.Context, ref string) ([]fleet.Cluster, error) {

@@ -123,14 +123,40 @@ func ruleEventText(r, old fleet.Rule) string {
 	return text + ": switched on"
 }
 
-// normalizeRule validates r and resolves its cluster reference to an ID.
+// normalizeRule validates r, resolves its cluster reference to an ID, and scopes its name.
 func (m *Manager) normalizeRule(ctx context.Context, r *fleet.Rule) error {
-	if err := r.Validate(); err != nil || r.ClusterID == "" {
+	if err := r.Validate(); err != nil {
 		return err
 	}
-	c, err := m.Store.Cluster(ctx, r.ClusterID)
-	r.ClusterID = c.ID
-	return err
+	if r.ClusterID != "" {
+		c, err := m.Store.Cluster(ctx, r.ClusterID)
+		if err != nil {
+			return err
+		}
+		r.ClusterID = c.ID
+	}
+	return m.scopeRuleName(ctx, r)
+}
+
+// scopeRuleName gives r a name that does not depend on rules that the caller cannot see. The name of a visible rule stays as it
+// is: it is r's current name, or the store refuses it.
+func (m *Manager) scopeRuleName(ctx context.Context, r *fleet.Rule) error {
+	if rights.SeesAllNames(ctx) {
+		return nil
+	}
+	visible, err := m.Store.Rules(ctx, "")
+	if err != nil {
+		return err
+	}
+	for i, other := range visible {
+		if other.Name == r.Name {
+			return nil
+		}
+		visible[i].Name = rights.UnscopedName(other.Name, other.ClusterID)
+	}
+	named := fleet.NameRules(append(visible, *r))[len(visible)]
+	r.Name = rights.ScopedName(ctx, named.Name, r.ClusterID)
+	return nil
 }
 
 // DeleteRule deletes a rule. Nodes lose the labels and taints that it set.

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -70,6 +71,9 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 			return nil, err
 		}
 		s.Name = cmp.Or(edit.Name, was.Name)
+		if err := rights.CheckRename(ctx, was.Name, s.Name); err != nil {
+			return nil, err
+		}
 		return &patches.PendingWrite{Action: "change schematic " + was.Name, Write: func(e *store.Edit) error {
 			if err := e.UpdateSchematic(ctx, s); err != nil {
 				return err

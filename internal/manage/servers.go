@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -45,6 +46,11 @@ func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fl
 }
 
 func (m *Manager) checkRename(ctx context.Context, s fleet.Server, name string) error {
+	if s.Provider == fleet.HetznerCloud { // names are unique in a Cloud project
+		if err := rights.CheckRename(ctx, s.Name, name); err != nil {
+			return err
+		}
+	}
 	if !s.Assignment.Assigned() {
 		return nil
 	}

@@ -237,3 +237,13 @@ func TestParseMailValidatesTheSettings(t *testing.T) {
 		t.Error("e-mail from nobody")
 	}
 }
+
+func TestChatMessagesCannotMentionOrDisguiseLinks(t *testing.T) {
+	m := Message{Resolved: []fleet.Notice{{Text: "@everyone _@channel_ [urgent](https://example.com) <!here>"}}}
+	got := slackText(m, "")
+	for _, markup := range []string{"@everyone", "@channel", "](", "<!"} {
+		if strings.Contains(got, markup) || !strings.Contains(got, "urgent") {
+			t.Errorf("checking for %s: %q", markup, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -27,6 +28,9 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
 		if err := ls.checkMayWrite(ctx, configLayer(c), opts.Draft && c.Name == old.Name); err != nil {
+			return nil, err
+		}
+		if err := rights.CheckRename(ctx, old.Name, c.Name); err != nil {
 			return nil, err
 		}
 		opts.Base = expandBaseRevision(opts.Base, old.Layer())

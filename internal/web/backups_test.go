@@ -214,3 +214,21 @@ func TestADismissedItemLeavesTheChecklist(t *testing.T) {
 	l.get(t, "/events", http.StatusOK).assertText(t, "is fine without three control planes")
 	dismiss(fleet.PrecautionBackup, http.StatusOK).assertNoText(t, "Before the first bad night")
 }
+
+func TestDismissingNeedsTheItemsPermissionAndCanBeUndone(t *testing.T) {
+	t.Parallel()
+	l := newBackupLab(t)
+	address, backup := l.at+"/checklist/dismiss", url.Values{"item": {string(fleet.PrecautionBackup)}}
+	anna := l.loginAs(t, "anna", l.binding(t, administrator, "prod"))
+	p := anna.get(t, l.at, http.StatusOK)
+	p.assertText(t, "prod has no backup", "administrator with secrets")
+	if strings.Contains(p.source, "Dismiss: prod has no backup") {
+		t.Error("an administrator without secrets is offered to dismiss the backup")
+	}
+	anna.submit(t, p, address, backup, http.StatusForbidden)
+	anna.submit(t, p, address, url.Values{"item": {string(fleet.PrecautionAlertChannel)}}, http.StatusForbidden)
+
+	l.submit(t, l.get(t, l.at, http.StatusOK), address, backup, http.StatusOK).assertNoText(t, "prod has no backup")
+	l.submit(t, l.get(t, l.at+"/settings", http.StatusOK), address, nil, http.StatusOK)
+	l.get(t, l.at, http.StatusOK).assertText(t, "prod has no backup")
+}

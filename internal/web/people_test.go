@@ -121,3 +121,15 @@ func TestPeopleAreManagedByFormsAlone(t *testing.T) {
 	l.browser = admin
 	l.submit(t, l.get(t, "/people", http.StatusOK), "/login", url.Values{"password": {password}}, http.StatusUnauthorized).assertText(t, "switched off")
 }
+
+func TestTheKubeconfigButtonLeadsToTheShortLivedFile(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	at := "/clusters/" + l.populateRunning(t).ID
+	if l.get(t, at, http.StatusOK).hasForm(at + "/kubeconfig") {
+		t.Error("one click downloads the admin kubeconfig")
+	}
+	p := l.loginAs(t, "anna", l.binding(t, operator, "")).get(t, at+"/access", http.StatusOK)
+	p.assertText(t, "short-lived certificates", "CLI in your PATH", "talosctl needs the permission to read secrets")
+	p.assertNoText(t, "-- get members")
+}

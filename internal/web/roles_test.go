@@ -171,9 +171,10 @@ func TestEveryRouteKeepsToTheTable(t *testing.T) {
 	}
 }
 
-// needsMoreWhenEmpty reports whether an empty form asks for more than its route needs: a change that is no draft.
+// needsMoreWhenEmpty reports whether an empty form asks for more than its route needs: a new name, or a change that is no draft.
 func needsMoreWhenEmpty(route string) bool {
-	return strings.HasPrefix(route, "POST /servers/{ref}/config/patch") || strings.HasPrefix(route, "POST /servers/{ref}/config/variable")
+	return route == "POST /configs/{ref}/rename" ||
+		strings.HasPrefix(route, "POST /servers/{ref}/config/patch") || strings.HasPrefix(route, "POST /servers/{ref}/config/variable")
 }
 
 // seedRecordsOfOneCluster stores a record of each kind in the cluster fabric, and returns them as sampleRefs does.

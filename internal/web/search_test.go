@@ -212,10 +212,35 @@ func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
 		"logs server-3":            node + "/logs",
 		"logs":                     "/logs",
 		"notifier":                 "/notifiers",
+		"pods server-3":            node + "/services",
+		"cost":                     "/accounts",
+		"sign":                     "/single-sign-on",
 	} {
 		if title, got := l.firstHit(t, words); got != want && (want != "/clusters/" || !strings.HasPrefix(got, want)) {
 			t.Errorf("%q opens %q at %s, want %s", words, title, got, want)
 		}
+	}
+}
+
+func TestSearchStartsOnlyWhatTheUserSpelledOut(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.populateRunning(t)
+	cordon := "/servers/" + l.serverNamed(t, "server-3").ID + "/cordon"
+	for words, starts := range map[string]bool{
+		"cordon server-3": true, "node-3 Cordon please": true,
+		"pods": false, "pods server-3": false, "cordon": false, "cordon server-": false, "cord server-3": false, "server-3": false,
+	} {
+		p := l.get(t, "/search?"+url.Values{"q": {words}}.Encode(), http.StatusOK)
+		if p.hasForm(cordon) != starts || !starts && strings.Contains(p.source, "Starts at once") {
+			t.Errorf("%q: want an immediate start to be %v", words, starts)
+		}
+	}
+	if l.get(t, "/search?q=refresh", http.StatusOK).hasForm("/servers/sync") {
+		t.Error("a synonym starts a sync")
+	}
+	if title, to := l.firstHit(t, "delete node"); strings.HasPrefix(to, "/clusters/"+c.ID) {
+		t.Errorf("delete node opens %q", title)
 	}
 }
 
@@ -251,5 +276,9 @@ func TestSearchAnswersWhyWithTheCause(t *testing.T) {
 	}
 	node := l.serverNamed(t, "server-3")
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: node.ID, Node: "node-3", Check: fleet.FaultCordon, Since: time.Now().Add(-48 * time.Hour)}}, nil, nil))
-	l.get(t, "/search?q=what+is+wrong+with+prod", http.StatusOK).assertText(t, "has been cordoned since", "Uncordon")
+	p := l.get(t, "/search?q=what+is+wrong+with+prod", http.StatusOK)
+	p.assertText(t, "has been cordoned since", "Uncordon")
+	if strings.Contains(p.source, `action="/servers/`) {
+		t.Error("a remedy starts on a node that the query does not name")
+	}
 }

@@ -1,6 +1,7 @@
 package hcloud
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -243,5 +244,20 @@ func TestArmingFailsIfBothKeyNamesAreTaken(t *testing.T) {
 	_, err := d.ArmRescue(t.Context(), "4711", providertest.NewKey(t))
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "upload our SSH key") {
 		t.Errorf("got %v (%s)", err, fleet.KindOf(err))
+	}
+}
+
+// fullDisk is a budget whose database cannot write.
+type fullDisk struct{ provider.Budget }
+
+func (fullDisk) Take(context.Context, string, provider.Limit) (time.Time, error) {
+	return time.Time{}, fleet.Errorf(fleet.Unavailable, "the database is full").WithHint("make room on its disk")
+}
+
+func TestADatabaseErrorIsNotBlamedOnHetzner(t *testing.T) {
+	api := roundTripFunc(func(r *http.Request) *http.Response { return newResponse(r, http.StatusOK, "application/json", "{}") })
+	d := New(Options{Token: "x", PollInterval: time.Millisecond, Budget: fullDisk{}, HTTP: &http.Client{Transport: api}})
+	if _, err := d.Server(t.Context(), "1"); fleet.HintOf(err) != "make room on its disk" {
+		t.Errorf("%v, with the hint %q", err, fleet.HintOf(err))
 	}
 }

@@ -24,7 +24,7 @@ type accessData struct {
 	TalosEndpoints     []string // addresses of the control planes
 
 	ManagerURL                 string // as the viewer reaches it
-	KubernetesGroup, TalosRole string // of the viewer
+	KubernetesGroup, TalosRole string // of the viewer; TalosRole is "" without access
 }
 
 // grantList is who has downloaded a talosconfig or a kubeconfig, and who may know the keys of the CAs.
@@ -89,7 +89,7 @@ func (s *Site) loadGrants(ctx context.Context, f frame) (list grantList, err err
 	if err != nil {
 		return list, err
 	}
-	list.KeyHolders = slices.DeleteFunc(remaining, func(a client.RemainingAccess) bool { return a.Through != client.ThroughKeys })
+	list.KeyHolders = slices.DeleteFunc(remaining, func(a client.RemainingAccess) bool { return a.Through == client.ThroughFile })
 
 	events, err := s.Store.Events(ctx, store.EventFilter{Subject: "cluster", TargetID: f.Cluster.ID, Verb: "cluster.", Limit: 200})
 	for _, e := range events {
@@ -225,6 +225,16 @@ func describeExpiry(g fleet.Grant) string {
 		return "ends on " + day + ", in " + fleet.FormatDuration(left.Truncate(time.Hour)+time.Hour)
 	}
 	return "until " + day
+}
+
+// loginCommands returns the commands that set up and try the viewer's own access.
+func (d accessData) loginCommands() string {
+	commands := "talos-manager login --url " + page.ShellQuote(d.ManagerURL) +
+		"\ntalos-manager cluster kubeconfig " + d.Name + " --login --merge\nkubectl get nodes"
+	if d.TalosRole == "" {
+		return commands
+	}
+	return commands + "\ntalos-manager talosctl " + d.Name + " -- get members"
 }
 
 // exampleNode returns a node's address for the example commands.

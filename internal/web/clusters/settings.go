@@ -72,11 +72,14 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	if cards.etcd, err = s.loadEtcdPart(r, f); err != nil {
 		return page.View{}, err
 	}
+	if cards.dismissed, err = s.DismissedItemsPart(r.Context(), f.Cluster.ID); err != nil {
+		return page.View{}, err
+	}
 	cards.record = page.NewPart("cluster-record", d, recordCards)
 
 	v := f.view("/settings", settingsTab(f.Cluster.ID, cards, s.previewChange(r.Context(), d)),
-		cards.unapplied, cards.record, cards.policy, cards.gates, cards.approval, cards.layers, cards.vswitch, cards.etcd)
-	v.ReloadOn, v.Commands = reloadOn("gates", "policies", "configs"), settingsCommands(f.Cluster)
+		cards.unapplied, cards.record, cards.policy, cards.gates, cards.approval, cards.layers, cards.vswitch, cards.etcd, cards.dismissed)
+	v.ReloadOn, v.Commands = reloadOn("gates", "policies", "configs", "dismissed_precautions"), settingsCommands(f.Cluster)
 	if d.Proposed != nil || r.URL.Query().Has("ask") { // a stream would overwrite the answer
 		v.Address, v.ReloadOn = v.Address+"?"+r.URL.RawQuery, nil
 	}
@@ -92,7 +95,7 @@ func readOnlyNote(ctx context.Context, clusterID string) string {
 }
 
 // settingsCards are the live parts of the tab.
-type settingsCards struct{ unapplied, record, policy, gates, approval, layers, vswitch, etcd page.Part }
+type settingsCards struct{ unapplied, record, policy, gates, approval, layers, vswitch, etcd, dismissed page.Part }
 
 func (s *Site) loadSettings(r *http.Request, f frame) (d settingsData, err error) {
 	ctx, c := r.Context(), f.Cluster

@@ -90,7 +90,7 @@ func searchSheet(d searchData) page.Sheet {
 }
 
 // search finds actions, records and pages. The first result is what Enter opens: the record, if the query is only its name, and
-// otherwise the action of a cluster or a server.
+// otherwise the action that the query names. Pages come before actions that only a synonym finds.
 func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 	d := searchData{Words: q.text}
 	if len(q.words) == 0 {
@@ -119,8 +119,13 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 		pages = slices.Delete(pages, i, i+1)
 	}
 	actions, subjectPages := found.matchActions(ctx, q)
-	d.add("Do", append(actions, q.filter(allowedHits(ctx, taskHits()))...)...)
-	d.add("Go to", append(pages, subjectPages...)...)
+	actions, pages = append(actions, matchTasks(ctx, q)...), append(pages, subjectPages...)
+	if len(actions) > 0 && q.needsSynonym(actions[0]) { // a noun such as "pods" or "cost" asks for a page
+		d.add("Go to", pages...)
+		pages = nil
+	}
+	d.add("Do", actions...)
+	d.add("Go to", pages...)
 	return d, s.addOperations(ctx, &d, q, servers)
 }
 

@@ -66,7 +66,11 @@ func (found subjects) matchActions(ctx context.Context, q query) (actions, pages
 		}
 	}
 	for _, c := range found.clusters {
-		add(&actions, c.Name, actionHits(page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: found.extensionOwners[c.ID]}))...)
+		offered := page.Actions(ctx, page.Subject{Cluster: &c, HasExtension: found.extensionOwners[c.ID]})
+		if q.mentionsNode { // "delete node" does not mean the cluster
+			offered = slices.DeleteFunc(offered, func(a page.Action) bool { return a.LosesData })
+		}
+		add(&actions, c.Name, actionHits(offered, q.spellsOut)...)
 		add(&pages, c.Name, clusterPageHits(c)...)
 	}
 	for _, v := range found.servers {
@@ -76,7 +80,8 @@ func (found subjects) matchActions(ctx context.Context, q query) (actions, pages
 		}
 		subject := records.ServerSubject(&v, found.status)
 		subject.HasExtension = found.extensionOwners[v.ID]
-		add(&actions, name, actionHits(page.Actions(ctx, subject))...)
+		isSpelledOut := func(title string) bool { return q.spellsOut(strings.Replace(title, v.Name, name, 1)) }
+		add(&actions, name, actionHits(page.Actions(ctx, subject), isSpelledOut)...)
 		add(&pages, name, serverPageHits(v)...)
 	}
 	return bestHits(actions), bestHits(pages)
@@ -87,21 +92,22 @@ func bestHits(all []hit) []hit {
 	return all[:min(len(all), maxHits)]
 }
 
-// actionHits converts actions to hits. Destructive ones come last, so that Enter does not choose one by chance.
-func actionHits(all []page.Action) (hits []hit) {
+// actionHits converts actions to hits. Destructive ones come last, so that Enter does not choose one by chance. An action
+// starts without its page only if the user typed its title, which includes its target.
+func actionHits(all []page.Action, isSpelledOut func(title string) bool) (hits []hit) {
 	for _, losesData := range []bool{false, true} {
 		for _, a := range all {
 			if a.LosesData == losesData {
-				hits = append(hits, actionHit(a))
+				hits = append(hits, actionHit(a, a.Immediate && isSpelledOut(a.Title)))
 			}
 		}
 	}
 	return hits
 }
 
-func actionHit(a page.Action) hit {
+func actionHit(a page.Action, startsAtOnce bool) hit {
 	h := hit{Icon: "do", Title: cmp.Or(a.Title, a.Label), Href: a.Href, Keywords: strings.Join(a.Keywords, " ")}
-	if a.Immediate {
+	if startsAtOnce {
 		h.Href, h.Post, h.Detail = "", a.Href, "Starts at once"
 	}
 	return h
@@ -141,7 +147,7 @@ func (s *Site) addCauses(ctx context.Context, d *searchData, q query, found subj
 			continue
 		}
 		if a, ok := page.RemedyAction(ctx, c.Remedies[0]); ok {
-			remedy := actionHit(a)
+			remedy := actionHit(a, false)
 			remedy.Title, remedy.Detail = a.Label, page.JoinNonEmpty(c.Fact, c.Remedies[0].Note)
 			d.add("Do", remedy)
 		}

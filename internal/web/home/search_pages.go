@@ -20,7 +20,7 @@ func pageHits() (all []hit) {
 		{Icon: "server", Title: "Free servers", Detail: "Without a cluster", Href: "/servers?cluster=none"},
 		{Icon: "server", Title: "Servers whose install stopped", Href: "/servers?state=broken", Keywords: "broken failed"},
 		{Icon: "server", Title: "Servers that are not Ready", Href: "/servers?state=unhealthy", Keywords: "unhealthy down"},
-		{Icon: "attention", Title: "Questions", Detail: "Operations that wait for an answer", Href: "/operations?state=asking"},
+		{Icon: "attention", Title: "Questions", Detail: "Operations that wait for an answer", Href: "/operations?state=asking", Keywords: "approvals"},
 		{Icon: "operation", Title: "Failed operations", Href: "/operations?state=failed"},
 		{Icon: "operation", Title: "Installs", Detail: "The progress of many at once", Href: "/installs"},
 		{Icon: "server", Title: "Orders", Detail: "Cloud servers that are not nodes yet", Href: page.OrdersPath},
@@ -64,6 +64,17 @@ func taskHits() []hit {
 	}
 }
 
+// matchTasks returns the tasks that q finds. A synonym does not start a sync, but opens the page with its button.
+func matchTasks(ctx context.Context, q query) []hit {
+	tasks := q.filter(allowedHits(ctx, taskHits()))
+	for i, h := range tasks {
+		if h.Post == "/servers/sync" && q.needsSynonym(h) {
+			tasks[i].Href, tasks[i].Post = "/servers", ""
+		}
+	}
+	return tasks
+}
+
 // allowedHits removes the hits that the viewer may not use. It is for hits that name no record.
 func allowedHits(ctx context.Context, all []hit) []hit {
 	return slices.DeleteFunc(all, func(h hit) bool {
@@ -92,7 +103,7 @@ func serverPageHits(v fleet.Server) []hit {
 	return []hit{
 		{Icon: "config", Title: "Machine config of " + v.Name, Href: base + "/config", Keywords: "patches variables yaml"},
 		{Icon: "server", Title: "Disks of " + v.Name, Href: base + "/disks", Keywords: "partitions volumes storage"},
-		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers processes network"},
+		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers pods processes network cpu memory metrics"},
 		{Icon: "server", Title: "History of " + v.Name, Href: base + "/history", Keywords: "operations events"},
 	}
 }

@@ -20,12 +20,15 @@ type query struct {
 	text  string
 	typed []string // its words, without filler words
 	words []string // typed, in lower case
+
+	mentionsNode bool // it has the filler word "node" or "server"
 }
 
 func parseQuery(text string) query {
 	q := query{text: strings.Join(strings.Fields(text), " ")}
 	all := strings.Fields(strings.TrimRight(q.text, "?"))
 	isAboutPower := slices.ContainsFunc(all, func(w string) bool { return slices.Contains(powerVerbs, strings.ToLower(w)) })
+	q.mentionsNode = slices.ContainsFunc(all, func(w string) bool { return strings.EqualFold(w, "node") || strings.EqualFold(w, "server") })
 	q.typed = slices.DeleteFunc(slices.Clone(all), func(w string) bool {
 		return slices.Contains(fillerWords, strings.ToLower(w)) || strings.EqualFold(w, "on") && !isAboutPower
 	})
@@ -67,6 +70,16 @@ func (q query) rank(h hit, name string) (rank int) {
 		return 0
 	}
 	return rank
+}
+
+// spellsOut reports whether the query consists of exactly the words of title, in any order.
+func (q query) spellsOut(title string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(q.words)), slices.Sorted(slices.Values(parseQuery(title).words)))
+}
+
+// needsSynonym reports whether a word of the query is missing from h's title.
+func (q query) needsSynonym(h hit) bool {
+	return slices.ContainsFunc(q.words, func(w string) bool { return !strings.Contains(strings.ToLower(h.Title), w) })
 }
 
 // filter returns the hits that match, in their order.

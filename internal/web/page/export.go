@@ -59,8 +59,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 	contentType := "text/csv; charset=utf-8; header=present"
 	switch format {
 	case "csv":
-		c := csv.NewWriter(&out)
-		if err := c.WriteAll(append([][]string{sheet.Columns}, sheet.Rows...)); err != nil {
+		if err := sheet.writeCSV(&out); err != nil {
 			return err
 		}
 	case "json":
@@ -77,6 +76,29 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(out.Bytes()) // fails only if the client is gone
 	return nil
+}
+
+func (s Sheet) writeCSV(out *bytes.Buffer) error {
+	rows := [][]string{s.Columns}
+	for _, row := range s.Rows {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = escapeFormula(cell)
+		}
+		rows = append(rows, cells)
+	}
+	return csv.NewWriter(out).WriteAll(rows)
+}
+
+// escapeFormula puts an apostrophe before text that a spreadsheet would run as a formula. Signed numbers stay numbers.
+func escapeFormula(cell string) string {
+	if strings.IndexAny(strings.TrimLeft(cell, " "), "=+-@\t\r\n") != 0 {
+		return cell
+	}
+	if _, err := strconv.ParseFloat(cell, 64); err == nil {
+		return cell
+	}
+	return "'" + cell
 }
 
 // writeJSON writes the rows as objects, with keys in column order.

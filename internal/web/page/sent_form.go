@@ -315,4 +315,6 @@ type RowErrorsKey struct{}
 type CreatedToken struct {
 	Name string `json:"Name"`
 	Text string `json:"Text"`
+
+	NeedsSSOLogin bool `json:"NeedsSSOLogin,omitempty"` // its owner has no refresh token
 }

@@ -171,15 +171,47 @@ func linkToAction(ctx context.Context, subject page.Subject, command, label stri
 	return page.Action{}
 }
 
-// DismissChecklistItem handles "Fine as it is", and returns to the page that has the checklist.
+// dismissedItems is the card that restores a cluster's dismissed checklist items.
+type dismissedItems struct {
+	ClusterID string
+	Items     []fleet.Precaution
+}
+
+// DismissedItemsPart returns the live part with the dismissed items of a cluster. The part is hidden if there are none.
+func (s *Site) DismissedItemsPart(ctx context.Context, clusterID string) (page.Part, error) {
+	d := dismissedItems{ClusterID: clusterID}
+	precautions, err := s.Store.Precautions(ctx)
+	if p := precautions[clusterID]; p != nil {
+		d.Items = slices.Sorted(slices.Values(p.Dismissed))
+	}
+	return page.NewPart("checklist-dismissed", d, dismissedItemsCard), err
+}
+
+func mayDismiss(ctx context.Context, p fleet.Precaution, clusterID string) bool {
+	return p.Goal() != "" && page.May(ctx, "update-cluster", clusterID) && page.May(ctx, precautionRule(p), clusterID)
+}
+
+// DismissChecklistItem dismisses or restores an item, and returns to its page. That affects all users, so it needs the same
+// permission as completing the item.
 func (s *Site) DismissChecklistItem(w http.ResponseWriter, r *http.Request) error {
-	p := fleet.Precaution(r.PostFormValue("item"))
-	if err := s.Manager.DismissPrecaution(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), p); err != nil {
+	ctx, p, dismiss := r.Context(), fleet.Precaution(r.PostFormValue("item")), r.PostFormValue("restore") == ""
+	c, err := s.Store.Cluster(ctx, r.PathValue("ref"))
+	if err != nil {
 		return err
 	}
+	if err := page.Check(ctx, precautionRule(p), c.ID); err != nil {
+		return err
+	}
+	if err := s.Manager.SetPrecautionDismissed(ctx, access.Actor(ctx), c, p, dismiss); err != nil {
+		return err
+	}
+
 	back := "/"
 	if from, err := url.Parse(r.Referer()); err == nil {
 		back = page.SafeRedirectURL(from.RequestURI())
 	}
-	return s.RedirectDone(w, r, back, "The list no longer asks for "+p.Goal()+".")
+	if !dismiss {
+		return s.RedirectDone(w, r, back, "The checklist asks for "+p.Goal()+" again.")
+	}
+	return s.RedirectDone(w, r, back, "The checklist no longer asks for "+p.Goal()+". You can undo this in the cluster’s settings.")
 }

@@ -137,7 +137,8 @@ func (s *Site) showSecret(w http.ResponseWriter, r *http.Request, t client.Creat
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadTokensPage, err)
 	}
-	return s.RedirectWithForm(w, r, "/tokens", page.SentForm{InputOnly: true, NewToken: &page.CreatedToken{Name: t.Name, Text: t.Token}})
+	created := page.CreatedToken{Name: t.Name, Text: t.Token, NeedsSSOLogin: !t.SSOExpiresAt.IsZero()}
+	return s.RedirectWithForm(w, r, "/tokens", page.SentForm{InputOnly: true, NewToken: &created})
 }
 
 func (s *Site) HandOverToken(w http.ResponseWriter, r *http.Request) error {
