@@ -64,6 +64,7 @@ func TestTheWizardGroupsManyServers(t *testing.T) {
 	l.submit(t, l.get(t, withServerQuery("/install", all...), http.StatusOK), "/install/prepare", nil, http.StatusOK)
 	p := l.get(t, withServerQuery("/install/plan", all...)+"&form=wizard-start", http.StatusOK)
 	p.assertText(t, "3 control planes and 11 workers", "10 servers", "4 servers", "DATA-box-13", "And 2 more servers")
+	p.assertText(t, "The endpoint is a single point of failure")
 	l.submit(t, p, "/install/start", url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No disk is chosen for 4 servers")
 	form := tickDisk(p, all[10], 0)
 	form.Set("confirm", "prod")

@@ -82,7 +82,7 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 		if d.Values = given; r.Method != http.MethodPost {
 			d.Values, err = s.proposeServers(ctx, c, d.Catalog)
 		}
-		if c.ID == "" {
+		if c.ID == "" && page.MayPost(ctx, "/clusters") { // they may belong to clusters that others cannot see
 			d.Balancers, d.BalancerHint = s.loadBalancerOptions(ctx, d.Catalog.Account.ID)
 		}
 		body = createPage(d)
