@@ -40,7 +40,7 @@ func TestAClusterWithItsOwnCNIIsInstalledAndRecovered(t *testing.T) {
 		if n := l.KubeNode(t, "control-plane-1"); n.Ready || fmt.Sprint(n.Taints) != recorded {
 			t.Errorf("without a CNI: Ready %t, taints %v", n.Ready, n.Taints)
 		}
-		reboot := l.Start(t, verb.Reboot, "control-plane-1", `{"loseQuorum": true}`)
+		reboot := l.Start(t, verb.Reboot, "control-plane-1", `{"yes": true, "loseQuorum": true}`)
 		l.WantLog(t, l.WaitSuccess(t, reboot.ID), "install your CNI now")
 
 		installCilium(t, l)
