@@ -163,6 +163,8 @@ const settleTime = 90 * time.Second
 // isTentative reports whether a fault is too new to show, because work that is running or has just ended may explain it.
 func (d *diagnosis) isTentative(f fleet.Fault) bool {
 	switch {
+	case f.Check == fleet.FaultTaint && f.Urgent && !d.isBusy(f.ServerID): // no restart causes it
+		return false
 	case f.Stage != fleet.StageSeen:
 		return f.Stage == fleet.StageExpected
 	case f.Detail.Code == fleet.Firewalled && f.ServerID != "": // Kubernetes lists a dead node as Ready for most of a minute

@@ -169,6 +169,7 @@ func TestCauses(t *testing.T) {
 		{"the cloud controller does not find a server", func(s *scene) {
 			s.node("w-1", fleet.Ready, func(v *fleet.Server) { v.Name, v.Assignment.Hostname, v.InNetwork = "old", "w-1", true })
 			s.fault("w-1", fleet.FaultTaint, fleet.FaultDetail{})
+			s.Faults[0].Stage = fleet.StageExpected // found during the install, which has ended
 		}},
 		{"a kubelet is down after a change", func(s *scene) {
 			s.node("w-1", fleet.Unhealthy, nil)

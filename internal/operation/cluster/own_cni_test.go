@@ -51,6 +51,7 @@ func TestAClusterWithItsOwnCNIIsInstalledAndRecovered(t *testing.T) {
 
 func wantOnlyCause(t *testing.T, l *operationtest.Lab, kind condition.Kind, awaited ...string) {
 	t.Helper()
+	defer l.ClockOffset.Store(0) // it only makes the next check due
 	operationtest.Eventually(t, "the cause "+string(kind), func() error {
 		time.Sleep(time.Second)
 		l.ClockOffset.Add(int64(time.Minute))
@@ -97,15 +98,15 @@ func recoverOnNewCluster(t *testing.T, l *operationtest.Lab, lost, spare string)
 		t.Fatal(err)
 	}
 
-	restored, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{
+	restored, _, err := l.Manager.TakeOverCluster(t.Context(), "test", client.NewCluster{
 		Name: "restored", Endpoint: "https://" + l.Server(t, spare).IPv4 + ":6443", Secrets: string(config),
-	})
+	}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Assign(t, spare, restored)
 	if op := l.WaitSuccess(t, l.StartInstall(t, spare).ID); op.Outcome != operation.NoCNIOutcome {
-		t.Errorf("the install ends with %q", op.Outcome)
+		t.Errorf("the install ends with outcome %q", op.Outcome)
 	}
 	stored, err := l.Ops.ImportSnapshot(t.Context(), "test", "restored", "etcd.db", &snapshot)
 	if err != nil {
