@@ -75,7 +75,7 @@ func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
 	}
 	if i < 0 {
 		if held := slices.IndexFunc(causes, func(cause Cause) bool { return cause.isPoolHold }); held >= 0 {
-			c.Reason = cmp.Or(c.Reason, causes[held].Fact)
+			c.Reason = strings.TrimSuffix(causes[held].Fact+". "+c.Reason, ". ")
 		}
 		return c
 	}
