@@ -25,7 +25,7 @@ func issueToReader(t *testing.T, l *operationtest.Lab, api string) (client.Certi
 	public, private, _ := ed25519.GenerateKey(rand.Reader)
 	publicDER, _ := x509.MarshalPKIXPublicKey(public)
 	privateDER, _ := x509.MarshalPKCS8PrivateKey(private)
-	ctx := rights.WithCaller(t.Context(), &rights.Caller{Person: "bob", Rights: rights.Set{{Level: rights.Level{Role: rights.Reader}}}})
+	ctx := rights.WithCaller(t.Context(), &rights.Caller{Person: "bob", Rights: rights.Set{{Level: rights.Level{Role: rights.Reader, Secrets: true}}}})
 	cert, err := l.Manager.IssueCertificate(ctx, "prod", client.NewCertificate{Opens: api, PublicKey: string(kubetest.EncodePEM("PUBLIC KEY", publicDER))})
 	if err != nil {
 		t.Fatal(err)
