@@ -80,6 +80,9 @@ func writeRolloutTable(t *table, all []client.Rolled) {
 		if n.Node != "" {
 			n.Name += " (node " + n.Node + ")"
 		}
+		if n.Turn == "left out" { // the released value in JSON
+			n.Turn = client.Skipped
+		}
 		t.row(n.Name, n.Turn, n.Operation, n.Why)
 	}
 }

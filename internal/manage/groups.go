@@ -221,7 +221,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 	}
 	for _, m := range p.removed {
 		text += "; removes " + m.Name
-		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now})
+		g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: m.ID, Actor: actor, At: now, By: store.RequesterOf(ctx)})
 	}
 	if err := withdrawOrders(ctx, e, slices.Concat(p.removed, p.refused), now); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -177,6 +178,18 @@ func TestAQuickClickDoesNotSkipAWarning(t *testing.T) {
 	l.submit(t, l.get(t, "/reboot?hard=true&server=worker-3", http.StatusOK), "/reboot", nil, http.StatusOK)
 	if options := l.startedOptions(t, verb.Reboot); options["yes"] != true || options["hard"] != true {
 		t.Errorf("there is nothing to warn of, so the reboot must start; got %v", options)
+	}
+
+	// A node that is lost after the page was shown is not skipped unseen.
+	rollout := "/clusters/" + l.serverNamed(t, "worker-3").Assignment.ClusterID + "/apply"
+	p := l.get(t, rollout+"?ask=now", http.StatusOK)
+	l.nodes.UnreachableIP.Store(l.nodes.Machine(t, "worker-3").IPv4.String())
+	p = l.submit(t, p, rollout, nil, http.StatusConflict)
+	p.assertText(t, "worker-3: Unreachable, and will be skipped")
+	l.submit(t, p, rollout, nil, http.StatusOK)
+	started, err := l.store.Operations(t.Context(), store.OperationFilter{Kind: verb.ApplyCluster.Kind})
+	if err != nil || len(started) != 1 || !slices.Equal(started[0].Unreachable, []string{"worker-3"}) {
+		t.Errorf("started %+v, %v", started, err)
 	}
 }
 

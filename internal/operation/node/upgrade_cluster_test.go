@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -47,6 +48,11 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// A node that is unreachable between the rounds is not left at the intermediate version.
+		l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool { return op.WaitingFor == "control-plane-1 to be done" })
+		l.UnreachableIP.Store(l.Machine(t, "worker-1").IPv4.String())
+		l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be reachable" })
+		l.UnreachableIP.Store("")
 		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod should run Talos v1.14.1", "worker-1, control-plane-1", "continue with the next")
 		for _, name := range []string{"control-plane-1", "worker-1"} {
 			if got := l.TalosVersion(t, name); got != "v1.14.1" {
@@ -58,6 +64,9 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		}
 		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
+		}
+		if all, err := l.Store.Freshness(t.Context()); err != nil || time.Since(all[op.ClusterID].CheckedAt) > time.Minute {
+			t.Errorf("the check is not recorded: %+v, %v", all, err)
 		}
 		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || c.WantedTalos != "" {
 			t.Errorf("the cluster runs %s, and should run %s, %v", c.TalosVersion, c.WantedTalos, err)
