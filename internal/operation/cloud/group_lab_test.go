@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -65,7 +66,8 @@ func (l *groupLab) set(change client.WorkerGroupChange) client.WorkerGroupPlan {
 	l.t.Helper()
 	plan, err := l.Manager.PreviewWorkerGroup(l.t.Context(), "prod", "", change)
 	l.must(nil, err)
-	l.must(l.Manager.SetWorkerGroup(l.t.Context(), "ada", "prod", "", plan.Change))
+	ctx := rights.WithCaller(l.t.Context(), &rights.Caller{Person: "ada.lovelace", Token: "ada", Rights: rights.All()})
+	l.must(l.Manager.SetWorkerGroup(ctx, "ada", "prod", "", plan.Change))
 	return plan
 }
 

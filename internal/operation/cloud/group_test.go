@@ -311,6 +311,12 @@ func TestAGroupDeletesOnlyTheDeadAndTheNamed(t *testing.T) {
 		}
 		l.settle("0 of 0")
 		l.wantLedger("-1 -2")
+		for _, action := range []string{"server.destroy", "server.remove"} {
+			all, err := l.Store.AuditEntries(t.Context(), store.AuditFilter{Action: action, Person: "ada.lovelace"})
+			if err != nil || len(all) == 0 {
+				t.Errorf("%s is not audited under the token's user: %v", action, err)
+			}
+		}
 		l.wantNodes("control-plane-1")
 		if all := l.operationsOf(verb.Destroy.Kind); len(all) != 3 || all[0].CreatedAt.Before(all[1].FinishedAt) {
 			t.Errorf("the members have not gone one at a time: %+v", all)
