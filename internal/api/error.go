@@ -115,7 +115,7 @@ func transformHumaErrors(ctx huma.Context, _ string, v any) (any, error) {
 		e.Kind, e.Hint = client.Internal, ""
 	}
 	if m.Status == http.StatusRequestEntityTooLarge {
-		e.Message = fmt.Sprintf("the request is too large: the limit is %d MiB", ctx.Operation().MaxBodyBytes>>20)
+		e.Message = fmt.Sprintf("the request is too large: the limit is %d MiB, including its JSON encoding", ctx.Operation().MaxBodyBytes>>20)
 	}
 	var details []string
 	for _, d := range m.Errors {

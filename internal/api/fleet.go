@@ -20,8 +20,8 @@ func (a *api) fleetRoutes(h huma.API) {
 }
 
 func acceptFleetFiles(o *huma.Operation) {
-	o.MaxBodyBytes = client.MaxFleetBytes
-	o.Description = fmt.Sprintf("The request must be smaller than %d MiB.", client.MaxFleetBytes>>20)
+	o.MaxBodyBytes = 2 * client.MaxFleetBytes // JSON escapes line ends and quotes
+	o.Description = fmt.Sprintf("The files may have %d MiB in all, and the request %d MiB as JSON.", client.MaxFleetBytes>>20, o.MaxBodyBytes>>20)
 }
 
 const jsonSchemaType = "application/schema+json"

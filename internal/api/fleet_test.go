@@ -30,8 +30,12 @@ func TestFilesAreRefusedWithEveryLineAndWithinALimit(t *testing.T) {
 	_, err = l.ApplyFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: "{kind: Config, name: a}"}}, Fingerprint: "old"})
 	l.assertError(err, client.Conflict, 409, "", "")
 
-	_, err = l.PlanFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: strings.Repeat("#", client.MaxFleetBytes)}}})
-	l.assertError(err, client.Invalid, 413, "the limit is 32 MiB", "")
+	// JSON takes six bytes for each of these characters.
+	if _, err = l.PlanFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: strings.Repeat("\x01", 6<<20)}}}); err != nil {
+		t.Errorf("the limit for files counts their JSON encoding: %v", err)
+	}
+	_, err = l.PlanFiles(ctx, client.FleetFiles{Files: []client.File{{Name: "a.yaml", Text: strings.Repeat("\x01", 11<<20)}}})
+	l.assertError(err, client.Invalid, 413, "the limit is 64 MiB, including its JSON encoding", "")
 
 	resp, _ := l.rawRequest("GET", "/api/v1/fleet/schema", "", "Authorization", "Bearer "+l.token)
 	if text, _ := io.ReadAll(resp.Body); !json.Valid(text) || !strings.Contains(string(text), `"$schema"`) {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v4"
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/ssh"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/notify"
 	"github.com/talos-manager/talos-manager/internal/signon"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Setting describes one setting. It can be given as a flag, as an environment variable, or in the settings file.
@@ -198,7 +198,7 @@ func readSettingsFile(file string) (map[string]string, error) {
 		return nil, fleet.Errorf(fleet.Invalid, "settings: %w", err)
 	}
 	var raw map[string]any
-	if err := yaml.Unmarshal(text, &raw); err != nil {
+	if err := yamlnode.Unmarshal(text, &raw, yamlnode.File); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "settings file %s: %w", file, err)
 	}
 	for name, value := range raw {

@@ -21,6 +21,7 @@ var (
 		`\$\{[a-z0-9_.-]*$`:                     "what a person types",
 		`fleet.VariableNamePattern`:             "variables in a patch",
 		`(own-extensions/`:                      "names of images in containerd's errors",
+		`topology|label|annotation`:             "fields of a patch",
 		`bearer|basic`:                          "secrets in a patch",
 		`^# Recipe ([a-z0-9-]+) for Talos`:      "earlier releases named a patch's recipe only in this comment",
 		`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*`:  "names of disks",

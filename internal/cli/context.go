@@ -22,6 +22,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/filelock"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // contextConfig is the content of the context file: the known managers and the current one.
@@ -68,7 +69,7 @@ func readContexts() (contextConfig, error) {
 		return config, nil
 	}
 	if err == nil {
-		err = yaml.Unmarshal(text, &config)
+		err = yamlnode.Unmarshal(text, &config, yamlnode.File)
 	}
 	if err != nil {
 		return config, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("correct it, or delete it and log in again: talos-manager context add NAME --url URL")

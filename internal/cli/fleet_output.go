@@ -12,12 +12,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/agekey"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/sops"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // The files that --to writes.
@@ -175,23 +175,15 @@ func whyNotReplace(old, export string) string {
 // documentNames returns the set of "KIND NAME" of the documents in text, and reports whether all of them look like ours.
 func documentNames(text string) (names map[string]bool, ours bool) {
 	names = map[string]bool{}
-	decoder := yaml.NewDecoder(strings.NewReader(text))
-	for {
-		var doc *struct {
-			Kind, Name string
-			APIVersion string `yaml:"apiVersion"`
-		}
-		if err := decoder.Decode(&doc); err != nil {
-			return names, errors.Is(err, io.EOF)
-		}
-		if doc == nil {
-			continue
-		}
-		if doc.Kind == "" || doc.Name == "" || doc.APIVersion != "" {
+	docs, err := yamlnode.Parse(text, yamlnode.Stored)
+	for _, doc := range docs {
+		kind, name := yamlnode.Text(doc, "kind"), yamlnode.Text(doc, "name")
+		if kind == "" || name == "" || yamlnode.Text(doc, "apiVersion") != "" {
 			return names, false
 		}
-		names[doc.Kind+" "+doc.Name] = true
+		names[kind+" "+name] = true
 	}
+	return names, err == nil
 }
 
 // sameSealedSecrets reports whether the user's key opens both files, and they have the same values and recipients. Their texts
@@ -205,7 +197,7 @@ func sameSealedSecrets(a, b string) bool {
 			Sops   struct{ Age []struct{ Recipient string } }
 		}
 		plain, err := sops.Decrypt(secretsFileName, []byte(text), sopsKeys)
-		if err != nil || yaml.Unmarshal([]byte(text), &doc) != nil || yaml.Unmarshal(plain, &doc) != nil {
+		if err != nil || yamlnode.Unmarshal([]byte(text), &doc, yamlnode.Stored) != nil || yamlnode.Unmarshal(plain, &doc, yamlnode.Stored) != nil {
 			return false
 		}
 		for _, key := range doc.Sops.Age {

@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
@@ -52,7 +51,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				if err != nil {
 					return err
 				}
-				if err := incoming.CheckConfigFileType(text); err != nil {
+				if err := machineconfig.CheckFileType(text); err != nil {
 					return withFileName(file, err)
 				}
 				texts[i] = machineconfig.Patch{Name: file, Text: string(text)}

@@ -111,6 +111,9 @@ func (p *program) moderniseAndReport(in machineconfig.Input) []machineconfig.Pat
 func modernisePatches(in machineconfig.Input, onSchematicPart func(patch, part string)) []machineconfig.Patch {
 	out := slices.Clone(in.Patches)
 	for i, patch := range out {
+		if machineconfig.CheckLimits(patch.Text) != nil {
+			continue // rendering reports it
+		}
 		result, err := modernise.Rewrite(patch.Text, in.TalosVersion, modernise.Options{Role: in.Role, KubernetesVersion: in.KubernetesVersion, Variables: in.Variables})
 		if err == nil && result.Changed && (result.Proof.Verdict == modernise.Equal || result.Proof.Verdict == modernise.EqualOlder) {
 			out[i].Text = result.Text

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // schematicFlags holds the flags that describe a schematic.
@@ -159,7 +159,7 @@ func (f *schematicFlags) readOverlay(p *program) (*client.Overlay, error) {
 		}
 		var parsed any = text // a file's content is always a string
 		if !strings.HasPrefix(value, "@") {
-			if err := yaml.Unmarshal([]byte(text), &parsed); err != nil || parsed == nil {
+			if err := yamlnode.Unmarshal([]byte(text), &parsed, yamlnode.File); err != nil || parsed == nil {
 				parsed = text
 			}
 		}

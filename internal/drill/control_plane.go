@@ -9,12 +9,12 @@ import (
 
 	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // Versions holds a cluster's versions at backup time, e.g. v1.14.1, v1.37.0 and 3.7.1. Etcd may be empty.
@@ -39,7 +39,7 @@ func (p ControlPlane) KubernetesCA() []byte { return p.kubernetesCA.Crt }
 
 // ParseControlPlane reads a control plane's machine config. It returns fleet.Invalid if something is missing.
 func ParseControlPlane(text []byte, versions Versions) (p ControlPlane, err error) {
-	c, err := configloader.NewFromBytes(text)
+	c, err := parse.Config(text)
 	if err != nil {
 		return p, invalidConfigError("it cannot be read")
 	}

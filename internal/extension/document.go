@@ -1,9 +1,7 @@
 package extension
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -30,21 +28,27 @@ type field struct {
 
 // parse returns the document's root node. If there is none, it records a problem and returns nil.
 func (d *document) parse(text []byte) *yaml.Node {
-	dec := yaml.NewDecoder(strings.NewReader(string(text)))
-	var root, next yaml.Node
-	err := dec.Decode(&root)
-	switch {
-	case errors.Is(err, io.EOF), err == nil && (len(root.Content) == 0 || yamlnode.IsNull(root.Content[0])):
+	var root *yaml.Node
+	for doc, err := range yamlnode.NewParser(yamlnode.File).Documents(string(text)) {
+		switch limit := yamlnode.AsLimit(err); {
+		case limit != nil:
+			d.addProblem(Problem{Line: limit.Line, Text: limit.Reason, Hint: limit.Hint})
+			return nil
+		case root == nil && err != nil:
+			d.addProblem(Problem{Line: errorLine(err), Text: "this is not YAML: " + err.Error(), Hint: "indent with spaces, and quote texts with special characters"})
+			return nil
+		case root == nil:
+			root = doc.Content[0]
+		case err == nil && !yamlnode.IsNull(root):
+			d.addProblem(Problem{Line: doc.Line, Text: "Talos reads only the first document of the file", Hint: "write one file for each service, without ---"})
+			return root
+		}
+	}
+	if root == nil || yamlnode.IsNull(root) {
 		d.addProblem(Problem{Line: 1, Text: "there is nothing in it"})
 		return nil
-	case err != nil:
-		d.addProblem(Problem{Line: errorLine(err), Text: "this is not YAML: " + err.Error(), Hint: "indent with spaces, and quote texts with special characters"})
-		return nil
 	}
-	if err := dec.Decode(&next); err == nil {
-		d.addProblem(Problem{Line: next.Line, Text: "Talos reads only the first document of the file", Hint: "write one file for each service, without ---"})
-	}
-	return root.Content[0]
+	return root
 }
 
 var lineNumberPattern = regexp.MustCompile(`(?:\bL[0-9]+\.C[0-9]+-L|\bL|line )([0-9]+)`) // in L1.C7-L2.C1, the error is on line 2

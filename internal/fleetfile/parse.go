@@ -3,7 +3,6 @@ package fleetfile
 import (
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,39 +14,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
-// Limits on what Read accepts.
-const (
-	MaxSize  = client.MaxFleetBytes // bytes of all files together, with their aliases expanded
-	maxDepth = 100                  // levels of mappings and lists
-	nodeSize = 32                   // bytes that each node of an expanded alias counts, beside its text
-)
+// MaxSize limits the bytes of all files together.
+const MaxSize = client.MaxFleetBytes
+
+// maxProblems is the number of problems at which the rest of a file is not read.
+const maxProblems = 1_000
 
 // A parser turns a text into trees of nodes without aliases and merge keys.
 type parser struct {
 	source
 	file     string
 	problems Problems
-	budget   *int // bytes that aliases may still add
-	anchors  map[*yaml.Node]extent
-	skipped  int // lines before the text that is being decoded
+	yaml     *yamlnode.Parser    // shared by all files
+	anchors  map[*yaml.Node]bool // that are expanded
+	skipped  int                 // lines before the text that is being decoded
 }
 
-// extent measures a node with its aliases expanded.
-type extent struct{ size, depth int }
-
-func newParser(file, text string, budget *int) *parser {
-	return &parser{source: newSource(normalizeLineEnds(text)), file: file, budget: budget, anchors: map[*yaml.Node]extent{}}
+func newParser(file, text string, shared *yamlnode.Parser) *parser {
+	return &parser{source: newSource(normalizeLineEnds(text)), file: file, yaml: shared, anchors: map[*yaml.Node]bool{}}
 }
 
 // parseText returns the documents of a text, and whether it is free of mistakes.
 func parseText(text string) (docs []*yaml.Node, ok bool) {
-	p := newParser("", text, new(MaxSize))
+	p := newParser("", text, yamlnode.NewParser(yamlnode.Fleet))
 	docs = slices.Collect(p.documents)
 	return docs, len(p.problems) == 0
 }
 
+// ExplainSyntax turns an error of yamlnode for a file into Problems, with the line, the likely cause and a hint.
+func ExplainSyntax(file, text string, err error) error {
+	p := newParser(file, text, nil)
+	if p.checkLines() {
+		p.reportSyntax(err)
+	}
+	return p.problems
+}
+
 func invalid(format string, args ...any) *fleet.Error {
 	return fleet.Errorf(fleet.Invalid, format, args...)
+}
+
+func limitProblem(e *yamlnode.LimitError) error {
+	return invalid("%s", e.Reason).WithHint("%s", e.Hint)
 }
 
 func (p *parser) report(line int, err error) {
@@ -60,28 +68,20 @@ func (p *parser) documents(yield func(*yaml.Node) bool) {
 		return
 	}
 	masked := newSource(maskVariables(p.text))
-	decoder := yaml.NewDecoder(strings.NewReader(masked.text))
-	for *p.budget >= 0 {
-		var doc yaml.Node
-		err := decoder.Decode(&doc)
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err != nil {
-			next := max(p.reportSyntax(err), p.skipped+2)
-			for next <= p.lines() && !isSeparator(p.line(next)) {
-				next++
+	for next := 1; next <= p.lines() && len(p.problems) < maxProblems; {
+		p.skipped, next = next-1, p.lines()+1
+		for doc, err := range p.yaml.Documents(masked.text[masked.starts[p.skipped]:]) {
+			if err != nil {
+				next = max(p.reportSyntax(err), p.skipped+2)
+				break
 			}
-			if next > p.lines() {
+			root, ok := p.expand(doc.Content[0])
+			if ok && !yamlnode.IsNull(root) && !yield(root) || len(p.problems) >= maxProblems {
 				return
 			}
-			p.skipped, decoder = next-1, yaml.NewDecoder(strings.NewReader(masked.text[masked.starts[next-1]:]))
-			continue
 		}
-
-		root, _, ok := p.expand(doc.Content[0], 1)
-		if ok && !yamlnode.IsNull(root) && !yield(root) {
-			return
+		for next <= p.lines() && !isSeparator(p.line(next)) {
+			next++
 		}
 	}
 }
@@ -109,6 +109,10 @@ const quoteHint = "if it is a text, put it in quotes"
 
 // reportSyntax reports an error of the YAML library without quoting the file. It returns the line at which the library stopped.
 func (p *parser) reportSyntax(err error) int {
+	if limit := yamlnode.AsLimit(err); limit != nil {
+		p.report(p.skipped+limit.Line, limitProblem(limit))
+		return p.lines() + 1
+	}
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
 		p.report(0, invalid("not YAML").WithHint("save the file as text in UTF-8"))
@@ -142,55 +146,31 @@ func (p *parser) reportSyntax(err error) int {
 }
 
 // expand replaces the aliases and merge keys in n. An alias becomes the node of its anchor, which is then shared.
-func (p *parser) expand(n *yaml.Node, depth int) (_ *yaml.Node, e extent, ok bool) {
+func (p *parser) expand(n *yaml.Node) (_ *yaml.Node, ok bool) {
 	n.Line += p.skipped
 	if n.Kind == yaml.AliasNode {
-		return p.followAlias(n, depth)
-	}
-	if depth > maxDepth {
-		p.report(n.Line, errTooDeep)
-		return nil, e, false
+		if !p.anchors[n.Alias] {
+			p.report(n.Line, invalid("the anchor (&) of this alias (*) is in a broken document"))
+		}
+		return n.Alias, p.anchors[n.Alias]
 	}
 
 	for _, text := range []*string{&n.Value, &n.HeadComment, &n.LineComment, &n.FootComment} {
 		*text = unmaskVariables(*text)
 	}
-	e = extent{size: nodeSize + len(n.Value)}
 	for i, child := range n.Content {
-		child, inner, ok := p.expand(child, depth+1)
-		if !ok {
-			return nil, e, false
+		if child, ok = p.expand(child); !ok {
+			return nil, false
 		}
-		n.Content[i], e = child, extent{e.size + inner.size, max(e.depth, inner.depth+1)}
+		n.Content[i] = child
 	}
 	if n.Kind == yaml.MappingNode && !p.merge(n) {
-		return nil, e, false
+		return nil, false
 	}
 	if n.Anchor != "" {
-		p.anchors[n] = e
+		p.anchors[n] = true
 	}
-	return n, e, true
-}
-
-var (
-	errTooDeep  = invalid("mappings and lists are nested more than %d levels deep", maxDepth)
-	errTooLarge = invalid("aliases expand to more than %d MiB", MaxSize>>20).WithHint("use fewer aliases of aliases")
-)
-
-func (p *parser) followAlias(n *yaml.Node, depth int) (*yaml.Node, extent, bool) {
-	e, complete := p.anchors[n.Alias]
-	*p.budget -= e.size
-	switch {
-	case !complete:
-		p.report(n.Line, invalid("an alias (*) is inside its own anchor (&), or the anchor is in a broken document"))
-	case *p.budget < 0:
-		p.report(n.Line, errTooLarge)
-	case depth+e.depth > maxDepth:
-		p.report(n.Line, errTooDeep)
-	default:
-		return n.Alias, e, true
-	}
-	return nil, e, false
+	return n, true
 }
 
 // merge replaces the key << of a mapping by the fields that it brings, and reports repeated keys.

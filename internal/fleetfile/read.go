@@ -2,6 +2,7 @@ package fleetfile
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"reflect"
 	"slices"
@@ -14,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
-// Read parses files and returns their documents in their order. The error is Problems, with every mistake.
-func Read(files []client.File) (Fleet, error) {
+// Read parses files and returns their documents in their order. The error is Problems, with every mistake, unless ctx ends.
+func Read(ctx context.Context, files []client.File) (Fleet, error) {
 	budget := MaxSize
 	for _, file := range files {
 		if budget -= len(file.Text); budget < 0 {
@@ -25,15 +26,24 @@ func Read(files []client.File) (Fleet, error) {
 
 	var f Fleet
 	var problems Problems
+	shared := yamlnode.NewParser(yamlnode.Fleet)
 	r := reader{lists: maps.Collect(f.documentLists()), defined: map[definition]Position{}}
 	for _, file := range files {
-		r.parser = newParser(file.Name, file.Text, &budget)
+		r.parser = newParser(file.Name, file.Text, shared)
 		r.patches, r.foreign = map[*yaml.Node]cutPatch{}, false
 		for root := range r.documents {
-			r.readDocument(root)
+			if err := ctx.Err(); err != nil {
+				return Fleet{}, err
+			}
+			if r.readDocument(root); shared.AliasesExceeded() {
+				break
+			}
+			clear(r.patches) // releases the nodes
 		}
 		slices.SortStableFunc(r.problems, func(a, b Problem) int { return cmp.Compare(a.At.Line, b.At.Line) })
-		problems = append(problems, r.problems...)
+		if problems = append(problems, r.problems...); shared.AliasesExceeded() {
+			break
+		}
 	}
 
 	switch {

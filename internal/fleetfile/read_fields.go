@@ -260,10 +260,7 @@ func (r *reader) checkAliases(patch cutPatch) {
 	if !strings.Contains(patch.text, "&") || !strings.Contains(patch.text, "*") {
 		return
 	}
-	inner := newParser(r.file, patch.text, r.budget)
-	for range inner.documents {
-	}
-	if *r.budget < 0 {
-		r.report(patch.line, errTooLarge)
+	if e := yamlnode.AsLimit(r.yaml.Check(maskVariables(patch.text))); e != nil && r.yaml.AliasesExceeded() {
+		r.report(patch.line, limitProblem(e))
 	}
 }

@@ -1,6 +1,7 @@
 package fleetfile
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -227,7 +228,7 @@ func TestMistakesAreNamedWithTheirLine(t *testing.T) {
 		// Limits.
 		{cluster + "patches:\n- name: p\n  patch:\n" + aliasLevels("    "), "13: aliases expand to more than 32 MiB"},
 		{cluster + "patches:\n- name: p\n  patch: |\n" + aliasLevels("    "), "7: aliases expand to more than 32 MiB"},
-		{cluster + "config: &a [*a]\n", "4: an alias (*) is inside its own anchor (&), or the anchor is in a broken document"},
+		{cluster + "config: &a [*a]\n", "4: an alias (*) is inside its own anchor (&)"},
 		{cluster + "config: " + strings.Repeat("[", 200) + strings.Repeat("]", 200), "4: mappings and lists are nested more than 100 levels deep"},
 		{strings.Repeat("#", MaxSize+1), " the files are larger than 32 MiB in all"},
 
@@ -279,7 +280,7 @@ func TestAMissingFieldIsExplained(t *testing.T) {
 }
 
 func TestProblemsOfAllFilesAreListedAndCounted(t *testing.T) {
-	_, err := Read([]client.File{
+	_, err := Read(context.Background(), []client.File{
 		{Name: "a.yaml", Text: "{kind: Config, name: base}"},
 		{Name: "b.yaml", Text: "\n" + strings.Repeat("--- {kind: Config, name: base}\n", 25)},
 	})

@@ -64,28 +64,28 @@ func (s *source) offset(n *yaml.Node) (line, offset int) {
 
 // cut returns the unindented text of a mapping or list, and its first line. It encodes n instead if that text has another meaning
 // by itself, as with an alias of an outside anchor.
-func (s *source) cut(n *yaml.Node) (text string, line int) {
-	line, offset := s.offset(n)
+func (p *parser) cut(n *yaml.Node) (text string, line int) {
+	line, offset := p.offset(n)
 	if n.Style&yaml.FlowStyle != 0 {
-		flow := s.text[offset:]
-		text = dedent(flow[:flowLength(flow)]+"\n", indentOf(s.line(line)))
+		flow := p.text[offset:]
+		text = dedent(flow[:flowLength(flow)]+"\n", indentOf(p.line(line)))
 	} else {
-		indent := indentOf(s.line(line))
-		last := s.blockEnd(line, n.Kind == yaml.SequenceNode)
-		for above := line - 1; above > 0 && isCommentOrBlank(s.line(above)); above-- {
+		indent := indentOf(p.line(line))
+		last := p.blockEnd(line, n.Kind == yaml.SequenceNode)
+		for above := line - 1; above > 0 && isCommentOrBlank(p.line(above)); above-- {
 			line = above
 		}
-		text = dedent(s.text[s.starts[line-1]:s.starts[last-1]]+s.line(last), indent)
+		text = dedent(p.text[p.starts[line-1]:p.starts[last-1]]+p.line(last), indent)
 	}
 
 	if !parsesTo(text, n) {
-		return encodeNode(n), n.Line
+		return p.encode(n), n.Line
 	}
 	return text, line
 }
 
 // cutBody returns the text of a document without its kind and name.
-func (s *source) cutBody(root *yaml.Node) string {
+func (p *parser) cutBody(root *yaml.Node) string {
 	body := withoutKeys(root, "kind", "name")
 	if len(body.Content) == 0 {
 		return ""
@@ -98,15 +98,24 @@ func (s *source) cutBody(root *yaml.Node) string {
 		}
 	}
 	var text strings.Builder
-	for n, last := root.Line, s.blockEnd(root.Line, false); n <= last; n++ {
+	for n, last := root.Line, p.blockEnd(root.Line, false); n <= last; n++ {
 		if !slices.Contains(omit, n) {
-			text.WriteString(s.line(n))
+			text.WriteString(p.line(n))
 		}
 	}
 	if !parsesTo(text.String(), body) {
-		return encodeNode(body)
+		return p.encode(body)
 	}
 	return text.String()
+}
+
+// encode is encodeNode within limits, because it writes out all aliases.
+func (p *parser) encode(n *yaml.Node) string {
+	if e := yamlnode.AsLimit(yamlnode.NewParser(yamlnode.Patch).CheckNode(n)); e != nil {
+		p.report(n.Line, limitProblem(e))
+		return ""
+	}
+	return encodeNode(n)
 }
 
 // blockEnd returns the last line of the block mapping or list that begins on line first. Comments at its end belong to it if they

@@ -2,6 +2,7 @@ package fleetfile
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"fmt"
 	"reflect"
@@ -30,6 +31,7 @@ func Write(f Fleet) []byte {
 			if w.Len() > 0 {
 				w.WriteString("---\n")
 			}
+			w.inline = yamlnode.NewParser(yamlnode.Patch)
 			w.WriteString("kind: " + kind + "\n")
 			w.writeStruct(doc, "", "")
 			if schematic, ok := doc.Addr().Interface().(*Schematic); ok {
@@ -40,7 +42,10 @@ func Write(f Fleet) []byte {
 	return w.Bytes()
 }
 
-type writer struct{ bytes.Buffer }
+type writer struct {
+	bytes.Buffer
+	inline *yamlnode.Parser // counts the patches of a document; past the limits they are written as text, which Read does not count
+}
 
 // writeStruct writes the fields of v. The first line begins with prefix, such as "- ", and the others with indent.
 func (w *writer) writeStruct(v reflect.Value, prefix, indent string) {
@@ -115,7 +120,7 @@ func formatLeaf(v reflect.Value, indent string) (text string, ok bool) {
 
 func (w *writer) writePatch(patch YAML, indent string) {
 	switch text := string(patch); {
-	case readsBack(patch):
+	case w.inline.Check(maskVariables(text)) == nil && readsBack(patch):
 		w.WriteString("\n" + indentLines(text, indent))
 	case fitsBlock(text):
 		w.WriteString(" " + formatBlock(text, indent) + "\n")
@@ -130,7 +135,7 @@ func readsBack(patch YAML) bool {
 	if !fitsBlock(string(patch)) || !strings.HasSuffix(string(patch), "\n") {
 		return false
 	}
-	f, err := Read([]client.File{{Text: head + indentLines(string(patch), "     ")}})
+	f, err := Read(context.Background(), []client.File{{Text: head + indentLines(string(patch), "     ")}})
 	return err == nil && f.Clusters[0].Workers.Patches[0].Patch == patch
 }
 

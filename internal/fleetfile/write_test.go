@@ -1,6 +1,7 @@
 package fleetfile
 
 import (
+	"context"
 	"flag"
 	"os"
 	"reflect"
@@ -22,7 +23,7 @@ var sameDocuments = cmp.Options{
 }
 
 func readString(text string) (Fleet, error) {
-	return Read([]client.File{{Name: "f.yaml", Text: text}})
+	return Read(context.Background(), []client.File{{Name: "f.yaml", Text: text}})
 }
 
 func mustRead(t *testing.T, text string) Fleet {

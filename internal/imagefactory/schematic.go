@@ -1,11 +1,8 @@
 package imagefactory
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // document mirrors the factory's schematic type. Field order matters, because the ID is the hash of the canonical YAML
@@ -168,27 +166,19 @@ func parseDocument(text string) (*document, error) {
 	if isBlankYAML(text) {
 		return d, nil
 	}
-	dec := yaml.NewDecoder(strings.NewReader(text))
-	dec.KnownFields(true)
-
-	if err := dec.Decode(d); err != nil {
+	if err := yamlnode.UnmarshalStrict(text, d, yamlnode.File); err != nil {
 		return nil, wrapParseError(err)
 	}
 
 	// The factory's parser silently drops everything after the first document.
-	documents := yaml.NewDecoder(strings.NewReader(text))
-	for n := 0; ; n++ {
-		err := documents.Decode(&yaml.Node{})
-		switch {
-		case errors.Is(err, io.EOF):
-		case err != nil:
+	documents := 0
+	for _, err := range yamlnode.NewParser(yamlnode.File).Documents(text) {
+		if err != nil {
 			return nil, wrapParseError(err)
-		case n == 1:
-			return nil, fleet.Errorf(fleet.Invalid, "schematic: more than one YAML document").WithHint(schematicDocsHint)
-		default:
-			continue
 		}
-		break
+		if documents++; documents > 1 {
+			return nil, fleet.Errorf(fleet.Invalid, "schematic: more than one YAML document").WithHint(schematicDocsHint)
+		}
 	}
 
 	if d.Owner != "" {
@@ -219,6 +209,5 @@ func wrapParseError(err error) error {
 // isBlankYAML reports whether text has nothing but comments or a null.
 func isBlankYAML(text string) bool {
 	var v any
-	err := yaml.NewDecoder(bytes.NewReader([]byte(text))).Decode(&v)
-	return errors.Is(err, io.EOF) || (err == nil && v == nil)
+	return yamlnode.Unmarshal([]byte(text), &v, yamlnode.File) == nil && v == nil
 }

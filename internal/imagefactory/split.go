@@ -13,7 +13,7 @@ import (
 // stays the same. If nothing needs splitting, the schematic is returned unchanged.
 func SplitKernelArgs(schematic string) string {
 	var doc yaml.Node
-	if !strings.Contains(schematic, "extraKernelArgs") || yaml.Unmarshal([]byte(schematic), &doc) != nil || len(doc.Content) != 1 {
+	if !strings.Contains(schematic, "extraKernelArgs") || yamlnode.Unmarshal([]byte(schematic), &doc, yamlnode.File) != nil || len(doc.Content) != 1 {
 		return schematic
 	}
 	list := yamlnode.Get(doc.Content[0], "customization", "extraKernelArgs")

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 const (
@@ -50,7 +51,7 @@ func readList(r io.Reader) (extensionList, error) {
 	var config extensions.Config
 	var source listSource
 	for _, target := range []any{&config, &source} {
-		if err := yaml.Unmarshal(data, target); err != nil {
+		if err := yamlnode.Unmarshal(data, target, yamlnode.File); err != nil {
 			return extensionList{}, fmt.Errorf("%s: %w", listName, err)
 		}
 	}

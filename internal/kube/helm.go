@@ -11,7 +11,8 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Helm stores each release's manifest in a Secret or ConfigMap and compares the next release with it. That fails if the manifest
@@ -85,13 +86,17 @@ func findUsesInRelease(stored []byte, removed []Removal) (all []RemovedAPIUse) {
 	if json.Unmarshal(data, &release) != nil {
 		return nil
 	}
-	for docs := yaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(release.Manifest)), 4096); ; {
-		var o metav1.PartialObjectMetadata
-		if docs.Decode(&o) != nil { // end of the manifest
-			return all
+	for doc, err := range yamlnode.NewParser(yamlnode.Stored).Documents(release.Manifest) {
+		if err != nil {
+			break
 		}
-		if i := slices.IndexFunc(removed, func(r Removal) bool { return r.Version == o.APIVersion && r.Kind == o.Kind }); i >= 0 {
-			all = append(all, RemovedAPIUse{Removal: removed[i], Namespace: cmp.Or(o.Namespace, release.Namespace), Name: o.Name, Writer: "Helm, in its release " + release.Namespace + "/" + release.Name})
+		field := func(path ...string) string { return yamlnode.Text(doc.Content[0], path...) }
+		if i := slices.IndexFunc(removed, func(r Removal) bool { return r.Version == field("apiVersion") && r.Kind == field("kind") }); i >= 0 {
+			all = append(all, RemovedAPIUse{
+				Removal: removed[i], Namespace: cmp.Or(field("metadata", "namespace"), release.Namespace), Name: field("metadata", "name"),
+				Writer: "Helm, in its release " + release.Namespace + "/" + release.Name,
+			})
 		}
 	}
+	return all
 }

@@ -60,7 +60,7 @@ func NewCache(maxBytes int64) *Cache {
 // Render is the cached form of the package's Render. The caller must not modify the result.
 func (c *Cache) Render(in Input) ([]byte, error) { return c.RenderContext(context.Background(), in) }
 
-// RenderContext is like Render, but ctx cancels the search for the cause of a rejection.
+// RenderContext is like Render, but ctx cancels it between patches, and in the search for the cause of a rejection.
 func (c *Cache) RenderContext(ctx context.Context, in Input) ([]byte, error) {
 	r, err := c.render(ctx, in, false)
 	return r.text, err
@@ -93,16 +93,17 @@ func (c *Cache) renderOnce(ctx context.Context, in Input, quick bool) (renderRes
 	}
 
 	c.misses.Add(1)
-	if err, ok := c.rejections.get(key); ok {
+	attempt := in.attemptKey(key)
+	if err, ok := c.rejections.get(attempt); ok {
 		return renderResult{}, err
 	}
-	result, err, _ := c.flight.Do(strconv.FormatBool(quick)+string(key[:]), func() (any, error) {
+	result, err, _ := c.flight.Do(strconv.FormatBool(quick)+string(attempt[:]), func() (any, error) {
 		r, err := c.renderer.renderContext(ctx, &in, secrets, quick)
 		switch {
 		case err == nil:
 			c.texts.put(key, internText(r.text), int64(len(r.text))+entryOverhead)
 		case fleet.KindOf(err) == fleet.Invalid:
-			c.rejections.put(key, err, int64(len(err.Error()))+entryOverhead)
+			c.rejections.put(attempt, err, int64(len(err.Error()))+entryOverhead)
 		}
 		r.key = key
 		return r, err
@@ -192,6 +193,15 @@ func (in *Input) key(secrets Key) Key {
 		hashField(h, in.Variables[name])
 	}
 	return Key(h.Sum(nil))
+}
+
+// attemptKey extends the input's key for rejections: a patch may pass as a stored one, and fail as a new one.
+func (in *Input) attemptKey(key Key) Key {
+	text := key[:]
+	for _, p := range in.Patches {
+		text = strconv.AppendBool(text, in.StoredPatches[p.Name])
+	}
+	return sha256.Sum256(text)
 }
 
 func hashField(h hash.Hash, field string) {

@@ -27,7 +27,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 		case reflect.Bool:
 			v.SetBool(true)
 		case reflect.Map:
-			if f.Name == "PatchSources" { // redundant with the patch names
+			if f.Name == "PatchSources" || f.Name == "StoredPatches" { // neither changes the result
 				continue
 			}
 			v.Set(reflect.ValueOf(Variables{"a": "c"}))
@@ -141,4 +141,20 @@ func mustRenderT(t *testing.T, c *Cache, in Input) []byte {
 		t.Fatal(err)
 	}
 	return out
+}
+
+func TestARefusalOfANewPatchDoesNotAffectTheStoredOne(t *testing.T) {
+	secrets, err := lintSecrets()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cache, in := NewCache(0), Input{
+		ClusterName: "a", Endpoint: "https://203.0.113.1:6443", Secrets: secrets, TalosVersion: "v1.13.4", KubernetesVersion: "v1.35.2",
+		Patches: []Patch{{Name: "p", Text: strings.Repeat("---\n", 1001)}},
+	}
+	_, asNew := cache.Render(in)
+	in.StoredPatches = map[string]bool{"p": true}
+	if _, asStored := cache.Render(in); asNew == nil || asStored != nil {
+		t.Errorf("as a new patch: %v; as a stored one: %v", asNew, asStored)
+	}
 }

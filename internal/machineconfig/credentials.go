@@ -19,6 +19,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // DefaultCredentialTTL is the default lifetime of a talosconfig or kubeconfig, as in talosctl.
@@ -135,6 +136,9 @@ type ContextIdentity struct {
 
 // ParseIdentities returns the identity and validity period of each context in a talosconfig or kubeconfig.
 func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
+	if err := explainLimit(yamlnode.Check(string(text), yamlnode.File)); err != nil {
+		return nil, err
+	}
 	if c, err := clientconfig.FromBytes(text); err == nil && len(c.Contexts) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
 			entry := c.Contexts[name]

@@ -20,6 +20,7 @@ type documents struct {
 	memo *encodeMemo // nil if the documents may still change after encoding
 
 	unchecked bool // see Input.SkipValidation
+	copies    copyBudget
 }
 
 type document struct {

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Kubernetes encrypts Secrets in etcd and stores the provider and key name with each. Clusters created before Talos 1.3 have an
@@ -86,7 +87,7 @@ func copyEncryptionKeys(c config.Config, b *secrets.Bundle) error {
 	}
 
 	var parsed encryptionConfig
-	if err := yaml.Unmarshal(text, &parsed); err != nil {
+	if err := yamlnode.Unmarshal(text, &parsed, yamlnode.Stored); err != nil {
 		return unsupportedEncryptionError("its form is another than Talos makes")
 	}
 	b.Secrets.AESCBCEncryptionSecret, b.Secrets.SecretboxEncryptionSecret = "", ""

@@ -11,6 +11,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // WithEndpoint returns a node's machine config with only the cluster endpoint changed. Talos issues the necessary certificates
@@ -34,7 +35,7 @@ func WithEndpoint(text []byte, endpoint string) (out []byte, unchanged bool, err
 	if hasDocument(c, k8s.KubeClusterConfig) { // since Talos 1.14 the endpoint may have its own document
 		patch = fmt.Sprintf("apiVersion: v1alpha1\nkind: %s\nendpoint: %q\n", k8s.KubeClusterConfig, endpoint)
 	}
-	change, err := configpatcher.LoadPatch([]byte(patch))
+	change, err := parse.Patch(patch)
 	if err != nil {
 		return nil, false, fmt.Errorf("endpoint %s: %w", endpoint, err)
 	}

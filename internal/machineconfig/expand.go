@@ -1,8 +1,6 @@
 package machineconfig
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,20 +9,12 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 func encodeNodes(nodes []*yaml.Node) (string, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	for _, n := range nodes {
-		if err := enc.Encode(n); err != nil {
-			return "", fmt.Errorf("write YAML: %w", err)
-		}
-	}
-	if err := enc.Close(); err != nil {
-		return "", fmt.Errorf("write YAML: %w", err)
-	}
-	return out.String(), nil
+	text, err := yamlnode.Encode(nodes)
+	return string(text), err
 }
 
 // missingVariableHint returns the hint for an unknown or empty variable. It suggests similar names, or else lists all variables.

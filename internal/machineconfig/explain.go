@@ -131,7 +131,7 @@ func encodeAndParse(d *documents) ([]*parsedDocument, error) {
 }
 
 func parseConfigText(text []byte) ([]*parsedDocument, error) {
-	roots, err := parseDocuments(string(text))
+	roots, err := parseYAML(string(text))
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/bundle"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate"
@@ -19,6 +18,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // This file works on plain files and produces the same results as talosctl gen config, machineconfig patch, validate and gen
@@ -140,11 +141,25 @@ func (o *GenerateOptions) applyPatches(b *bundle.Bundle) (*bundle.Bundle, error)
 		if err != nil {
 			return nil, err
 		}
-		if err := runMergeSafely(func() error { return b.ApplyPatches(patches, p.planes, p.workers) }); err != nil {
+		if p.planes {
+			b.ControlPlaneCfg, err = patchConfig(b.ControlPlaneCfg, patches)
+		}
+		if p.workers && err == nil {
+			b.WorkerCfg, err = patchConfig(b.WorkerCfg, patches)
+		}
+		if err != nil {
 			return nil, o.diagnose(err)
 		}
 	}
 	return b, nil
+}
+
+func patchConfig(c config.Provider, patches []configpatcher.Patch) (config.Provider, error) {
+	out, err := ApplySafely(configpatcher.WithConfig(c), patches)
+	if err != nil {
+		return nil, err
+	}
+	return out.Config()
 }
 
 // diagnose replaces the library's error with an error that names the failing patch, if it can find one.
@@ -169,6 +184,9 @@ func (o GenerateOptions) diagnose(cause error) error {
 
 // PatchFile applies patches to a config. Like `talosctl machineconfig patch`, it does not validate the result.
 func PatchFile(text []byte, patches []Patch) ([]byte, error) {
+	if err := CheckLimits(string(text)); err != nil {
+		return nil, err
+	}
 	patches = slices.DeleteFunc(slices.Clone(patches), isBlank)
 	loaded, err := loadPatchFiles(patches)
 	if err != nil {
@@ -179,7 +197,7 @@ func PatchFile(text []byte, patches []Patch) ([]byte, error) {
 	}
 	out, err := apply(loaded)
 	if err != nil {
-		if _, err := configloader.NewFromBytes(text); err != nil {
+		if _, err := parse.Load(text, yamlnode.Patch); err != nil {
 			return nil, diagnoseRejectedText(err, string(text))
 		}
 		return nil, findFailingPatch(err, patches, func(first []configpatcher.Patch) error { _, err := apply(first); return err })
@@ -189,7 +207,7 @@ func PatchFile(text []byte, patches []Patch) ([]byte, error) {
 
 // isBlank reports whether a patch contains only comments. Templates produce such patches when they have nothing to change.
 func isBlank(p Patch) bool {
-	docs, err := parseDocuments(p.Text)
+	docs, err := yamlnode.Parse(p.Text, yamlnode.Patch)
 	return err == nil && len(docs) == 0
 }
 
@@ -200,7 +218,7 @@ func ValidateFile(text []byte, modeName string, strict bool) (warnings []string,
 	if !ok {
 		return nil, fleet.Errorf(fleet.Invalid, "unknown mode %q", modeName).WithHint("use metal, cloud or container")
 	}
-	c, err := configloader.NewFromBytes(text)
+	c, err := parse.Load(text, yamlnode.Patch)
 	if err != nil {
 		return nil, diagnoseRejectedText(err, string(text))
 	}
@@ -227,7 +245,7 @@ func (m runtimeMode) InContainer() bool     { return m.container }
 
 // SecretsFromConfig extracts the secrets bundle from a control plane's config, like `talosctl gen secrets --from-controlplane-config`.
 func SecretsFromConfig(text []byte, now time.Time) ([]byte, error) {
-	c, err := configloader.NewFromBytes(text)
+	c, err := parse.Load(text, yamlnode.Patch)
 	if err != nil {
 		return nil, diagnoseRejectedText(err, string(text))
 	}

@@ -101,7 +101,7 @@ func FuzzExpand(f *testing.F) {
 			}
 			return
 		}
-		after, err := parseDocuments(out)
+		after, err := parseYAML(out)
 		if err != nil || len(after) != len(before.docs) {
 			t.Fatalf("%q with %q: %d documents became %d: %v\n%s", text, value, len(before.docs), len(after), err, out)
 		}

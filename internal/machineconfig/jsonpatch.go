@@ -1,11 +1,13 @@
 package machineconfig
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
+	jsonpatch "github.com/evanphx/json-patch"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"go.yaml.in/yaml/v4"
 
@@ -23,7 +25,7 @@ type jsonPatchOp struct {
 	op    string
 	path  string
 	from  string
-	patch configpatcher.Patch // only this operation, in the library's form
+	patch jsonpatch.Patch // only this operation, in the library's form
 }
 
 func parseJSONPatch(list *yaml.Node) ([]jsonPatchOp, error) {
@@ -54,7 +56,7 @@ func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
 	if err != nil {
 		return o, errorAtNode(n, o.path, "a JSON patch holds what JSON can: %v", err)
 	}
-	o.patch, err = configpatcher.LoadPatch(text)
+	o.patch, err = jsonpatch.DecodePatch(text)
 	if err != nil {
 		return o, errorAtNode(n, o.path, "%v", err)
 	}
@@ -102,17 +104,16 @@ func (d *documents) applyJSONPatch(ops []jsonPatchOp) error {
 		return err
 	}
 
+	var all jsonpatch.Patch
 	for _, o := range ops {
-		out, err := ApplySafely(configpatcher.WithBytes(text), []configpatcher.Patch{o.patch})
-		if err != nil {
-			return o.diagnose(text, err)
-		}
-		if text, err = out.Bytes(); err != nil {
-			return o.diagnose(text, err)
-		}
+		all = append(all, o.patch...)
+	}
+	patched, failed, err := d.copies.apply(configpatcher.WithBytes(text), all)
+	if err != nil {
+		return ops[failed].diagnose(patched, err)
 	}
 
-	out, err := configpatcher.WithBytes(text).Config()
+	out, err := patched.Config()
 	if err != nil {
 		return diagnoseUnloadableResult(ops, err)
 	}
@@ -123,10 +124,14 @@ func (d *documents) applyJSONPatch(ops []jsonPatchOp) error {
 	return fleet.Errorf(fleet.Invalid, "the JSON patch leaves nothing of machine: and cluster:")
 }
 
-// diagnose returns an error that explains why the operation failed on the config text.
-func (o *jsonPatchOp) diagnose(text []byte, cause error) error {
+// diagnose returns an error that explains why the operation failed on a config.
+func (o *jsonPatchOp) diagnose(before configpatcher.Input, cause error) error {
+	if e := yamlnode.AsLimit(cause); e != nil {
+		return errorAtNode(o.node, "", "%s", e.Reason).WithHint("%s", e.Hint)
+	}
 	var config any
-	if err := yaml.Unmarshal(text, &config); err != nil {
+	text, err := before.Bytes()
+	if err := cmp.Or(err, yamlnode.Unmarshal(text, &config, yamlnode.Stored)); err != nil {
 		return err
 	}
 	if o.op == "test" {

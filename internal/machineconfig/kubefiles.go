@@ -37,7 +37,11 @@ func mentionsUnknownValue(p problem) bool { return strings.Contains(p.text, kube
 // unknown.
 func lintWithGuessedVariables(in *Input, guessed []string) []schema.Finding {
 	found := newRenderer().lint(in)
-	for _, name := range guessed {
+	size := 0
+	for _, p := range in.Patches {
+		size += len(p.Text)
+	}
+	for _, name := range worthGuessing(guessed, size) {
 		guess, ok := in.Variables[name]
 		if !ok || len(found) == 0 {
 			continue

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Lint calls LintWithKubernetes with the default Kubernetes version of talosVersion.
@@ -53,9 +53,9 @@ func LintWithKubernetes(text []byte, talosVersion, kubernetesVersion string, all
 	}))
 }
 
-// LintFileType returns a finding that identifies text as a file of another tool. It returns nil for a config or patch.
+// LintFileType returns a finding that has the error of CheckFileType, or nil.
 func LintFileType(text []byte) []schema.Finding {
-	if err := incoming.CheckConfigFileType(text); err != nil {
+	if err := CheckFileType(text); err != nil {
 		return []schema.Finding{errorToFinding(err)}
 	}
 	return nil
@@ -199,7 +199,7 @@ func (r *rendering) lintProblems(c config.Provider) ([]problem, schema.Severity)
 
 // lintCompleteConfig returns the reasons why a node would reject a complete config, or else its warnings.
 func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
-	c, err := configloader.NewFromBytes(text)
+	c, err := parse.Load(text, yamlnode.Patch)
 	if err != nil {
 		err = diagnoseRejectedText(err, string(text))
 		return []schema.Finding{errorToFinding(err)}
@@ -209,7 +209,7 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 	if r.contract, err = parseContract(talos); err != nil {
 		return nil
 	}
-	parsed := r.loadPatch(string(text))
+	parsed := r.loadPatch(Patch{Text: string(text)})
 	problems, severity := r.lintProblems(c)
 	for _, p := range problems {
 		pos, hint := &schema.Finding{Line: 1, Column: 1}, p.hint

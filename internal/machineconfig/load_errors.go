@@ -82,7 +82,7 @@ func (m lineMap) original(line string) int {
 
 func newLineMap(text string, nodes []*yaml.Node) lineMap {
 	m := lineMap{}
-	read, err := parseDocuments(text)
+	read, err := parseYAML(text)
 	if err != nil || len(read) != len(nodes) {
 		return m
 	}
@@ -222,7 +222,7 @@ func findKey(n *yaml.Node, key string) *yaml.Node {
 func diagnoseUnknownKey(cause error, doc *yaml.Node) error {
 	var tree yaml.Node
 	_, list, _ := strings.Cut(cause.Error(), unknownKeysFound)
-	if err := yaml.Unmarshal([]byte(list), &tree); err == nil && len(tree.Content) == 1 {
+	if err := yamlnode.Unmarshal([]byte(list), &tree, yamlnode.Stored); err == nil && len(tree.Content) == 1 {
 		if n, path := findFirstUnknownKey(tree.Content[0], doc, ""); n != nil {
 			return errorAtNode(n, path, "no such field").WithHint("%s", genericHint)
 		}
@@ -286,7 +286,7 @@ func coversNode(unknown, n *yaml.Node) bool {
 func parseUnknownKeys(cause error) []string {
 	_, list, found := strings.Cut(cause.Error(), unknownKeysFound)
 	var tree yaml.Node
-	if !found || yaml.Unmarshal([]byte(list), &tree) != nil || len(tree.Content) != 1 {
+	if !found || yamlnode.Unmarshal([]byte(list), &tree, yamlnode.Stored) != nil || len(tree.Content) != 1 {
 		return nil
 	}
 	var out []string

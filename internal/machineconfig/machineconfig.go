@@ -41,6 +41,7 @@ type Input struct {
 	DropRuleCopies  bool                           // ignore generated firewall rules in patches, also if Ingress is empty
 	Patches         []Patch                        // applied in order; later patches win
 	PatchSources    map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
+	StoredPatches   map[string]bool                // by name: already in effect, so exempt from the limits for new input
 	Variables       Variables
 }
 

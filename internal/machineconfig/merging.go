@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	jsonpatch "github.com/evanphx/json-patch"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/merge"
 )
@@ -52,11 +53,30 @@ func mergeInto(left, right any) error {
 	return runMergeSafely(func() error { return merge.Merge(left, right) })
 }
 
-// ApplySafely calls configpatcher.Apply and turns its panics into errors.
-func ApplySafely(to configpatcher.Input, patches []configpatcher.Patch) (out configpatcher.Output, err error) {
-	err = runMergeSafely(func() (err error) {
-		out, err = configpatcher.Apply(to, patches)
+// ApplySafely is configpatcher.Apply within the limits for new patches. It turns the library's panics into errors.
+func ApplySafely(to configpatcher.Input, patches []configpatcher.Patch) (_ configpatcher.Output, err error) {
+	var copies copyBudget
+	for _, patch := range patches {
+		if ops, isJSON := patch.(jsonpatch.Patch); isJSON {
+			to, _, err = copies.apply(to, ops)
+		} else {
+			to, err = applyOne(to, patch)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return to, nil
+}
+
+// applyOne returns its input if the patch fails.
+func applyOne(to configpatcher.Input, patch configpatcher.Patch) (configpatcher.Output, error) {
+	err := runMergeSafely(func() error {
+		out, err := configpatcher.Apply(to, []configpatcher.Patch{patch})
+		if err == nil {
+			to = out
+		}
 		return err
 	})
-	return out, err
+	return to, err
 }

@@ -176,7 +176,7 @@ func (c *Cache) locateProblem(ctx context.Context, in *Input, node *Node, p prob
 func (rd *renderer) patchWarnings(in *Input) (all []Finding) {
 	r := rendering{renderer: rd, in: in}
 	for _, p := range in.Patches {
-		for _, f := range r.loadPatch(p.Text).warnings {
+		for _, f := range r.loadPatch(p).warnings {
 			found := findingToError(f, nil)
 			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).WithLocations(r.errorLocations(step{name: p.Name}, found)...)
 			all = append(all, Finding{err, f.Message})

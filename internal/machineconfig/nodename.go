@@ -2,6 +2,7 @@ package machineconfig
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -40,9 +41,9 @@ func (in *Input) nameProblems(c config.Provider) []problem {
 	host, _, _ := strings.Cut(fqdn, ".")
 	override := kubeletHostnameOverride(c)
 	switch node := c.K8sNodeConfig(); {
-	case host != want && (in.Role == fleet.ControlPlane || override == "" && normalizeNodeName(host) != normalizeNodeName(want)):
+	case host != want && (in.Role == fleet.ControlPlane || override == "" && NormalizeNodeName(host) != NormalizeNodeName(want)):
 		return []problem{in.wrongNameProblem(host)}
-	case override != "" && normalizeNodeName(override) != normalizeNodeName(want):
+	case override != "" && NormalizeNodeName(override) != NormalizeNodeName(want):
 		return []problem{in.wrongNameProblem(override)}
 	case override == "" && host != fqdn && node != nil && node.RegisterWithFQDN():
 		return []problem{{
@@ -77,7 +78,10 @@ func kubeletHostnameOverride(c config.Provider) string {
 	return values[len(values)-1]
 }
 
-// normalizeNodeName converts a hostname to a Kubernetes node name as Talos does.
-func normalizeNodeName(hostname string) string {
-	return strings.ReplaceAll(strings.ToLower(hostname), "_", "-")
+var notInNodeName = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
+
+// NormalizeNodeName converts a hostname to a Kubernetes node name as Talos does (controllers/k8s/internal/nodename).
+func NormalizeNodeName(hostname string) string {
+	name := strings.ToLower(notInNodeName.ReplaceAllString(hostname, ""))
+	return strings.Trim(strings.ReplaceAll(name, "_", "-"), "-.")
 }

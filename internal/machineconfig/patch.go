@@ -153,7 +153,7 @@ func loadExpandedPatch(nodes []*yaml.Node, text func() (string, error)) (*expand
 }
 
 func (p *expandedPatch) apply(d *documents) error {
-	if p.ops != nil {
+	if len(p.ops) > 0 {
 		return d.applyJSONPatch(p.ops)
 	}
 	if len(p.merge) == 0 {

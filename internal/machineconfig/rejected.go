@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
@@ -16,10 +17,10 @@ import (
 // diagnoseRejectedText replaces the library's error for a config or patch with an error that has a position and a hint. The
 // library's message may quote secrets from the text.
 func diagnoseRejectedText(cause error, text string) error {
-	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
+	if err := CheckFileType([]byte(text)); err != nil {
 		return err
 	}
-	docs, err := parseDocuments(text)
+	docs, err := parseYAML(text)
 	switch {
 	case err != nil:
 		return err
@@ -43,13 +44,21 @@ func errorOrStrippedCause(err, cause error) error {
 	return err
 }
 
+// CheckFileType rejects new text that exceeds a limit, or is a file of another tool.
+func CheckFileType(text []byte) error {
+	if err := CheckLimits(string(text)); err != nil {
+		return err
+	}
+	return incoming.CheckConfigFileType(text)
+}
+
 // CheckConfigOrPatch rejects text that is neither a machine config nor a patch: invalid YAML, a document unknown to Talos, or a file of
 // another tool.
 func CheckConfigOrPatch(text []byte) error {
-	if err := incoming.CheckConfigFileType(text); err != nil {
+	if err := CheckFileType(text); err != nil {
 		return err
 	}
-	docs, err := parseDocuments(string(text))
+	docs, err := parseYAML(string(text))
 	if err != nil {
 		return err
 	}
@@ -66,7 +75,7 @@ const missingKindHint = "begin it with apiVersion: v1alpha1 and kind, or put the
 
 // IsCompleteConfig reports whether text is a machine config with cluster secrets rather than a patch.
 func IsCompleteConfig(text []byte) bool {
-	docs, err := parseDocuments(string(text))
+	docs, err := parseYAML(string(text))
 	return err == nil && slices.ContainsFunc(docs, func(d *yaml.Node) bool {
 		m := yamlnode.Get(d, "machine")
 		return m != nil && yamlnode.Get(m, "type") != nil && (yamlnode.Get(m, "token") != nil || yamlnode.Get(m, "ca") != nil)
@@ -77,7 +86,7 @@ func IsCompleteConfig(text []byte) bool {
 func loadPatchFiles(patches []Patch) ([]configpatcher.Patch, error) {
 	texts := make([]string, len(patches))
 	for i, p := range patches {
-		if _, err := configpatcher.LoadPatch([]byte(p.Text)); err != nil {
+		if _, err := parse.Patch(p.Text); err != nil || CheckLimits(p.Text) != nil {
 			err = diagnoseRejectedText(err, p.Text)
 			hint := fleet.HintOf(err)
 			if strings.Contains(p.Text, "${") {
@@ -106,7 +115,7 @@ func findFailingPatch(cause error, patches []Patch, try func(first []configpatch
 		}
 	}
 
-	message, hint := stripYAMLValues(cause.Error()), ""
+	message, hint := stripYAMLValues(cause.Error()), fleet.HintOf(cause)
 	switch {
 	case last.Name == "":
 	case strings.Contains(message, "JSON6902 patches are not supported"):

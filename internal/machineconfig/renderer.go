@@ -62,7 +62,10 @@ type baseConfig struct {
 }
 
 // patchKey holds all inputs for parsing a patch.
-type patchKey struct{ text, talos string }
+type patchKey struct {
+	text, talos string
+	stored      bool
+}
 
 // checkedPatch is the result of parsing and linting a patch.
 type checkedPatch struct {
@@ -82,6 +85,8 @@ type rendering struct {
 	numPrePatchSteps int               // number of built-in steps before the user's patches
 	legacyOverrides  map[string]string // kinds of documents that a patch replaces with v1alpha1 sections, and that patch
 	searchedBytes    int               // patch text parsed so far in the search for a culprit
+
+	substitutedNew, substitutedStored int // bytes that variables add to the patches
 }
 
 func (rd *renderer) newRendering(in *Input, secretsHash Key) (*rendering, error) {
@@ -158,6 +163,9 @@ func (rd *renderer) renderContext(ctx context.Context, in *Input, secretsHash Ke
 	}
 	d := run.baseDocuments()
 	for i, s := range run.steps {
+		if err := ctx.Err(); err != nil {
+			return result, err
+		}
 		if err := s.apply(d); err != nil {
 			return result, run.diagnoseStepError(ctx, quick, i, err)
 		}
@@ -193,12 +201,16 @@ type userPatch struct {
 }
 
 func (r *rendering) newUserStep(p Patch, v Variables) step {
-	u := &userPatch{Patch: p, variables: v, parsed: r.loadPatch(p.Text), talosVersion: r.in.TalosVersion}
+	u := &userPatch{Patch: p, variables: v, parsed: r.loadPatch(p), talosVersion: r.in.TalosVersion}
+	if u.parsed.err == nil {
+		u.parsed.err = r.countVariables(u)
+	}
 	return step{name: p.Name, user: u, apply: func(d *documents) error {
 		expanded, err := u.expand()
 		if err != nil {
 			return err
 		}
+		d.copies.stored = r.in.StoredPatches[p.Name]
 		return r.applyPatch(expanded, d)
 	}}
 }
@@ -215,12 +227,18 @@ func (u *userPatch) expand() (*expandedPatch, error) {
 }
 
 // loadPatch parses and lints a patch, and caches the result.
-func (r *rendering) loadPatch(text string) checkedPatch {
-	key := patchKey{text, r.in.TalosVersion}
+func (r *rendering) loadPatch(p Patch) checkedPatch {
+	text := p.Text
+	key := patchKey{text, r.in.TalosVersion, r.in.StoredPatches[p.Name]}
 	if c, ok := r.patches.get(key); ok {
 		return c
 	}
 	var c checkedPatch
+	if !key.stored {
+		if c.err = CheckLimits(text); c.err != nil {
+			return c
+		}
+	}
 	c.parsedPatch, c.err = parsePatch(text)
 	if c.parsedPatch != nil && (c.err == nil || !c.isJSONPatch()) { // a JSON patch error is already specific
 		found := schema.Lint([]byte(text), r.in.TalosVersion)

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // A patch without a server is checked with sample values for its variables.
@@ -66,11 +66,11 @@ func SampleValues(text string, given map[string]string, kubernetesVersion string
 
 	vars["kubernetes_version"] = kubernetesVersion
 	readable := func() bool {
-		_, err := configpatcher.LoadPatch([]byte(SubstituteText(text, vars)))
+		_, err := parse.Patch(SubstituteText(text, vars))
 		return err == nil
 	}
 	for range 2 {
-		for _, name := range guessed {
+		for _, name := range worthGuessing(guessed, len(text)) {
 			previous := vars[name]
 			for _, sample := range fallbackSamples() {
 				if readable() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // NewSecrets generates the secrets bundle of a new cluster, in the format of `talosctl gen secrets`.
@@ -86,8 +87,8 @@ func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 	if err := incoming.CheckSecretsFileType(text); err != nil {
 		return nil, err
 	}
-	if _, err := parseDocuments(string(text)); err != nil {
-		return nil, err
+	if _, err := yamlnode.Parse(string(text), yamlnode.File); err != nil {
+		return nil, syntaxError(string(text), err)
 	}
 	_, err := loadBundle(text)
 	return text, err
@@ -98,7 +99,7 @@ func parseBundle(text []byte) (*secrets.Bundle, error) {
 		return nil, fmt.Errorf("it is empty")
 	}
 	bundle := &secrets.Bundle{}
-	if err := yaml.Unmarshal(text, bundle); err != nil {
+	if err := yamlnode.Unmarshal(text, bundle, yamlnode.File); err != nil {
 		return nil, err
 	}
 	if bundle.Certs == nil || bundle.Certs.OS == nil || bundle.Certs.K8s == nil || bundle.Certs.Etcd == nil || bundle.Cluster == nil || bundle.Secrets == nil {

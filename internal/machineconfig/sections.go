@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -89,7 +90,7 @@ func (s legacySection) fromDocument(doc config.Document) (config.Document, error
 	if err != nil {
 		return nil, err
 	}
-	all, err := parseDocuments(string(text))
+	all, err := parseYAML(string(text))
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +114,7 @@ func (s legacySection) fromDocument(doc config.Document) (config.Document, error
 		return nil, err
 	}
 
-	p, err := configloader.NewFromBytes([]byte(old), configloader.WithNoValidation())
+	p, err := parse.Load([]byte(old), yamlnode.Stored, configloader.WithNoValidation())
 	if err != nil {
 		if unknown := parseUnknownKeys(err); len(unknown) > 0 {
 			return nil, fleet.Errorf(fleet.Invalid, "there is no %s", unknown[0])

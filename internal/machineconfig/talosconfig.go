@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // TalosContext describes one context of a talosconfig.
@@ -30,7 +31,11 @@ const controlPlaneConfigHint = "give the machine config of a control plane, too:
 // ParseAdminContext parses one context of a talosconfig and checks that it may read the cluster's secrets, which takes an
 // os:admin certificate. An empty context selects the default of talosctl.
 func ParseAdminContext(raw []byte, context string, now time.Time) (tc TalosContext, err error) {
-	c, err := config.FromBytes(incoming.ExtractTalosconfig(raw))
+	text := incoming.ExtractTalosconfig(raw)
+	if err := explainLimit(yamlnode.Check(string(text), yamlnode.File)); err != nil {
+		return tc, err
+	}
+	c, err := config.FromBytes(text)
 	if err != nil || len(c.Contexts) == 0 {
 		return tc, incoming.NotTalosconfigError(raw)
 	}

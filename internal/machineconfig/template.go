@@ -3,7 +3,6 @@ package machineconfig
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // A template is a parsed patch whose ${name} references are located but not yet substituted. Substitution changes only scalar
@@ -21,8 +21,9 @@ import (
 // and block scalars, and lines and columns stay the same.
 type template struct {
 	text string
-	refs []varRef     // every ${, in text order
-	docs []*yaml.Node // root of each non-empty document
+	refs []varRef       // every ${, in text order
+	docs []*yaml.Node   // root of each non-empty document
+	uses map[string]int // how often each variable is filled in, including through aliases
 }
 
 // varRef is one occurrence of ${ in a patch.
@@ -47,8 +48,23 @@ func parseTemplate(text string) (*template, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.docs, err = parseDocuments(masked)
+	if t.docs, err = parseYAML(masked); len(t.refs) > 0 {
+		t.uses = map[string]int{}
+		t.countUses(t.docs)
+	}
 	return t, err
+}
+
+func (t *template) countUses(nodes []*yaml.Node) {
+	for _, n := range nodes {
+		n = yamlnode.Resolve(n)
+		for _, r := range n.Value {
+			if i := int(r - firstMark); i >= 0 && i < len(t.refs) && !t.refs[i].escaped {
+				t.uses[t.refs[i].name]++
+			}
+		}
+		t.countUses(n.Content)
+	}
 }
 
 // mask records the references in t.refs and returns the text with private-use characters in their place.
@@ -81,7 +97,8 @@ func (t *template) mask() (string, error) {
 
 // parseVarRef parses the reference whose ${ is at offset i and returns its end. The text before from belongs to the previous reference.
 func parseVarRef(text string, from, i int) (ref varRef, end int) {
-	inside := text[i+2:]
+	const maxLength = 1024 // keeps a long line of unclosed references from taking quadratic time
+	inside := text[i+2 : min(i+maxLength, len(text))]
 	if n := strings.IndexAny(inside, "}\n"); n >= 0 && inside[n] == '}' {
 		ref.name, end = inside[:n], i+2+n+1
 	} else {
@@ -112,36 +129,23 @@ func (r varRef) literal() string {
 	return "${" + r.name + "}"
 }
 
-// parseDocuments parses YAML and returns the root node of each non-empty document.
-func parseDocuments(text string) (docs []*yaml.Node, err error) {
-	defer func() { // like the library, do not let a parser panic crash the program
-		if r := recover(); r != nil {
-			docs, err = nil, fleet.Errorf(fleet.Invalid, "no YAML: %v", r)
-		}
-	}()
-	dec := yaml.NewDecoder(strings.NewReader(text))
-	for {
-		var n yaml.Node
-		err := dec.Decode(&n)
-		switch {
-		case errors.Is(err, io.EOF):
-			return docs, nil
-		case err != nil:
-			if line := schema.FindEllipsisLine(text); line > 0 {
-				return nil, fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
-			}
-			return nil, syntaxError(text, err)
-		}
-		for _, root := range n.Content {
-			if root.Kind != yaml.ScalarNode || root.Tag != "!!null" {
-				docs = append(docs, root)
-			}
-		}
+// parseYAML is yamlnode.Parse for text that has passed CheckLimits or is stored. Its errors have a position and a hint.
+func parseYAML(text string) ([]*yaml.Node, error) {
+	docs, err := yamlnode.Parse(text, yamlnode.Stored)
+	if err != nil {
+		return nil, syntaxError(text, err)
 	}
+	return docs, nil
 }
 
 // syntaxError converts a YAML parser error to an error with a position and a hint.
 func syntaxError(text string, err error) error {
+	if err := explainLimit(err); err != nil {
+		return err
+	}
+	if line := schema.FindEllipsisLine(text); line > 0 {
+		return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
+	}
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
 		_, reason, found := strings.Cut(err.Error(), "<unknown position>: ")
@@ -229,7 +233,7 @@ func resolvePlainTag(value string) string {
 		return "!!int"
 	}
 	var n yaml.Node
-	if yaml.Unmarshal([]byte(value), &n) != nil || len(n.Content) != 1 || n.Content[0].Kind != yaml.ScalarNode || n.Content[0].Value != value {
+	if yamlnode.Unmarshal([]byte(value), &n, yamlnode.File) != nil || len(n.Content) != 1 || n.Content[0].Kind != yaml.ScalarNode || n.Content[0].Value != value {
 		return "!!str"
 	}
 	switch tag := n.Content[0].Tag; tag {

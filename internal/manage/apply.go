@@ -132,7 +132,7 @@ func (m *Manager) newApplier(actor string) *applier {
 func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFiles) (*applier, error) {
 	a := m.newApplier(actor)
 	a.request = r
-	docs, err := fleetfile.Read(r.Files)
+	docs, err := fleetfile.Read(ctx, r.Files)
 	if err != nil {
 		return a, a.refuseIfProblem(err)
 	}
@@ -190,6 +190,9 @@ func (a *applier) stageDocuments(ctx context.Context, docs fleetfile.Fleet) (err
 // stageEach stages documents of one kind, and collects their refusals. stage returns the ID of the document's record.
 func stageEach[D interface{ Origin() fleetfile.Source }](ctx context.Context, a *applier, docs []D, stage func(context.Context, D) (string, error)) {
 	for _, doc := range docs {
+		if ctx.Err() != nil {
+			return
+		}
 		a.current = doc.Origin()
 		id, err := stage(ctx, doc)
 		if err == nil {

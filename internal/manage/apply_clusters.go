@@ -98,9 +98,9 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 		return "", err
 	}
 	return c.ID, cmp.Or(
-		a.stageLayer(c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer),
-		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes),
-		a.stageLayer(c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
+		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer),
+		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes),
+		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
 		a.stageGates(c, doc.Gates),
 		a.stageBackups(c, doc.Backups),
 		a.stageFirewall(c, doc.Firewall),

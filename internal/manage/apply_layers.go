@@ -29,6 +29,10 @@ func (l fileLayer) owner() string {
 	return l.recordID
 }
 
+func (l fileLayer) ref(name string) fleet.LayerRef {
+	return fleet.LayerRef{Scope: l.scope, Owner: name, Role: l.role}
+}
+
 // path returns the path of one of the layer's fields in its document.
 func (l fileLayer) path(name string) string {
 	return map[fleet.Role]string{fleet.ControlPlane: "controlPlanes.", fleet.Worker: "workers."}[l.role] + name
@@ -37,26 +41,25 @@ func (l fileLayer) path(name string) string {
 func (l fileLayer) patchPath(name string) string    { return l.path("patches." + name) }
 func (l fileLayer) variablePath(name string) string { return l.path("variables." + name) }
 
-// hiddenValues returns the values in the variables and patches that files keep secret.
-func (st *fleetState) hiddenValues() (values []string) {
+// addHidden adds the variables and patches that files keep secret.
+func (st *fleetState) addHidden(secrets *redact.SecretSet) {
 	for _, layer := range st.Layers("") {
 		id, role, _ := strings.Cut(layer.OwnerID, "/")
 		l := fileLayer{layer.Scope, id, fleet.Role(role)}
 		for name, value := range layer.Variables {
 			if st.parts[id][l.variablePath(name)].Secret {
-				values = append(values, value)
+				secrets.AddValues(value)
 			}
 		}
 		for _, p := range layer.Patches {
 			if st.parts[id][l.patchPath(p.Name)].Secret {
-				values = append(values, redact.Values(p.Text)...)
+				secrets.AddHiddenPatches(p.Text)
 			}
 		}
 	}
-	return values
 }
 
-func (a *applier) stageConfig(_ context.Context, doc fleetfile.Config) (id string, err error) {
+func (a *applier) stageConfig(ctx context.Context, doc fleetfile.Config) (id string, err error) {
 	old, exists := findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Name })
 	if !exists && doc.Was != "" {
 		if old, exists = findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Was }); !exists {
@@ -76,7 +79,7 @@ func (a *applier) stageConfig(_ context.Context, doc fleetfile.Config) (id strin
 		return "", err
 	}
 
-	if c.Contents, err = a.mergeLayer(c.Name, fileLayer{fleet.ScopeConfig, c.ID, ""}, doc.Layer, old.Contents); err != nil {
+	if c.Contents, err = a.mergeLayer(ctx, c.Name, fileLayer{fleet.ScopeConfig, c.ID, ""}, doc.Layer, old.Contents); err != nil {
 		return "", err
 	}
 	c.InstallImage, c.KubernetesVersion, c.KubeSpan = doc.InstallImage, doc.KubernetesVersion, doc.KubeSpan
@@ -101,8 +104,8 @@ func (a *applier) stageConfig(_ context.Context, doc fleetfile.Config) (id strin
 }
 
 // stageLayer stages a layer of the current document, whose name is given.
-func (a *applier) stageLayer(name string, l fileLayer, doc fleetfile.Layer) error {
-	contents, err := a.mergeLayer(name, l, doc, a.after.Layer(l.scope, l.owner()).Contents)
+func (a *applier) stageLayer(ctx context.Context, name string, l fileLayer, doc fleetfile.Layer) error {
+	contents, err := a.mergeLayer(ctx, name, l, doc, a.after.Layer(l.scope, l.owner()).Contents)
 	if err == nil {
 		a.after.SetContents(l.scope, l.owner(), contents)
 	}
@@ -110,7 +113,7 @@ func (a *applier) stageLayer(name string, l fileLayer, doc fleetfile.Layer) erro
 }
 
 // mergeLayer returns the patches and variables of a document, and the stored ones that no file ever had.
-func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old fleet.Contents) (c fleet.Contents, err error) {
+func (a *applier) mergeLayer(ctx context.Context, name string, l fileLayer, doc fleetfile.Layer, old fleet.Contents) (c fleet.Contents, err error) {
 	c.Variables = map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(doc.Variables)) {
 		value, path := doc.Variables[key], l.variablePath(key)
@@ -125,7 +128,7 @@ func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old 
 		}
 	}
 
-	if c.Patches, err = a.resolvePatches(l, doc.Patches, c.Variables, old); err != nil {
+	if c.Patches, err = a.resolvePatches(ctx, name, l, doc.Patches, c.Variables, old); err != nil {
 		return c, err
 	}
 	next := 0 // a patch that stays keeps its place after its predecessor
@@ -140,11 +143,11 @@ func (a *applier) mergeLayer(name string, l fileLayer, doc fleetfile.Layer, old 
 	if slices.Equal(c.Patches, old.Patches) && maps.Equal(c.Variables, old.Variables) {
 		return c, nil
 	}
-	return c, atField(l.path("patches"), patches.ValidateContents(fleet.LayerRef{Scope: l.scope, Owner: name, Role: l.role}, c))
+	return c, atField(l.path("patches"), patches.ValidateContents(l.ref(name), c))
 }
 
 // resolvePatches returns the patches of a document with their secrets. A patch that means the same as the stored one keeps its text.
-func (a *applier) resolvePatches(l fileLayer, docs []fleetfile.Patch, variables map[string]string, old fleet.Contents) ([]fleet.Patch, error) {
+func (a *applier) resolvePatches(ctx context.Context, name string, l fileLayer, docs []fleetfile.Patch, variables map[string]string, old fleet.Contents) ([]fleet.Patch, error) {
 	whole := fleet.Contents{Variables: variables} // each patch as it was before it was redacted
 	for _, doc := range docs {
 		p := field.Convert[fleet.Patch](doc)
@@ -154,7 +157,17 @@ func (a *applier) resolvePatches(l fileLayer, docs []fleetfile.Patch, variables 
 				return nil, err
 			}
 		}
+		if !isRedacted(doc) {
+			p.Text = preferStored(p.Text, old.PatchText(p.Name))
+		}
 		whole.Patches = append(whole.Patches, p)
+	}
+	if err := patches.CheckLimits(ctx, l.ref(name), whole, old); err != nil {
+		path := l.path("patches")
+		if at := fleet.LocationsOf(err); len(at) > 0 {
+			path = l.patchPath(at[0].Patch)
+		}
+		return nil, atField(path, err)
 	}
 
 	shown := whole
@@ -168,13 +181,21 @@ func (a *applier) resolvePatches(l fileLayer, docs []fleetfile.Patch, variables 
 			if p.Text, hidden, err = a.restorePatch(string(doc.Patch), shown.Patches[i].Text, p.Text); err != nil {
 				return nil, atField(path, err)
 			}
-		}
-		if stored := old.PatchText(p.Name); stored != "" && fleetfile.SameYAML(fleetfile.YAML(p.Text), fleetfile.YAML(stored)) {
-			p.Text = stored
+			if hidden && !a.before.parts[l.recordID][path].Secret {
+				hidden = !redact.HidesOnlyKeys(string(doc.Patch), shown.Patches[i].Text, shown)
+			}
+			p.Text = preferStored(p.Text, old.PatchText(p.Name))
 		}
 		a.claimPart(l.recordID, path, hidden)
 	}
 	return whole.Patches, nil
+}
+
+func preferStored(text, stored string) string {
+	if stored != "" && fleetfile.SameYAML(fleetfile.YAML(text), fleetfile.YAML(stored)) {
+		return stored
+	}
+	return text
 }
 
 func isRedacted(p fleetfile.Patch) bool {

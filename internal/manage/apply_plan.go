@@ -18,7 +18,9 @@ import (
 
 // planMachineConfigs tries the staged records on every server that they affect.
 func (a *applier) planMachineConfigs(ctx context.Context) (err error) {
-	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall, Secrets: slices.Concat(a.before.hiddenValues(), a.after.hiddenValues())}
+	change := patches.BulkChange{Before: a.before.Records, After: a.after.Records, NextInstall: a.request.NextInstall}
+	a.before.addHidden(&change.Secrets)
+	a.after.addHidden(&change.Secrets)
 	for _, id := range slices.Sorted(maps.Keys(a.after.servers)) {
 		after := a.after.servers[id]
 		before, known := a.before.servers[id]

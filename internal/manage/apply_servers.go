@@ -82,7 +82,7 @@ func (a *applier) stageServer(ctx context.Context, s fleet.Server, doc fleetfile
 	if rest := field.Convert[fleet.Assignment](doc); !to.Assigned() && (rest != fleet.Assignment{} || doc.Config+doc.Schematic != "") {
 		return fleet.Errorf(fleet.Invalid, "server %s has settings for a cluster, but no cluster", s.Name).WithHint("add the field cluster, or take the others out")
 	}
-	return a.stageLayer(doc.Name, fileLayer{fleet.ScopeServer, s.ID, ""}, doc.Layer)
+	return a.stageLayer(ctx, doc.Name, fileLayer{fleet.ScopeServer, s.ID, ""}, doc.Layer)
 }
 
 // assignmentOf returns the assignment that a document describes. If it leaves out what an install has settled, that stays.

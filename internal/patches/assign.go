@@ -46,7 +46,9 @@ func (t *Trial) stageAssignment(ctx context.Context, c ServerChange) (layer reso
 
 	previous := contents.Clone()
 	contents.SetPatchText(fleet.PatchOwn, *c.Patch)
-	t.before.restoreSecrets(&contents, previous)
+	if err := t.before.admit(ctx, layer, &contents, previous); err != nil {
+		return layer, contents, err
+	}
 	layer.cluster, layer.role = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role
 	if c.Modernise {
 		if err := t.owner.moderniseNewPatches(ctx, t.before, &layer, previous, &contents); err != nil {

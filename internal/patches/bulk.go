@@ -8,22 +8,23 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/redact"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // BulkChange is a change to any number of records, new ones included.
 type BulkChange struct {
 	Before, After *store.Records
-	Servers       []ServerChange // all servers, changed or not; only Before and After are used
-	NextInstall   bool           // as in SaveOptions
-	Secrets       []string       // to redact, beside those that are recognized
+	Servers       []ServerChange   // all servers, changed or not; only Before and After are used
+	NextInstall   bool             // as in SaveOptions
+	Secrets       redact.SecretSet // to redact, beside those that are recognized
 }
 
 // BulkTrial returns the trial of a change, with the servers that it affects.
 func (ls *Layers) BulkTrial(c BulkChange) *Trial {
 	t := ls.newTrial(ls.Renderer.newSnapshot(c.After), "this change")
 	t.before, t.nextInstall, t.secrets = ls.Renderer.newSnapshot(c.Before), c.NextInstall, c.Secrets
-	t.bulk, t.noDraft = true, true
+	t.bulk, t.noDraft, t.after.saved = true, true, c.Before
 	t.before.assumeFacts, t.after.assumeFacts = true, true // files do not have facts; an install or a take-over reads them
 
 	stage := func(layer resolvedLayer) {

@@ -140,7 +140,9 @@ func (ls *Layers) Warnings(ctx context.Context, ref LayerRef, contents *fleet.Co
 	c := snap.contents(layer.scope, layer.owner)
 	if saved := c; contents != nil {
 		c = contents.Clone()
-		snap.restoreSecrets(&c, saved)
+		if err := snap.admit(ctx, layer, &c, saved); err != nil {
+			return nil, err
+		}
 	}
 	t := ls.newTrial(snap, layer.title)
 	t.stageLayer(layer, c)

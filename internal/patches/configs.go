@@ -36,7 +36,9 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 		opts.Base = expandBaseRevision(opts.Base, old.Layer())
 		c := c
 		c.Revision = opts.Base
-		snap.restoreSecrets(&c.Contents, old.Contents)
+		if err := snap.admit(ctx, configLayer(c), &c.Contents, old.Contents); err != nil {
+			return nil, err
+		}
 		if opts.Modernise {
 			layer, contents := configLayer(c), c.Contents.Clone()
 			if err := ls.moderniseNewPatches(ctx, snap, &layer, old.Contents, &contents); err != nil {

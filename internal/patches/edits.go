@@ -101,7 +101,9 @@ func (ls *Layers) PreviewEdit(ctx context.Context, ref LayerRef, draft bool, edi
 	if err := edit(&c); err != nil {
 		return c, err
 	}
-	snap.restoreSecrets(&c, base, snap.Layer(layer.scope, layer.owner).Contents)
+	if err := snap.admit(ctx, layer, &c, base, snap.Layer(layer.scope, layer.owner).Contents); err != nil {
+		return c, err
+	}
 	return c, nil
 }
 

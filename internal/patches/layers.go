@@ -165,7 +165,9 @@ func (ls *Layers) EditLayer(ctx context.Context, actor string, ref LayerRef, opt
 		if err := edit(&c); err != nil {
 			return nil, err
 		}
-		snap.restoreSecrets(&c, base, old.Contents)
+		if err := snap.admit(ctx, layer, &c, base, old.Contents); err != nil {
+			return nil, err
+		}
 		wanted = &c
 		change := store.LayerEdit{Contents: c, Verb: store.VerbSave, Base: opts.Base, Reason: opts.Reason}
 		if opts.Draft {
@@ -200,6 +202,9 @@ func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor s
 
 	t := ls.newTrial(snap, layer.title)
 	t.nextInstall = c.nextInstall
+	if c.Verb == store.VerbRevert { // the revision may be older than the limits
+		t.after.saved = nil
+	}
 	t.stageLayer(layer, c.Contents)
 	if err := t.checkSecretUse(ctx); err != nil {
 		return nil, err

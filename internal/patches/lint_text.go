@@ -42,6 +42,9 @@ func Lint(text, talosVersion, kubernetes, fromVersion string) ([]schema.Finding,
 		}
 	}
 	text = string(incoming.ExtractConfig([]byte(text)))
+	if wrongType := machineconfig.LintFileType([]byte(text)); wrongType != nil {
+		return wrongType, nil
+	}
 	found := machineconfig.LintWithKubernetes([]byte(text), talosVersion, kubernetes)
 	if fromVersion != "" {
 		found = machineconfig.LintUpgrade([]byte(text), fromVersion, talosVersion, kubernetes)
@@ -72,7 +75,7 @@ func redactFindings(text string, found []schema.Finding) []schema.Finding {
 // ModerniseText rewrites a patch by itself. The changes, notes and proof are redacted, but the texts keep their secrets.
 func ModerniseText(text, talosVersion string, o modernise.Options) (*modernise.Result, error) {
 	text = string(incoming.ExtractConfig([]byte(text)))
-	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
+	if err := machineconfig.CheckFileType([]byte(text)); err != nil {
 		return nil, err
 	}
 	redactor := textRedactor(text)

@@ -151,7 +151,9 @@ func (ls *Layers) trialForChange(ctx context.Context, snap *snapshot, c Change) 
 		}
 		old := snap.Layer(layer.scope, layer.owner)
 		draft, _ := snap.ContentsOf(old.Draft)
-		snap.restoreSecrets(&l.Contents, old.Contents, draft)
+		if err := snap.admit(ctx, layer, &l.Contents, old.Contents, draft); err != nil {
+			return nil, err
+		}
 		if c.Modernise {
 			l.Contents = l.Contents.Clone()
 			if err := ls.moderniseNewPatches(ctx, snap, &layer, old.Contents, &l.Contents); err != nil {

@@ -78,7 +78,7 @@ func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
 		return r
 	}
 	secrets := t.after.newSecretSet()
-	secrets.AddValues(t.secrets...)
+	secrets.AddSet(&t.secrets)
 	t.after.addClusterSecrets(secrets, c)
 	secrets.AddSet(t.changedLayerSecrets())
 	r := secrets.Redactor()

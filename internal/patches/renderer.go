@@ -182,6 +182,7 @@ type snapshot struct {
 	quick bool // a lock is held: return machineconfig.ErrNotDiagnosed instead of searching
 
 	// The remaining fields are set only in a trial.
+	saved            *store.Records // before the change; nil if all patches count as stored
 	stagedLayers     map[layerKey]fleet.Contents
 	stagedClusters   map[string]fleet.Cluster
 	vlan             int               // overrides the vSwitch's VLAN
@@ -306,18 +307,19 @@ func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 		InstallDisk: s.InstallDisk(), InstallSelector: s.InstallSelector(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
 		InstallImage: cfg.Config.InstallImage, KubeSpan: cfg.Config.KubeSpan, Ingress: snap.Firewalls[c.ID].Ingress.Of(s.Assignment.Role),
-		PatchSources: map[string]fleet.PatchLocation{},
+		PatchSources: map[string]fleet.PatchLocation{}, StoredPatches: map[string]bool{},
 	}
 
 	// A running cluster's version wins. A node with another version could not join it, or would break it.
 	if v := cfg.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
 		in.KubernetesVersion = machineconfig.KubernetesRelease(v)
 	}
-	custom := []map[string]string{snap.defaultVariables}
+	custom, isStored := []map[string]string{snap.defaultVariables}, snap.storedPatches(cfg, s)
 	for _, l := range snap.layersOf(cfg, s) {
 		for _, p := range l.contents.Patches {
 			if p.AppliesTo(&s) {
 				name := patchTitle(l.ref, p.Name)
+				in.StoredPatches[name] = isStored(p.Text)
 				in.Patches, in.PatchSources[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
 			}
 		}

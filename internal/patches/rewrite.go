@@ -205,7 +205,12 @@ func (snap *snapshot) schematicNames(servers []fleet.Server, p fleet.Patch) (nam
 // dryRunSave runs the checks of a save without writing.
 func (ls *Layers) dryRunSave(ctx context.Context, ref LayerRef, c fleet.Contents, opts SaveOptions) error {
 	snap, layer, err := ls.loadLayer(ctx, ref)
-	if err != nil || opts.Draft {
+	if err != nil {
+		return err
+	}
+	saved := snap.Layer(layer.scope, layer.owner)
+	draft, _ := snap.ContentsOf(saved.Draft)
+	if err := CheckLimits(ctx, layer.ref(), c, saved.Contents, draft); err != nil || opts.Draft {
 		return err
 	}
 	t := ls.newTrial(snap, layer.title)

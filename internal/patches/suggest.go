@@ -52,6 +52,9 @@ func (ls *Layers) moderniseIfNeeded(ctx context.Context, snap *snapshot, layer *
 	}
 
 	unwrapNewPatches(c, base)
+	if err := CheckLimits(ctx, layer.ref(), *c, base); err != nil {
+		return false, err
+	}
 	for i := 0; i < len(c.Patches); i++ {
 		p := c.Patches[i]
 		if j := base.PatchIndex(p.Name); j >= 0 && base.Patches[j].Text == p.Text {

@@ -38,7 +38,7 @@ type Trial struct {
 	bulk        bool          // see BulkTrial
 	warnings    []BrokenGroup // that Check found
 
-	secrets []string // more values to redact
+	secrets redact.SecretSet // more values to redact
 
 	mu           sync.Mutex
 	redactors    map[string]*diff.Redactor // by cluster ID
@@ -51,6 +51,7 @@ type trialServer struct{ before, after *fleet.Server }
 
 func (ls *Layers) newTrial(snap *snapshot, subject string) *Trial {
 	after := *snap
+	after.saved = snap.Records
 	after.stagedLayers, after.stagedClusters = map[layerKey]fleet.Contents{}, map[string]fleet.Cluster{}
 	after.secretVariables = redact.FindSecretVariables(after.allContents)
 	return &Trial{owner: ls, subject: subject, before: snap, after: &after, indexByID: map[string]int{}}

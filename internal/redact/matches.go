@@ -1,8 +1,10 @@
 package redact
 
 import (
+	"regexp"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
@@ -22,6 +24,20 @@ func Matches(shown, text string) bool {
 		}
 	}
 	return true
+}
+
+var keyValue = regexp.MustCompile(`(?i)(?:\b|topology|label|annotation|taint|toleration)_?key["']?[:=] *["']?([^\s"',}]+)`)
+
+// HidesOnlyKeys reports whether text hides no more of shown than the values of the layer's fields like key and topologyKey. The
+// exports of earlier releases did, which must not make the whole patch secret.
+func HidesOnlyKeys(text, shown string, layer fleet.Contents) bool {
+	var keys []string
+	for _, p := range layer.Patches {
+		for _, m := range keyValue.FindAllStringSubmatch(p.Text, -1) {
+			keys = append(keys, m[1])
+		}
+	}
+	return Matches(Text(diff.RedactorFor(keys), shown), text)
 }
 
 // lineMatches reports whether line consists of the pieces, with anything between them.

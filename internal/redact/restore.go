@@ -1,11 +1,10 @@
 package redact
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
-	"io"
+	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -18,22 +17,21 @@ import (
 // Restore puts the secrets of config back into edited, an edited copy of its redacted form shown. Parts that are unchanged get
 // their original values. It rejects a changed part that still contains a placeholder, because its secret cannot be determined.
 func Restore(edited, shown, config []byte) ([]byte, error) {
-	docs, err := parseDocuments(edited)
+	docs, err := yamlnode.Parse(string(edited), yamlnode.Patch)
 	if err != nil {
-		return nil, err
+		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("correct the YAML")
 	}
-	shownDocs, err := parseDocuments(shown)
+	shownDocs, err := yamlnode.Parse(string(shown), yamlnode.Stored)
 	if err != nil {
-		return nil, err
+		return nil, fleet.Errorf(fleet.Invalid, "%w", err)
 	}
-	originals, err := parseDocuments(config)
+	originals, err := yamlnode.Parse(string(config), yamlnode.Stored)
 	if err != nil || len(originals) != len(shownDocs) {
 		return nil, fleet.Errorf(fleet.Internal, "a config and what is shown of it have other documents")
 	}
 
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	for _, d := range docs {
+	var restored []*yaml.Node
+	for _, d := range yamlnode.Mappings(docs) {
 		for i, b := range shownDocs {
 			if sameDocumentID(d, b) {
 				d = restoreNode(d, b, originals[i])
@@ -43,26 +41,9 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 		if path := findPlaceholder(d, ""); path != "" {
 			return nil, withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: a secret was taken out here, and the text around it has changed", path))
 		}
-		if err := enc.Encode(d); err != nil {
-			return nil, err
-		}
+		restored = append(restored, d)
 	}
-	err = enc.Close()
-	return out.Bytes(), err
-}
-
-func parseDocuments(text []byte) (all []*yaml.Node, err error) {
-	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var d yaml.Node
-		if err := dec.Decode(&d); errors.Is(err, io.EOF) {
-			return all, nil
-		} else if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("correct the YAML")
-		}
-		if len(d.Content) == 1 && d.Content[0].Kind == yaml.MappingNode {
-			all = append(all, d.Content[0])
-		}
-	}
+	return yamlnode.Encode(restored)
 }
 
 func sameDocumentID(a, b *yaml.Node) bool {
@@ -93,8 +74,14 @@ func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
 			edited.Content[i] = restoreNode(edited.Content[i], yamlnode.Get(shown, key), yamlnode.Get(original, key))
 		}
 	case yaml.SequenceNode:
+		indexes := map[string]int{}
+		for j, item := range slices.Backward(shown.Content) {
+			for _, key := range itemKeys(item) {
+				indexes[key] = j
+			}
+		}
 		for i, e := range edited.Content {
-			if j := findOriginalIndex(e, i, shown); j >= 0 && j < len(original.Content) {
+			if j := findOriginalIndex(e, i, indexes); j < min(len(shown.Content), len(original.Content)) {
 				edited.Content[i] = restoreNode(e, shown.Content[j], original.Content[j])
 			}
 		}
@@ -102,20 +89,24 @@ func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
 	return edited
 }
 
-// findOriginalIndex returns the index in list of the element that e came from, or -1. It matches by content, then by name, then
-// by position.
-func findOriginalIndex(e *yaml.Node, index int, list *yaml.Node) int {
-	for _, keyOf := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(yamlnode.Get(n, "name")) }} {
-		for j, o := range list.Content {
-			if key := keyOf(e); key != nil && reflect.DeepEqual(key, keyOf(o)) {
-				return j
-			}
+// findOriginalIndex returns the index of the list item that e came from. It matches by content, then by name, then by position.
+func findOriginalIndex(e *yaml.Node, position int, indexes map[string]int) int {
+	for _, key := range itemKeys(e) {
+		if j, found := indexes[key]; found {
+			return j
 		}
 	}
-	if index < len(list.Content) {
-		return index
+	return position
+}
+
+// itemKeys identifies a list item by its content and by its name, if it has them.
+func itemKeys(item *yaml.Node) (keys []string) {
+	for i, n := range []*yaml.Node{item, yamlnode.Get(item, "name")} {
+		if v := decodeNode(n); v != nil {
+			keys = append(keys, fmt.Sprintf("%d %#v", i, v))
+		}
 	}
-	return -1
+	return keys
 }
 
 func decodeNode(n *yaml.Node) (v any) {

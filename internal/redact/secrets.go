@@ -15,11 +15,13 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // SecretSet collects the secrets of bundles, patches and variables, even from invalid patches. The zero value is ready to use.
 type SecretSet struct {
 	found           []string
+	hidden          []string        // see diff.RedactorFor
 	secretVariables map[string]bool // variables that the added patches use in secret fields
 	knownVariables  *SecretVariables
 }
@@ -54,14 +56,23 @@ func (s *SecretSet) AddValues(values ...string) {
 	}
 }
 
-// AddSet adds the secrets that another set has found.
-func (s *SecretSet) AddSet(other *SecretSet) { s.found = append(s.found, other.found...) }
+// AddHiddenPatches adds the values of patches that are secret as a whole.
+func (s *SecretSet) AddHiddenPatches(patches ...string) {
+	for _, patch := range patches {
+		s.hidden = append(s.hidden, patchValues(patch)...)
+	}
+}
 
-// Values returns the values in a patch that is secret as a whole, without the words that every patch has.
-func Values(patch string) (all []string) {
+// AddSet adds the secrets that another set has found.
+func (s *SecretSet) AddSet(other *SecretSet) {
+	s.found, s.hidden = append(s.found, other.found...), append(s.hidden, other.hidden...)
+}
+
+// patchValues returns the values in a patch that is secret as a whole, without the words that every patch has.
+func patchValues(patch string) (all []string) {
 	var walk func(n *yaml.Node)
 	walk = func(n *yaml.Node) {
-		if n.Kind == yaml.ScalarNode && n.Tag == "!!str" {
+		if n.Kind == yaml.ScalarNode && n.Tag == "!!str" && n.Value != "" {
 			all = append(all, n.Value)
 		}
 		for i, child := range n.Content {
@@ -70,13 +81,11 @@ func Values(patch string) (all []string) {
 			}
 		}
 	}
-	for dec := yaml.NewDecoder(strings.NewReader(variableRef.ReplaceAllString(patch, "x"))); ; {
-		var doc yaml.Node
-		if dec.Decode(&doc) != nil {
-			return all
-		}
-		walk(&doc)
+	docs, _ := yamlnode.Parse(variableRef.ReplaceAllString(patch, "x"), yamlnode.Stored) // rendering reports a broken patch
+	for _, doc := range docs {
+		walk(doc)
 	}
+	return all
 }
 
 // AddContents adds the secrets in a layer's patches and variables.
@@ -161,7 +170,7 @@ func (s *SecretSet) addJSONPatch(text string) bool {
 		Path  string `yaml:"path"`
 		Value any    `yaml:"value"`
 	}
-	if yaml.Unmarshal([]byte(text), &ops) != nil {
+	if yamlnode.Unmarshal([]byte(text), &ops, yamlnode.Stored) != nil {
 		return false
 	}
 
@@ -191,7 +200,7 @@ func (s *SecretSet) addJSONPatch(text string) bool {
 func (s *SecretSet) Redactor() *diff.Redactor {
 	slices.Sort(s.found)
 	s.found = slices.Compact(s.found)
-	return diff.RedactorFor(s.found)
+	return diff.RedactorFor(s.found, s.hidden...)
 }
 
 // SecretVariables is the set of variables that some patch uses in a secret field. Their values are secrets, whatever their

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Network is a static network configuration for META (0xa, Talos' MetalNetworkPlatformConfig), which a machine without DHCP
@@ -268,7 +269,7 @@ func addressFamily(a netip.Addr) string {
 // describeNetwork lists the addresses in a META network value, for display.
 func describeNetwork(text string) string {
 	var n networkYAML
-	if err := yaml.Unmarshal([]byte(text), &n); err != nil {
+	if err := yamlnode.Unmarshal([]byte(text), &n, yamlnode.File); err != nil {
 		return "static network that cannot be read"
 	}
 	var addresses []string

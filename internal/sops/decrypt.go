@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Decrypt returns text with its encrypted documents decrypted and their metadata removed. Every value stays on its line, JSON stays
@@ -86,7 +87,10 @@ func (d *document) parse() error {
 		return nil
 	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal([]byte(d.text), &doc); err != nil {
+	if err := yamlnode.Unmarshal([]byte(d.text), &doc, yamlnode.Fleet); err != nil {
+		if e := yamlnode.AsLimit(err); e != nil {
+			return d.errorf(e.Line, "%s", e.Reason).WithHint("%s", e.Hint)
+		}
 		line := 1
 		if e, ok := errors.AsType[*yaml.LoadError](err); ok {
 			line = e.Mark.Line

@@ -129,3 +129,8 @@ func Encode(docs []*yaml.Node) ([]byte, error) {
 	err := encoder.Close()
 	return out.Bytes(), err
 }
+
+// Mappings removes the nodes that are not mappings.
+func Mappings(nodes []*yaml.Node) []*yaml.Node {
+	return slices.DeleteFunc(nodes, func(n *yaml.Node) bool { return n.Kind != yaml.MappingNode })
+}

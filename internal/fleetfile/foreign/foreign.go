@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Options connect an import to its environment.
@@ -39,6 +40,7 @@ type importer struct {
 	files     map[string]file // read so far, by path
 	fields    map[*node]bool  // the fields of every mapping that get was called on, and whether they were read
 	envValues map[string]bool // taken from the environment
+	exceeded  error           // the first limit that a patch or template exceeded; it fails the import
 }
 
 // file is the text of a file, decrypted if it was sealed by SOPS.
@@ -52,7 +54,10 @@ func newImporter(o Options) *importer {
 }
 
 // finish reports the unread fields, moves patches with secrets to the Secrets document, and returns the result.
-func (im *importer) finish() Result {
+func (im *importer) finish() (Result, error) {
+	if im.exceeded != nil {
+		return Result{}, im.exceeded
+	}
 	for field, read := range im.fields {
 		if !read {
 			field.skip("%s: the import does not know this field", field.key)
@@ -64,7 +69,15 @@ func (im *importer) finish() Result {
 		return cmp.Or(cmp.Compare(a.At.File, b.At.File), cmp.Compare(a.At.Line, b.At.Line), cmp.Compare(a.Err.Error(), b.Err.Error()))
 	})
 	im.Skipped = slices.CompactFunc(im.Skipped, func(a, b fleetfile.Problem) bool { return a.At == b.At && a.Err.Error() == b.Err.Error() })
-	return im.Result
+	return im.Result, nil
+}
+
+// withinLimits records err if it is about a limit. It reports whether the import has met no such error so far.
+func (im *importer) withinLimits(at fleetfile.Position, err error) bool {
+	if e := yamlnode.AsLimit(err); e != nil && im.exceeded == nil {
+		im.exceeded = fleetfile.Problems{{At: at, Err: fleet.Errorf(fleet.Invalid, "%s", e.Reason).WithHint("%s", e.Hint)}}
+	}
+	return im.exceeded == nil
 }
 
 // skip reports something that is not carried over. The reason must not quote a value that may be secret.
@@ -162,8 +175,8 @@ func (im *importer) environment(at fleetfile.Position, name string) string {
 
 // clusterName returns the name in n as a DNS label, and reports if that changes it.
 func clusterName(n *node) string {
-	if fleet.CheckName("cluster", n.text()) == nil {
-		return n.text()
+	if name := plain(n); fleet.CheckName("cluster", name) == nil || name != n.text() { // plain reports an encrypted name
+		return name
 	}
 	n.skip("the name %q: it is no DNS label, so the cluster is called %s", n.text(), fleet.DNSLabel(n.text()))
 	return fleet.DNSLabel(n.text())

@@ -81,7 +81,7 @@ func openNodeList(path string, o Options, tool, stem, endpointKey string) (*node
 }
 
 func (l *nodeList) readCluster(endpointKey string) {
-	l.cluster.Name, l.cluster.Endpoint = plain(l.root.get("clusterName")), plain(l.root.get(endpointKey))
+	l.cluster.Name, l.cluster.Endpoint = clusterName(l.root.get("clusterName")), plain(l.root.get(endpointKey))
 	l.cluster.TalosVersion = machineconfig.NormalizeVersion(plain(l.root.get("talosVersion")))
 	l.cluster.KubernetesVersion = machineconfig.NormalizeVersion(plain(l.root.get("kubernetesVersion")))
 	l.setBundle(&l.cluster, "")
@@ -95,7 +95,7 @@ func (l *nodeList) skipBundle(file string) {
 func (l *nodeList) addNode(entry *node, hostname string, role fleet.Role, addresses string) (*member, error) {
 	m := &member{entry: entry, Server: fleetfile.Server{Cluster: l.cluster.Name, Role: string(role)}}
 	if m.Name = hostname; !strings.Contains(hostname, "${") {
-		m.Name = fleet.NodeName(hostname)
+		m.Name = nodeName(hostname)
 	}
 	if m.Hostname = m.Name; m.Name != hostname {
 		entry.skip("the hostname %q is not a DNS label, so the node is called %s", hostname, m.Name)
@@ -129,6 +129,9 @@ func (l *nodeList) withRole(role fleet.Role) []*member {
 	return slices.DeleteFunc(all, func(m *member) bool { return role != "" && m.Role != string(role) })
 }
 
+// variableMask stands for a variable in the parsed form of a patch.
+const variableMask = "VARIABLE"
+
 var variableRef = regexp.MustCompile(`\$\{[^}\n]*\}`)
 
 // add appends p with the escaped text that render returns for each member. An empty text means that the member does not get it.
@@ -143,7 +146,7 @@ func (l *nodeList) add(p *listedPatch, render func(*member) (string, error)) err
 		text = l.withoutGeneratedRules(p.at, text)
 		parsed, ok := byText[text]
 		if !ok {
-			parsed, _ = l.parsePatch(p.at, variableRef.ReplaceAllString(text, "x")) // YAML would read the braces as a mapping
+			parsed, _ = l.parsePatch(p.at, variableRef.ReplaceAllString(text, variableMask)) // YAML would read the braces as a mapping
 			parsed.text = strings.Trim(strings.TrimPrefix(text, "---\n"), "\n")
 			byText[text] = parsed
 		}
@@ -156,7 +159,7 @@ func (l *nodeList) add(p *listedPatch, render func(*member) (string, error)) err
 }
 
 // result puts each patch into the lowest layer that keeps its effect, and finishes the import.
-func (l *nodeList) result() Result {
+func (l *nodeList) result() (Result, error) {
 	for i, p := range l.patches {
 		l.raise(p, l.patches[:i])
 		done := map[*fleetfile.Layer]bool{}
@@ -173,10 +176,22 @@ func (l *nodeList) result() Result {
 		if shared {
 			l.cluster.Schematic, m.Schematic = m.Schematic, ""
 		}
+		l.fitHostname(&m.Server, l.patchesOf(m))
 		l.Fleet.Servers = append(l.Fleet.Servers, m.Server)
 	}
 	l.Fleet.Clusters = append(l.Fleet.Clusters, l.cluster)
 	return l.finish()
+}
+
+// patchesOf returns the patches that a member gets, in the tool's order.
+func (l *nodeList) patchesOf(m *member) (all []patch) {
+	for _, p := range l.patches {
+		if rendered, ok := p.rendered[m]; ok {
+			rendered.sealed = p.sealed
+			all = append(all, rendered)
+		}
+	}
+	return all
 }
 
 func (l *nodeList) layerOf(m *member, at level) *fleetfile.Layer {

@@ -3,7 +3,6 @@ package foreign
 import (
 	"cmp"
 	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // node is a YAML value with its aliases and merge keys resolved. A nil node is an absent field, and can be read like an
@@ -23,28 +23,24 @@ type node struct {
 	children []*node // fields or items
 }
 
-// quotedValue matches a value in a message of the YAML library. It may be a secret that begins with * or !.
-var quotedValue = regexp.MustCompile("(?s)`.*`|'.{2,}' referenced")
+// quotedValue matches a value in a message of the YAML library. It may be a secret that begins with !.
+var quotedValue = regexp.MustCompile("(?s)`.*`")
 
 // parse returns the documents of a YAML or JSON text that are not empty.
 func (im *importer) parse(file, text string) (docs []*node, err error) {
-	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
-		var doc yaml.Node
-		if err = dec.Decode(&doc); err == nil {
-			err = doc.Decode(new(any)) // refuses repeated keys, and aliases that are circular or expand too far
-		}
-		if errors.Is(err, io.EOF) {
-			return docs, nil
-		}
-		if err != nil {
+	roots, err := yamlnode.Parse(text, yamlnode.File)
+	if err != nil {
+		return nil, fleetfile.ExplainSyntax(file, text, err)
+	}
+	for _, root := range roots {
+		if err := root.Decode(new(any)); err != nil { // repeated keys and wrong tags
 			e, _ := errors.AsType[*yaml.LoadError](err)
 			e = cmp.Or(e, &yaml.LoadError{Message: err.Error()})
-			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "no YAML: %s", quotedValue.ReplaceAllString(e.Message, "…"))
+			return nil, errorAt(fleetfile.Position{File: file, Line: max(e.Mark.Line, 1)}, "not YAML: %s", quotedValue.ReplaceAllString(e.Message, "…"))
 		}
-		if root := doc.Content[0]; root.Tag != "!!null" {
-			docs = append(docs, im.newNode(file, root))
-		}
+		docs = append(docs, im.newNode(file, root))
 	}
+	return docs, nil
 }
 
 // checkNotEncrypted refuses encrypted values outside the fields with the given key, because the output would show them.
@@ -169,7 +165,7 @@ func (n *node) text() string {
 
 // isTrue returns a boolean, and reports any other value.
 func (n *node) isTrue() (is bool) {
-	if n != nil && yaml.Unmarshal([]byte(n.text()), &is) != nil {
+	if n != nil && yamlnode.Unmarshal([]byte(n.text()), &is, yamlnode.File) != nil {
 		n.skip("%s: expected true or false here, and took false", n.name())
 	}
 	return is
@@ -184,6 +180,13 @@ func (n *node) items() []*node {
 		return n.children
 	}
 	return []*node{n}
+}
+
+func (n *node) descendants() (count int) {
+	for _, child := range n.children {
+		count += 1 + child.descendants()
+	}
+	return count
 }
 
 func (n *node) name() string { return cmp.Or(n.key, "entry") }

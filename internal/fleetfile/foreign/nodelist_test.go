@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -51,7 +52,7 @@ func plainOutput(r Result) string {
 func machineConfigs(t *testing.T, r Result) map[string]string {
 	t.Helper()
 	file, _ := fleetfile.Decode("fleet.yaml", fleetfile.Write(r.Fleet))
-	f, err := fleetfile.Read([]client.File{file})
+	f, err := fleetfile.Read(context.Background(), []client.File{file})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,8 +201,8 @@ func TestListsOfNodesNameWhatIsWrong(t *testing.T) {
 		{"an empty folder", Talhelper, nil, "has no talconfig.yaml"},
 		{"an empty file", Talhelper, files{"talconfig.yaml": ""}, "talconfig.yaml:1: clusterName is missing"},
 		{"another tool's file", Talhelper, files{"talconfig.yaml": topfFile}, "endpoint is missing"},
-		{"a key twice", Talhelper, files{"talconfig.yaml": talconfig + "endpoint: x"}, "talconfig.yaml:5: no YAML"},
-		{"a circle of aliases", Talhelper, files{"talconfig.yaml": talconfig + "nodes: &a [*a]"}, "no YAML"},
+		{"a key twice", Talhelper, files{"talconfig.yaml": talconfig + "endpoint: x"}, "talconfig.yaml:5: not YAML"},
+		{"a circle of aliases", Talhelper, files{"talconfig.yaml": talconfig + "nodes: &a [*a]"}, "inside its own anchor"},
 		{"a variable without a value", Talhelper, files{"talconfig.yaml": talconfig + "domain: $D"}, "talconfig.yaml:5: the variable D has no value"},
 		{"a missing patch", Talhelper, files{"talconfig.yaml": talconfig + `patches: ["@a.yaml"]`}, "talconfig.yaml:5: open "},
 		{"a node without a name", Talhelper, files{"talconfig.yaml": talconfig + "nodes: [{ipAddress: 10.0.0.1}]"}, `talconfig.yaml:5: the hostname "" is not`},

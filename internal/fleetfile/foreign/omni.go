@@ -50,7 +50,7 @@ func Omni(path string, o Options) (Result, error) {
 			"which restarts the server: %s. Or replace each UUID with the server's name", fleet.Command("server rescue", fleet.NamePlaceholder))
 	}
 	t.Fleet.Clusters = append(t.Fleet.Clusters, t.cluster)
-	return t.finish(), nil
+	return t.finish()
 }
 
 // load reads the documents of the template and sorts them by kind.
@@ -198,7 +198,7 @@ func (t *omniTemplate) convertMachine(s fleetfile.Server, set *node, inherited [
 	delete(t.machines, s.Name)
 
 	own := t.readPatches(machine, omniMachineWeight, "cm-"+readOmniHeader(machine))
-	addPatches(&s.Layer, liftHostname(&s, inherited, own)...)
+	t.addOwnPatches(&s, inherited, own)
 	s.InstallDisk = omniInstallDisk(machine.get("install"))
 	if s.Schematic = t.schematic(t.cluster.Name+"-"+cmp.Or(s.Hostname, s.Name), machine, set, t.root); s.Schematic == t.cluster.Schematic {
 		s.Schematic = ""

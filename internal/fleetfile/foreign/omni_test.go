@@ -89,7 +89,7 @@ func TestOmniConvertsOrNamesEachCase(t *testing.T) {
 		{"two documents for a machine", set + strings.Repeat("--- {kind: Machine, name: a}\n", 2), "is also in line 3"},
 		{"one set of workers needs no config", cluster + "--- {kind: Workers, patches: [{name: a, inline: {debug: true}}]}", "workers:\n  patches:"},
 		{"a patch without text", patch("{name: a}"), "needs either file or inline"},
-		{"a patch that is no YAML", patch("{name: a, inline: 'a: ['}"), "not a YAML mapping"},
+		{"a patch that is no YAML", patch("{name: a, inline: 'a: ['}"), "patch: its line 1: not YAML"},
 		{"one ID twice", patch("{idOverride: a, inline: {debug: true}}, {idOverride: a, inline: {debug: false}}"), "has the ID a"},
 		{"a patch of the older form", patch("{name: a, inline: {machine: {kubelet: {extraArgs: {v: '2'}}}}}"), "configForm: v1.13"},
 		{"an encrypted template", "# sealed\n" + patch("{name: a, inline: {debug: true}}"), "secret: cluster/prod/patches.a"},

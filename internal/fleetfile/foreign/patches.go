@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"cmp"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,8 +33,15 @@ func escape(text string) string { return strings.ReplaceAll(text, "${", "$${") }
 // empty or no patch at all.
 func (im *importer) parsePatch(at fleetfile.Position, text string) (p patch, ok bool) {
 	text = im.withoutGeneratedRules(at, text)
+	if !im.withinLimits(at, machineconfig.CheckLimits(escape(text))) {
+		return p, false
+	}
 	docs, err := im.parse(at.File, text)
-	if err != nil || slices.ContainsFunc(docs, func(doc *node) bool { return doc.is(yaml.ScalarNode) }) {
+	if problems, ok := errors.AsType[fleetfile.Problems](err); ok {
+		im.skip(at, "patch: its line %d: %v", problems[0].At.Line, problems[0].Err)
+		return p, false
+	}
+	if slices.ContainsFunc(docs, func(doc *node) bool { return doc.is(yaml.ScalarNode) }) {
 		im.skip(at, "patch: it is not a YAML mapping or list")
 		return p, false
 	}
@@ -100,25 +108,6 @@ func (p patch) field(kind string, path ...string) *node {
 		}
 	}
 	return nil
-}
-
-func (p patch) hostname() string {
-	return p.field("", "machine", "network", "hostname").value() + p.field("HostnameConfig", "hostname").value()
-}
-
-// liftHostname sets the hostname of a server to the last one in its patches, unless that is encrypted. It returns own without the
-// patch that this replaces.
-func liftHostname(s *fleetfile.Server, inherited, own []patch) []patch {
-	naming := slices.DeleteFunc(slices.Concat(inherited, own), func(p patch) bool { return p.hostname() == "" })
-	if len(naming) == 0 || naming[len(naming)-1].sealed {
-		return own
-	}
-	var hasDomain bool
-	s.Hostname, _, hasDomain = strings.Cut(naming[len(naming)-1].hostname(), ".")
-	if hasDomain || len(naming) > 1 {
-		return own
-	}
-	return slices.DeleteFunc(slices.Clone(own), func(p patch) bool { return p.hostname() != "" && len(p.paths) == 1 })
 }
 
 // configForm returns the form of a cluster's machine configs.

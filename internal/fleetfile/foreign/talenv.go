@@ -56,15 +56,22 @@ func (t *talhelper) unseal(text string) string {
 
 // expand fills in the variables of text. Like talhelper, it refuses a variable without a value.
 func (t *talhelper) expand(at fleetfile.Position, text string) (_ string, err error) {
+	getenv := func(name string) string {
+		value := t.getenv(at)(name)
+		if t.expanded += len(value) + len(t.sealedEnv[name]); t.expanded > maxExpandedBytes {
+			return ""
+		}
+		return value
+	}
 	text = reference.ReplaceAllStringFunc(text, func(found string) string {
 		m := reference.FindStringSubmatch(found)
 		name, operator, word := m[1]+m[2], strings.TrimPrefix(m[3], ":"), m[4]
-		value := t.getenv(at)(name)
+		value := getenv(name)
 		switch {
 		case found == "$$":
 			return "$"
 		case operator == "+" && value != "", (operator == "-" || operator == "=") && value == "":
-			return os.Expand(word, t.getenv(at))
+			return os.Expand(word, getenv)
 		case operator == "" && value == "":
 			if name = "the variable " + name; t.files[at.File].sealed || stem(at.File) == "talsecret" {
 				name = "a variable" // its name may be the end of a password
@@ -73,6 +80,9 @@ func (t *talhelper) expand(at fleetfile.Position, text string) (_ string, err er
 		}
 		return value
 	})
+	if t.expanded > maxExpandedBytes {
+		return "", errorAt(at, "variables expand to more than %d MiB: use long variables less often", maxExpandedBytes>>20)
+	}
 	return text, err
 }
 
@@ -88,6 +98,7 @@ func (t *talhelper) expandNode(n *node) (err error) {
 		if n.yaml = &y; y.Style == 0 { // without quotes, the value decides on the type
 			if docs, _ := t.parse(n.at.File, y.Value); len(docs) == 1 && (docs[0].is(yaml.ScalarNode) || docs[0].yaml.Style == yaml.FlowStyle) {
 				n.yaml, n.children = docs[0].yaml, docs[0].children
+				t.expanded += itemSize * n.descendants()
 			}
 		}
 		return nil
@@ -105,6 +116,7 @@ func (t *talhelper) expandFile(path, text string) (string, error) {
 	if !strings.Contains(text, "$") {
 		return text, nil
 	}
+	t.expanded = 0
 	docs, err := t.parse(path, text)
 	for _, doc := range docs {
 		err = cmp.Or(err, t.expandNode(doc))

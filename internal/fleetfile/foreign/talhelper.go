@@ -16,6 +16,7 @@ type talhelper struct {
 	env       map[string]string // the values of the talenv files, with markers for the encrypted ones
 	sealedEnv map[string]string
 	variables map[string]string // our names for the encrypted values that patches use
+	expanded  int               // bytes that variables have added to the current file
 }
 
 // Talhelper converts a talconfig.yaml with its patches, variables and secrets. path is the file or its folder.
@@ -24,7 +25,7 @@ func Talhelper(path string, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	t := &talhelper{l, map[string]string{}, map[string]string{}, map[string]string{}}
+	t := &talhelper{l, map[string]string{}, map[string]string{}, map[string]string{}, 0}
 	if err := cmp.Or(t.readEnv(), t.expandNode(t.root)); err != nil {
 		return Result{}, err
 	}
@@ -35,7 +36,7 @@ func Talhelper(path string, o Options) (Result, error) {
 	if err := cmp.Or(t.readNodes(), t.readBundle(), t.readPatches()); err != nil {
 		return Result{}, err
 	}
-	return t.result(), nil
+	return t.result()
 }
 
 func (t *talhelper) readNodes() error {
@@ -187,7 +188,7 @@ func (t *talhelper) readPatch(s source, item *node) error {
 // execute runs a template for a member. If that fails, it reports p and returns "".
 func (t *talhelper) execute(p *listedPatch, text string, m *member) string {
 	getenv, endpoint := t.getenv(p.at), t.root.value("endpoint")
-	out, err := execute(text, t.templateData(m, endpoint), getenv)
+	out, err := t.runTemplate(p.at, text, t.templateData(m, endpoint), getenv)
 	if err != nil {
 		if p.sealed {
 			err = errEncrypted
@@ -197,7 +198,7 @@ func (t *talhelper) execute(p *listedPatch, text string, m *member) string {
 	}
 
 	// A marker can stand for a value only if the template does nothing but copy it.
-	want, err := execute(t.unseal(text), t.templateData(m, t.unseal(endpoint)), func(name string) string { return t.unseal(getenv(name)) })
+	want, err := t.runTemplate(p.at, t.unseal(text), t.templateData(m, t.unseal(endpoint)), func(name string) string { return t.unseal(getenv(name)) })
 	if err != nil || want != t.unseal(out) {
 		t.skipTemplate(p, m, errors.New("it computes with an encrypted value"))
 		return ""
@@ -214,6 +215,6 @@ func (t *talhelper) templateData(m *member, endpoint string) any {
 	}
 	return fields{
 		"MachineConfig": fields{"MachineType": m.Role, "MachineNetwork": network},
-		"ClusterConfig": fields{"ClusterName": t.cluster.Name, "ControlPlane": fields{"Endpoint": endpoint}},
+		"ClusterConfig": fields{"ClusterName": plain(t.root.get("clusterName")), "ControlPlane": fields{"Endpoint": endpoint}},
 	}
 }

@@ -4,31 +4,31 @@ import (
 	"cmp"
 	"errors"
 	"strings"
-	"text/template"
 
 	sprig "github.com/go-task/slim-sprig/v3"
+
+	"github.com/talos-manager/talos-manager/internal/fleetfile"
 )
 
 // errEncrypted replaces an error of a template that may quote an encrypted value.
 var errEncrypted = errors.New("the reason is not shown, because it may quote an encrypted value")
 
-// execute runs a Go template. It offers sprig's functions without the network, time and random ones.
-func execute(text string, data any, getenv func(string) string) (string, error) {
+// runTemplate runs a Go template. It offers sprig's functions without the network, time and random ones.
+func (im *importer) runTemplate(at fleetfile.Position, text string, data any, getenv func(string) string) (string, error) {
 	if !strings.Contains(text, "{{") {
 		return text, nil
+	}
+	if im.exceeded != nil {
+		return "", im.exceeded
 	}
 	functions := sprig.HermeticTxtFuncMap()
 	delete(functions, "ago")
 	delete(functions, "randInt")
 	functions["env"] = getenv
 
-	t, err := template.New("").Option("missingkey=error").Funcs(functions).Parse(text)
-	if err != nil {
-		return "", err
-	}
-	var out strings.Builder
-	err = t.Execute(&out, data)
-	return out.String(), err
+	out, err := executeWithinLimits(text, data, functions)
+	im.withinLimits(at, err)
+	return out, err
 }
 
 // skipTemplate reports a template that failed for m. If it fails only for a future server, raise reports that.

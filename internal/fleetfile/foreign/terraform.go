@@ -46,7 +46,7 @@ func Terraform(path string, o Options) (Result, error) {
 		s.applies[0].skip("%s: Terraform would undo the manager's changes, and may reset nodes when you destroy these resources. "+
 			"Remove them with terraform state rm, and from the configuration", s.applies[0].kind)
 	}
-	return s.finish(), nil
+	return s.finish()
 }
 
 func (s *state) convertCluster(members []*stateNode) error {
@@ -138,7 +138,7 @@ func (s *state) convertMember(c *fleetfile.Cluster, m *stateNode) {
 	}
 
 	shared := slices.DeleteFunc(slices.Clone(m.all), func(p patch) bool { return indexOfPatch(m.patches, p) >= 0 })
-	addPatches(&server.Layer, liftHostname(&server, shared, m.patches)...)
+	s.addOwnPatches(&server, shared, m.patches)
 	if server.Name = m.server.value("name"); server.Name != "" {
 		server.PrivateIP = cloudPrivateIP(m.server)
 	} else {

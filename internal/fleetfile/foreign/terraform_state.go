@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // state holds the instances of a Terraform state that describe Talos clusters.
@@ -134,7 +135,7 @@ func (s *state) parseState(path string) (*node, error) {
 		return nil, stateError(file, problem)
 	}
 
-	docs, err := s.parse(file, text)
+	docs, err := s.parse(file, yamlnode.JSONPrefix+text)
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func Topf(path string, o Options) (Result, error) {
 	if err := cmp.Or(t.readNodes(), t.readBundle(), t.readPatches()); err != nil {
 		return Result{}, err
 	}
-	return t.result(), nil
+	return t.result()
 }
 
 // load reads a file, and reports its references to stores of secrets, which topf resolves.
@@ -177,8 +177,8 @@ func (t *topf) render(p *listedPatch, path string, m *member) (string, error) {
 		return f.text, err
 	}
 	getenv := func(name string) string { return t.environment(p.at, name) }
-	out, err := execute(f.text, t.templateData(t.decrypted, m), getenv)
-	public, publicErr := execute(f.text, t.templateData(t.root, m), getenv)
+	out, err := t.runTemplate(p.at, f.text, t.templateData(t.decrypted, m), getenv)
+	public, publicErr := t.runTemplate(p.at, f.text, t.templateData(t.root, m), getenv)
 	if err != nil {
 		if publicErr == nil || f.sealed {
 			publicErr = errEncrypted

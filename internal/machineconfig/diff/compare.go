@@ -15,11 +15,11 @@ func Compare(old, new, key []byte) (*Diff, error) {
 	if bytes.Equal(old, new) {
 		return &Diff{}, nil
 	}
-	a, err := parseDocuments(old)
+	a, err := buildTrees(old)
 	if err != nil {
 		return nil, err
 	}
-	b, err := parseDocuments(new)
+	b, err := buildTrees(new)
 	if err != nil {
 		return nil, err
 	}

@@ -106,11 +106,11 @@ func copyEncryptionWhere(config, source []byte, include func(volume string) bool
 }
 
 func parseEncryptionPair(have, want []byte) (before, after map[string]encryption, err error) {
-	a, err := parseDocuments(have)
+	a, err := buildTrees(have)
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := parseDocuments(want)
+	b, err := buildTrees(want)
 	return systemEncryption(a), systemEncryption(b), err
 }
 

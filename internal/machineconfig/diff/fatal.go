@@ -16,7 +16,7 @@ func FatalReason(running, current, next []byte) (string, error) {
 	var docs [3][]document
 	for i, config := range [][]byte{running, current, next} {
 		var err error
-		if docs[i], err = parseDocuments(filterVolumeDocuments(config)); err != nil {
+		if docs[i], err = buildTrees(filterVolumeDocuments(config)); err != nil {
 			return "", err
 		}
 	}

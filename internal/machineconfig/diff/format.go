@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v4"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Format formats a diff for display, by document and field. If v is not nil, it adds the effect of each change on a node. The
@@ -252,7 +252,7 @@ func quoteAndTruncate(s string) string {
 
 func parsesAsString(s string) bool {
 	var v any
-	if yaml.Unmarshal([]byte(s), &v) != nil {
+	if yamlnode.Unmarshal([]byte(s), &v, yamlnode.File) != nil {
 		return false
 	}
 	_, isString := v.(string)

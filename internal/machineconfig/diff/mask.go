@@ -130,7 +130,7 @@ func (m *masker) maskByShape(s *shape, name string, v *value) any {
 	}
 
 	plain := v.toPlain()
-	if s.isUntyped() && isSecretName(name) && !notSecret[strings.ToLower(v.text())] {
+	if s.isUntyped() && isSecretAnywhere(name) && !notSecret[strings.ToLower(v.text())] {
 		return m.labelValue(plain)
 	}
 	if text, ok := plain.(string); ok {

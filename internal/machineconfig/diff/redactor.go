@@ -23,13 +23,16 @@ const Secret = "[secret]"
 // bundles it was built from, in all their encodings. It also removes anything that looks like a secret: private keys, passwords
 // in URLs and authorization headers. The zero value does only the latter. A Redactor is safe for concurrent use.
 type Redactor struct {
-	replacer *strings.Replacer // nil without secrets
-	patterns []secretPattern   // secrets with spaces, which YAML may fold, and secrets too short to replace inside words
+	replacer   *strings.Replacer // nil without secrets
+	patterns   []secretPattern   // secrets with spaces, which YAML may fold, and secrets too short to replace inside words
+	words      map[string]secretWord
+	anyPattern *strings.Replacer // changes a squeezed text if any of the patterns may match
 }
 
 type secretPattern struct {
-	secret *regexp.Regexp
-	label  string
+	secret   *regexp.Regexp
+	label    string
+	squeezed string // the secret after squeeze
 }
 
 // NewRedactor returns a Redactor for the secrets in secrets bundles, machine configs, patches, talosconfigs and kubeconfigs. It
@@ -42,16 +45,24 @@ func NewRedactor(texts ...[]byte) (*Redactor, error) {
 	return RedactorFor(secrets), nil
 }
 
-// RedactorFor returns a Redactor for the given secret values.
-func RedactorFor(secrets []string) *Redactor {
-	return newRedactor(secrets, func(string) string { return Secret })
+// RedactorFor returns a Redactor for the given secret values. hidden are the values of a patch that is secret as a whole. Many of
+// those are ordinary words such as "get", which stay where they are part of a sentence.
+func RedactorFor(secrets []string, hidden ...string) *Redactor {
+	others := slices.DeleteFunc(slices.Clone(hidden), ordinaryWord.MatchString)
+	r := newRedactor(slices.Concat(secrets, others), func(string) string { return Secret })
+	for _, value := range hidden {
+		if _, secret := r.words[value]; !secret && ordinaryWord.MatchString(value) {
+			r.words[value] = secretWord{label: Secret, keepInSentence: true}
+		}
+	}
+	return r
 }
 
 // CollectSecrets returns the secrets in texts. It accepts the same input as NewRedactor.
 func CollectSecrets(texts ...[]byte) ([]string, error) {
 	var c secretCollector
 	for _, text := range texts {
-		docs, err := parseDocuments(text)
+		docs, err := buildTrees(text)
 		if err != nil {
 			return nil, err
 		}
@@ -68,10 +79,14 @@ const maxShortSecretLen = 4
 // newRedactor returns a Redactor that replaces each secret with its label.
 func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 	known := map[string]string{}
-	r := &Redactor{}
+	r := &Redactor{words: map[string]secretWord{}}
 	for _, secret := range secrets {
+		if len(secret) <= maxShortSecretLen && wordPattern.FindString(secret) == secret {
+			r.words[secret] = secretWord{label: label(secret)}
+			continue
+		}
 		if len(secret) <= maxShortSecretLen {
-			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(wordBoundary(secret, true) + regexp.QuoteMeta(secret) + wordBoundary(secret, false)), label(secret)})
+			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(wordBoundary(secret, true) + regexp.QuoteMeta(secret) + wordBoundary(secret, false)), label(secret), squeeze(secret)})
 			continue
 		}
 		if words := strings.Fields(secret); len(words) > 1 && !strings.HasPrefix(secret, "-----BEGIN ") { // PEM blocks are matched line by line
@@ -79,7 +94,7 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 				words[i] = regexp.QuoteMeta(word)
 			}
 			// matches across YAML folding, block scalars and comments
-			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(strings.Join(words, `(?:\s|\\n|\\r|#)+`)), label(secret)})
+			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(strings.Join(words, `(?:\s|\\n|\\r|#)+`)), label(secret), squeeze(secret)})
 		}
 		for _, variant := range secretVariants(secret) {
 			if _, duplicate := known[variant]; len(variant) > maxShortSecretLen && !duplicate {
@@ -87,6 +102,12 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 			}
 		}
 	}
+
+	var squeezed []string
+	for _, p := range r.patterns {
+		squeezed = append(squeezed, p.squeezed, " ")
+	}
+	r.anyPattern = strings.NewReplacer(squeezed...)
 
 	if len(known) == 0 {
 		return r
@@ -212,9 +233,7 @@ func (r *Redactor) String(text string) string {
 		text = r.replacer.Replace(text)
 	}
 	if r != nil {
-		for _, f := range r.patterns {
-			text = f.secret.ReplaceAllLiteralString(text, f.label)
-		}
+		text = r.redactWords(r.redactPatterns(text))
 	}
 	for _, pattern := range candidatePatterns(text) {
 		text = redactFirstGroup(pattern, text)

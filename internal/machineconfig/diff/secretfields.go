@@ -57,15 +57,19 @@ func isSecretField(kind, path string) bool { return secretFields[kind+" "+path] 
 // matches names that only refer to a secret (tokenFile, secretName).
 var (
 	secretName      = regexp.MustCompile(`(?i)pass(word|wd|phrase)?$|password|passwd|passphrase|secret|token|credential|private[-_.]?key|pre[-_.]?shared|psk|api[-_.]?key|access[-_.]?key|auth[-_.]?key|authorization|(^|[-_.]|[a-z])key([-_.]?data)?$`)
-	nonSecretSuffix = regexp.MustCompile(`(?i)(file|path|dir|name|namespace|ref|refs|ttl|type|size|mode|version|provider|providers|algorithm|enabled|disabled|id|url|uri|image|kind|audience|audiences|expiry|expiration|duration|public[-_.]?key)$`)
+	nonSecretSuffix = regexp.MustCompile(`(?i)(file|path|dir|name|namespace|ref|refs|ttl|type|size|mode|version|provider|providers|algorithm|enabled|disabled|id|url|uri|image|kind|audience|audiences|expiry|expiration|duration|(public|topology|label|annotation|taint|toleration)[-_.]?key)$`)
 )
 
 // secretKeywords is a fast prefilter: every match of secretName contains one of them.
 var secretKeywords = []string{"pass", "secret", "token", "credential", "shared", "psk", "key", "authorization"}
 
+func hasSecretKeyword(text string) bool {
+	return slices.ContainsFunc(secretKeywords, func(word string) bool { return containsFold(text, word) })
+}
+
 // isSecretName reports whether a name suggests that its value is a secret.
 func isSecretName(name string) bool {
-	if !slices.ContainsFunc(secretKeywords, func(word string) bool { return containsFold(name, word) }) {
+	if !hasSecretKeyword(name) {
 		return false
 	}
 	if i := strings.LastIndexByte(name, '/'); i >= 0 {
@@ -73,6 +77,21 @@ func isSecretName(name string) bool {
 	}
 	return secretName.MatchString(name) && !nonSecretSuffix.MatchString(name)
 }
+
+// plainKeyParent matches the places where Kubernetes' field "key" names a label, a taint or an entry of another object.
+var plainKeyParent = regexp.MustCompile(`/((?i:\w*tolerations|\w*taints)|match\w*Expressions|matchFields|\w+Ref|(configMap|secret)/items)$`)
+
+// isSecretAt is isSecretName for the last name of a path of fields.
+func isSecretAt(path []string) bool {
+	last := len(path) - 1
+	if last < 0 || !isSecretName(path[last]) {
+		return false
+	}
+	return path[last] != "key" || !plainKeyParent.MatchString("/"+strings.Join(path[max(last-2, 0):last], "/"))
+}
+
+// isSecretAnywhere is isSecretAt for a caller that lacks the path, and leaves "key" to the secretCollector.
+func isSecretAnywhere(name string) bool { return name != "key" && isSecretName(name) }
 
 // Patterns that recognize secrets in any text.
 var (
@@ -121,11 +140,27 @@ func findSecretsByPattern(text string, report func(secret string)) {
 	}
 }
 
-// findSecretAssignments reports the values that a file assigns to secret-looking names.
+// findSecretAssignments reports the values that a file assigns to secret-looking names. The file need not be valid YAML, so the
+// path of a name is taken from the indentation.
 func findSecretAssignments(text string, report func(secret string)) {
-	for _, m := range assignment.FindAllStringSubmatch(text, -1) {
-		if isSecretName(m[1]) {
-			report(m[2])
+	var path []string
+	var columns []int
+	for line := range strings.Lines(text) {
+		content := strings.TrimLeft(line, " \t-")
+		column := len(line) - len(content)
+		if content = strings.TrimSpace(content); content == "" || content[0] == '#' {
+			continue
+		}
+		outer, _ := slices.BinarySearch(columns, column)
+		path, columns = path[:outer], columns[:outer]
+
+		if hasSecretKeyword(line) {
+			if m := assignment.FindStringSubmatch(line); m != nil && isSecretAt(append(path, m[1])) {
+				report(m[2])
+			}
+		}
+		if name, _, found := strings.Cut(content, ":"); found {
+			path, columns = append(path, strings.Trim(name, `"'`)), append(columns, column)
 		}
 	}
 }

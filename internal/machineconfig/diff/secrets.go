@@ -4,12 +4,12 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // MayContainSecrets reports whether a config or patch contains secrets or cannot be parsed.
 func MayContainSecrets(text []byte) bool {
-	docs, err := parseDocuments(text)
+	docs, err := buildTrees(text)
 	var c secretCollector
 	for _, d := range docs {
 		c.collectDocument(d)
@@ -42,16 +42,16 @@ var notSecret = map[string]bool{
 	"redacted": true, "******": true, "** redacted **": true, "[redacted]": true, strings.ToLower(Secret): true,
 }
 
-func (c *secretCollector) collectDocument(d document) { c.collectValue(shapes()[d.kind], "", d.root) }
+func (c *secretCollector) collectDocument(d document) { c.collectValue(shapes()[d.kind], nil, d.root) }
 
-func (c *secretCollector) collectValue(s *shape, name string, v *value) {
+func (c *secretCollector) collectValue(s *shape, path []string, v *value) {
 	if v.isNull() {
 		return
 	}
 	switch v.kind {
 	case kindList:
 		for _, item := range v.items {
-			c.collectValue(s.field(""), name, item)
+			c.collectValue(s.field(""), path, item)
 		}
 	case kindDict:
 		c.collectBasicAuth(v)
@@ -59,15 +59,15 @@ func (c *secretCollector) collectValue(s *shape, name string, v *value) {
 			c.add(v.get("value").text()) // a container's environment variable
 		}
 		for _, key := range v.keys {
-			c.collectValue(s.field(key), key, v.dict[key])
+			c.collectValue(s.field(key), append(path, key), v.dict[key])
 		}
 	case kindScalar:
-		c.collectText(s, name, v.text())
+		c.collectText(s, path, v.text())
 	}
 }
 
-func (c *secretCollector) collectText(s *shape, name, text string) {
-	if s != nil && s.secret || s.isUntyped() && isSecretName(name) {
+func (c *secretCollector) collectText(s *shape, path []string, text string) {
+	if s != nil && s.secret || s.isUntyped() && isSecretAt(path) {
 		c.add(text)
 		return
 	}
@@ -93,17 +93,18 @@ func (c *secretCollector) collectBasicAuth(v *value) {
 
 // collectManifests adds the data of the Kubernetes Secrets in an inline manifest.
 func (c *secretCollector) collectManifests(text string) {
-	reader := yaml.NewDecoder(strings.NewReader(text))
-	for {
+	for doc, err := range yamlnode.NewParser(yamlnode.Stored).Documents(text) {
+		if yamlnode.AsLimit(err) != nil { // any value may belong to a Secret
+			for _, m := range assignment.FindAllStringSubmatch(text, -1) {
+				c.add(m[2])
+			}
+		}
 		var manifest struct {
 			Kind       string         `yaml:"kind"`
 			Data       map[string]any `yaml:"data"`
 			StringData map[string]any `yaml:"stringData"`
 		}
-		if err := reader.Decode(&manifest); err != nil {
-			return
-		}
-		if manifest.Kind != "Secret" {
+		if err != nil || doc.Decode(&manifest) != nil || manifest.Kind != "Secret" {
 			continue
 		}
 		for _, data := range []map[string]any{manifest.Data, manifest.StringData} {

@@ -1,9 +1,6 @@
 package diff
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"slices"
 	"strings"
 
@@ -17,11 +14,11 @@ import (
 // preserves the encryption of system volumes, and the whole document of any other volume that would be lost. reason describes
 // the omitted changes; if it is empty, config equals new.
 func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err error) {
-	before, err := parseDocuments(old)
+	before, err := buildTrees(old)
 	if err != nil {
 		return nil, "", err
 	}
-	after, err := parseDocuments(new)
+	after, err := buildTrees(new)
 	if err != nil {
 		return nil, "", err
 	}
@@ -50,7 +47,7 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 	if config, err = yamlnode.Encode(docs); err != nil {
 		return nil, "", err
 	}
-	if parsed, err := parseDocuments(config); err != nil || describeVolumeLosses(before, parsed) != "" {
+	if parsed, err := buildTrees(config); err != nil || describeVolumeLosses(before, parsed) != "" {
 		return nil, "", fleet.Errorf(fleet.Refused, "the node would not survive the new config, and its volumes cannot be left as they are: %s", reason)
 	}
 	return config, reason, nil
@@ -108,18 +105,12 @@ func isVolumeDocument(d *yaml.Node, name string) bool {
 }
 
 // parseNodes returns the root node of each document, as written.
-func parseNodes(config []byte) (docs []*yaml.Node, err error) {
-	for reader := yaml.NewDecoder(bytes.NewReader(config)); ; {
-		var d yaml.Node
-		if err := reader.Decode(&d); errors.Is(err, io.EOF) {
-			return docs, nil
-		} else if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", err)
-		}
-		if len(d.Content) > 0 && d.Content[0].Kind == yaml.MappingNode {
-			docs = append(docs, d.Content[0])
-		}
+func parseNodes(config []byte) ([]*yaml.Node, error) {
+	docs, err := yamlnode.Parse(string(config), yamlnode.Stored)
+	if err != nil {
+		return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", err)
 	}
+	return yamlnode.Mappings(docs), nil
 }
 
 // ensureMapping returns the mapping under key, and creates it if necessary.

@@ -1,14 +1,12 @@
 package diff
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Limits on input size. A full config has about 2,000 values and 12 levels, but YAML aliases can expand one page into more
@@ -69,28 +67,17 @@ func (d *document) id() string { return d.kind + "\x00" + d.apiVersion + "\x00" 
 // v1alpha1Kind is the pseudo-kind of the document that has no kind field.
 const v1alpha1Kind = "v1alpha1"
 
-// parseDocuments parses a config. Empty text yields no documents.
-func parseDocuments(text []byte) (docs []document, err error) {
-	defer func() { // the library guards the same parser this way
-		if p := recover(); p != nil {
-			err = fleet.Errorf(fleet.Invalid, "machine config: the YAML cannot be read: %v", p)
-		}
-	}()
-	reader := yaml.NewDecoder(bytes.NewReader(text))
+// buildTrees parses a config. Empty text yields no documents.
+func buildTrees(text []byte) (docs []document, err error) {
+	nodes, err := yamlnode.Parse(string(text), yamlnode.Stored)
+	if err != nil {
+		return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", err)
+	}
 	b := treeBuilder{}
-	for {
-		var node yaml.Node
-		if err := reader.Decode(&node); errors.Is(err, io.EOF) {
-			return docs, nil
-		} else if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", err)
-		}
-		root, err := b.build(&node, 0)
+	for _, node := range nodes {
+		root, err := b.build(node, 0)
 		if err != nil {
 			return nil, err
-		}
-		if root.isNull() {
-			continue
 		}
 		if root.kind != kindDict {
 			return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: a document must be a map", node.Line).
@@ -98,6 +85,7 @@ func parseDocuments(text []byte) (docs []document, err error) {
 		}
 		docs = append(docs, newDocument(root))
 	}
+	return docs, nil
 }
 
 // newDocument reads a document's kind, API version and name. Documents with the same identity are later paired by order.
@@ -119,11 +107,6 @@ func (b *treeBuilder) build(n *yaml.Node, depth int) (*value, error) {
 		return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: too many values or levels for a machine config", n.Line)
 	}
 	switch n.Kind {
-	case yaml.DocumentNode:
-		if len(n.Content) == 0 {
-			return &value{node: n}, nil
-		}
-		return b.build(n.Content[0], depth+1)
 	case yaml.AliasNode:
 		return b.build(n.Alias, depth+1)
 	case yaml.SequenceNode:

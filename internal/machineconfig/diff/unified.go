@@ -18,12 +18,12 @@ func Unified(old, new []byte) (string, error) {
 	if bytes.Equal(old, new) {
 		return "", nil
 	}
-	a, err := parseDocuments(old)
+	a, err := buildTrees(old)
 	if err != nil {
 		return "", err
 	}
 
-	b, err := parseDocuments(new)
+	b, err := buildTrees(new)
 	if err != nil {
 		return "", err
 	}
@@ -94,7 +94,7 @@ func (n *normalizer) toNode(s *shape, name string, v, other *value) *yaml.Node {
 		v = newStringValue(strings.TrimSpace(v.text()) + "\n")
 	}
 	text := n.mask.maskText(v.text())
-	if s.isUntyped() && isSecretName(name) && !notSecret[strings.ToLower(v.text())] {
+	if s.isUntyped() && isSecretAnywhere(name) && !notSecret[strings.ToLower(v.text())] {
 		text = n.mask.label(v.text())
 	}
 

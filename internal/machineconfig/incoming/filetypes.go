@@ -138,7 +138,10 @@ func checkFileType(raw []byte, wantSecrets bool) error {
 		}
 	}
 
-	docs, err := parseDocuments(variableRef.ReplaceAllStringFunc(text, func(r string) string { return strings.Repeat("x", len(r)) }))
+	docs, err := parseYAMLOrJSON(variableRef.ReplaceAllStringFunc(text, func(r string) string { return strings.Repeat("x", len(r)) }))
+	if yamlnode.AsLimit(err) != nil {
+		return nil // the type is unknown; the caller decides which limits apply
+	}
 	for _, ft := range nonTalosTextTypes {
 		if (err != nil || !looksLikeTalos(docs) || ft.checkAlways) && ft.matchText(text) {
 			return ft.toError(wantSecrets)
@@ -241,7 +244,7 @@ func isUnrenderedTemplate(text string) bool {
 	if !strings.Contains(text, "{{") {
 		return false
 	}
-	docs, err := parseDocuments(text)
+	docs, err := parseYAMLOrJSON(text)
 	broken := err != nil || slices.ContainsFunc(docs, func(d *yaml.Node) bool {
 		return anyNode(d, func(n *yaml.Node) bool {
 			return n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode

@@ -15,7 +15,7 @@ import (
 // output, or in a Kubernetes Secret. If there is none, or more than one, it returns the normalized text.
 func ExtractTalosconfig(raw []byte) []byte {
 	text := Normalize(raw)
-	docs, err := parseDocuments(string(text))
+	docs, err := parseYAMLOrJSON(string(text))
 	if err != nil || len(docs) == 0 || isTalosconfig(docs[0]) {
 		return text
 	}
@@ -60,7 +60,7 @@ func embeddedTalosconfig(n *yaml.Node, isBase64 bool) string {
 	if !strings.Contains(text, "contexts:") {
 		return ""
 	}
-	if docs, err := parseDocuments(text); err != nil || len(docs) != 1 || !isTalosconfig(docs[0]) {
+	if docs, err := parseYAMLOrJSON(text); err != nil || len(docs) != 1 || !isTalosconfig(docs[0]) {
 		return ""
 	}
 	return text
@@ -88,7 +88,7 @@ func NotTalosconfigError(raw []byte) error {
 	if err := checkSecretsReadable(text); err != nil {
 		return err
 	}
-	docs, err := parseDocuments(text)
+	docs, err := parseYAMLOrJSON(text)
 	if err == nil && len(docs) > 0 && docs[0].Kind == yaml.MappingNode {
 		if bundles, configs := FindSecrets(raw); len(bundles)+len(configs) > 0 {
 			return fleet.Errorf(fleet.Invalid, "it holds the secrets of a cluster, and no talosconfig").WithHint("they do without one: --secrets @FILE in place of --talosconfig FILE")

@@ -155,7 +155,7 @@ var variableRef = regexp.MustCompile(`\$\{[^}\n]*\}`)
 
 // isCleanYAML reports whether text parses to maps and lists, with none of unicodeSpaces in an unquoted scalar.
 func isCleanYAML(text string) bool {
-	docs, err := parseDocuments(variableRef.ReplaceAllString(text, "x"))
+	docs, err := parseYAMLOrJSON(variableRef.ReplaceAllString(text, "x"))
 	for _, d := range docs {
 		if d.Kind != yaml.MappingNode && d.Kind != yaml.SequenceNode || anyNode(d, func(n *yaml.Node) bool {
 			return n.Kind == yaml.ScalarNode && n.Style&quotedStyles == 0 && strings.ContainsAny(n.Value, unicodeSpaces)
@@ -168,38 +168,19 @@ func isCleanYAML(text string) bool {
 
 const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
 
-// parseDocuments parses YAML, or the concatenated JSON values that some tools write.
-func parseDocuments(text string) (docs []*yaml.Node, err error) {
-	defer func() {
-		if recover() != nil {
-			docs, err = nil, errors.New("no YAML")
-		}
-	}()
-
+// parseYAMLOrJSON parses YAML, or the concatenated JSON values that some tools write.
+func parseYAMLOrJSON(text string) ([]*yaml.Node, error) {
 	if trimmed := strings.TrimSpace(text); strings.HasPrefix(trimmed, "{") || strings.HasPrefix(trimmed, `"`) {
-		if docs := parseJSONStream(trimmed); docs != nil {
-			return docs, nil
-		}
-	}
-
-	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
-		var n yaml.Node
-		if err := dec.Decode(&n); errors.Is(err, io.EOF) {
-			return docs, nil
-		} else if err != nil {
+		if docs, err := parseJSONStream(trimmed); err == nil || yamlnode.AsLimit(err) != nil {
 			return docs, err
 		}
-		for _, root := range n.Content {
-			if root.Kind != yaml.ScalarNode || root.Tag != "!!null" {
-				docs = append(docs, root)
-			}
-		}
 	}
+	return yamlnode.Parse(text, yamlnode.File)
 }
 
 // CheckSyntax returns an error with the line at which text stops being YAML, or nil if it finds none.
 func CheckSyntax(text []byte) error {
-	_, err := parseDocuments(string(text))
+	_, err := parseYAMLOrJSON(string(text))
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
 		return nil
@@ -209,21 +190,22 @@ func CheckSyntax(text []byte) error {
 		WithHint("look there and at the line before for a tab, a missing quote or text that was copied along")
 }
 
-// parseJSONStream returns nil if text is not JSON.
-func parseJSONStream(text string) (docs []*yaml.Node) {
+func parseJSONStream(text string) (docs []*yaml.Node, err error) {
+	parser := yamlnode.NewParser(yamlnode.File)
 	for dec := json.NewDecoder(strings.NewReader(text)); ; {
 		var raw json.RawMessage
 		if err := dec.Decode(&raw); errors.Is(err, io.EOF) {
-			return docs
+			return docs, nil
 		} else if err != nil {
-			return nil
+			return nil, err
 		}
-		var n yaml.Node
 		var flat bytes.Buffer
-		if json.Compact(&flat, raw) != nil || yaml.Unmarshal(flat.Bytes(), &n) != nil || len(n.Content) != 1 {
-			return nil
+		_ = json.Compact(&flat, raw) // raw is valid
+		roots, err := parser.Parse(yamlnode.JSONPrefix + flat.String())
+		if err != nil {
+			return nil, err
 		}
-		docs = append(docs, n.Content[0])
+		docs = append(docs, roots...)
 	}
 }
 

@@ -53,7 +53,7 @@ func findEmbeddedConfigs(text string) (found []embeddedConfig) {
 	if !isJSON && !strings.Contains(text, talosConfigType) && !strings.Contains(text, omniPatchType) {
 		return nil
 	}
-	docs, err := parseDocuments(text)
+	docs, err := parseYAMLOrJSON(text)
 	if err != nil {
 		return nil
 	}
@@ -128,7 +128,7 @@ func FindSecrets(raw []byte) (bundles, configs [][]byte) {
 		configs = append(configs, []byte(p.text))
 	}
 
-	docs, err := parseDocuments(string(text))
+	docs, err := parseYAMLOrJSON(string(text))
 	switch {
 	case len(configs) > 0 && !strings.HasPrefix(strings.TrimSpace(string(text)), "{"):
 		return nil, configs

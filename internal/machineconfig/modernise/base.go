@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
@@ -100,7 +100,7 @@ func (metalMode) InContainer() bool     { return false }
 
 // applyAndValidate applies patches and validates the result as a node would.
 func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Provider, error) {
-	p, err := configloader.NewFromBytes(b.text)
+	p, err := parse.Config(b.text)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 		if IsBlank(text) {
 			continue
 		}
-		patch, err := configpatcher.LoadPatch([]byte(text))
+		patch, err := parse.Patch(text)
 		if err != nil {
 			return nil, b.redactedLoadError(text, err)
 		}

@@ -194,7 +194,7 @@ func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 // diskSizeCEL parses a size condition as the library does and returns it as CEL.
 func (w *rewriter) diskSizeCEL(text string) (string, bool) {
 	var m v1alpha1.InstallDiskSizeMatcher
-	if err := yaml.Unmarshal([]byte(strconv.Quote(text)), &m); err != nil {
+	if err := yamlnode.Unmarshal([]byte(strconv.Quote(text)), &m, yamlnode.File); err != nil {
 		return "", false
 	}
 	op := m.MatchData.Op

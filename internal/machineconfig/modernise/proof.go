@@ -101,6 +101,9 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	if kubernetes == "" {
 		kubernetes = defaultKubernetes
 	}
+	if err := machineconfig.CheckSubstitution(old, o.Variables); err != nil {
+		return Proof{Verdict: Unproven, Problem: err.Error()}
+	}
 	vars, guessed := machineconfig.SampleValues(old, o.Variables, kubernetes)
 	p := &prover{minor: minor, opts: o, oldPatch: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
 	filled := *res

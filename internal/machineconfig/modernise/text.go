@@ -80,16 +80,8 @@ func (v *variableMask) hasVariable(text string) bool {
 	return len(v.texts) > 0 && strings.Contains(text, v.prefix)
 }
 
-// maxNodes limits the expansion of aliases.
-const maxNodes = 200_000
-
-func parsePatch(text string) (src *parsedPatch, err error) {
-	defer func() {
-		if p := recover(); p != nil { // the YAML library panics on some malformed input
-			src, err = nil, fleet.Errorf(fleet.Invalid, "patch: %v", p)
-		}
-	}()
-	src = &parsedPatch{}
+func parsePatch(text string) (*parsedPatch, error) {
+	src := &parsedPatch{}
 	masked := src.vars.mask(strings.ReplaceAll(text, "\r\n", "\n"))
 	line := 0
 	for _, chunk := range splitDocuments(masked) {
@@ -190,8 +182,7 @@ func splitDocuments(text string) []chunk {
 // parseDocument parses one document, or returns nil if it is empty. Node lines count from the start of the patch.
 func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 	var doc yaml.Node
-	dec := yaml.NewDecoder(strings.NewReader(text))
-	if err := dec.Decode(&doc); err != nil {
+	if err := yamlnode.Unmarshal([]byte(text), &doc, yamlnode.Stored); err != nil {
 		if IsBlank(text) {
 			return nil, nil
 		}
@@ -206,11 +197,7 @@ func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 	root := doc.Content[0]
 	root.HeadComment = joinComments(doc.HeadComment, root.HeadComment)
 	root.FootComment = joinComments(root.FootComment, doc.FootComment)
-	count := 0
-	if root = expandAliases(root, lineOffset, &count, 0); root == nil {
-		return nil, fmt.Errorf("its aliases make it too large")
-	}
-	return root, nil
+	return expandAliases(root, lineOffset), nil
 }
 
 func documentErrorPrefix(lineOffset int) string {
@@ -227,7 +214,7 @@ func parseJSON(text string) (*yaml.Node, bool) {
 		return nil, false
 	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal(b.Bytes(), &doc); err != nil || len(doc.Content) == 0 {
+	if err := yamlnode.Unmarshal(b.Bytes(), &doc, yamlnode.Stored); err != nil || len(doc.Content) == 0 {
 		return nil, false
 	}
 	return doc.Content[0], true
@@ -235,26 +222,17 @@ func parseJSON(text string) (*yaml.Node, bool) {
 
 // expandAliases returns a copy of n with aliases and merge keys resolved, since they cannot cross documents. It adds lineOffset
 // to all lines.
-func expandAliases(n *yaml.Node, lineOffset int, count *int, depth int) *yaml.Node {
-	if *count++; *count > maxNodes || depth > 1000 {
-		return nil
-	}
+func expandAliases(n *yaml.Node, lineOffset int) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
-		target := expandAliases(n.Alias, lineOffset, count, depth+1)
-		if target != nil {
-			target.Line = n.Line + lineOffset
-		}
+		target := expandAliases(n.Alias, lineOffset)
+		target.Line = n.Line + lineOffset
 		return target
 	}
 
 	c := *n
 	c.Anchor, c.Content, c.Line = "", nil, n.Line+lineOffset
 	for _, child := range n.Content {
-		e := expandAliases(child, lineOffset, count, depth+1)
-		if e == nil {
-			return nil
-		}
-		c.Content = append(c.Content, e)
+		c.Content = append(c.Content, expandAliases(child, lineOffset))
 	}
 
 	if c.Kind == yaml.MappingNode {

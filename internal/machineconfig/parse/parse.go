@@ -10,8 +10,11 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"k8s.io/utils/lru"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Most configs have 10 to 50 kB. Larger ones than maxCachedSize are decoded each time, which bounds the cache's memory.
@@ -32,7 +35,7 @@ func Config(text []byte) (config.Provider, error) {
 	key := sha256.Sum256(text)
 	cached, ok := recent.Get(key)
 	if !ok {
-		decoded, err := configloader.NewFromBytes(text)
+		decoded, err := Load(text, yamlnode.Stored)
 		if err == nil {
 			err = CheckCopyable(decoded.Documents())
 		}
@@ -49,4 +52,20 @@ func Config(text []byte) (config.Provider, error) {
 		documents[i] = Clone(d)
 	}
 	return container.NewReadonly(bytes.Clone(text), documents...)
+}
+
+// Load is configloader.NewFromBytes within limits.
+func Load(text []byte, limits yamlnode.Limits, options ...configloader.Opt) (config.Provider, error) {
+	if err := yamlnode.Check(string(text), limits); err != nil {
+		return nil, err
+	}
+	return configloader.NewFromBytes(text, options...)
+}
+
+// Patch is configpatcher.LoadPatch within the limits for new patches.
+func Patch(text string) (configpatcher.Patch, error) {
+	if err := yamlnode.Check(text, yamlnode.Patch); err != nil {
+		return nil, err
+	}
+	return configpatcher.LoadPatch([]byte(text))
 }

@@ -1,7 +1,6 @@
 package recipe
 
 import (
-	"bytes"
 	"cmp"
 	"embed"
 	"fmt"
@@ -13,9 +12,8 @@ import (
 	"sync"
 	"text/template"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Recipe is a parameterized patch for one need, in the form of each Talos version.
@@ -158,10 +156,8 @@ var dnsLabel = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // parseRecipe parses a recipe strictly. Unknown fields, invalid templates and invalid version bounds are errors.
 func parseRecipe(text []byte) (Recipe, error) {
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	decoder.KnownFields(true)
 	var f recipeFile
-	if err := decoder.Decode(&f); err != nil {
+	if err := yamlnode.UnmarshalStrict(string(text), &f, yamlnode.File); err != nil {
 		return Recipe{}, err
 	}
 

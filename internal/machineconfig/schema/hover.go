@@ -5,6 +5,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Hover describes the kind or field whose key or value is at a position. Line and column are 1-based, and columns count characters.
@@ -39,7 +41,7 @@ func releaseWithKind(t *table, kind string, r release) release {
 
 // cursorFromNodes locates a position in a text that parses.
 func cursorFromNodes(text []byte, line, column int) (cursor, bool) {
-	docs, failure := parseDocuments(text)
+	docs, failure := parseMasked(text, yamlnode.Patch)
 	if failure != nil {
 		return cursor{}, false
 	}

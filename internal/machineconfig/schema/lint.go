@@ -10,14 +10,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
-// maxVisitedNodes stops the walk of a text whose aliases multiply. Real configs are far smaller.
-const maxVisitedNodes = 500_000
-
 // Lint checks a patch (strategic merge or RFC 6902, in YAML or JSON) or a complete config against a Talos version such as
 // v1.14.1 or v1.14. Findings are in text order. Values that depend on ${variables} are not checked. Only an Error means that a
 // node of that version certainly rejects the text.
 func Lint(text []byte, version string) []Finding {
-	docs, failure := parseDocuments(text)
+	docs, failure := parseMasked(text, yamlnode.Stored)
 	return lint(docs, failure, version)
 }
 
@@ -26,7 +23,7 @@ func LintNodes(docs []*yaml.Node, version string) []Finding { return lint(docs, 
 
 func lint(docs []*yaml.Node, failure *Finding, version string) []Finding {
 	t := loadTable()
-	l := linter{table: t, release: t.findRelease(version), activeAnchors: map[*yaml.Node]bool{}}
+	l := linter{table: t, release: t.findRelease(version)}
 	l.indexDocuments(docs)
 	if len(docs) > 0 && docs[0].Kind == yaml.SequenceNode {
 		l.checkJSONPatch(docs)
@@ -62,9 +59,7 @@ type linter struct {
 	kind             string                  // kind of the current document
 	name             string
 	findings         []Finding
-	visitedNodes     int
-	droppedDocs      int                 // number of documents that the library ignores
-	activeAnchors    map[*yaml.Node]bool // anchors on the path to the current node
+	droppedDocs      int // number of documents that the library ignores
 }
 
 // indexDocuments records all documents before any is checked, because some conflict with others.

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Inside [ ] and { }, YAML would parse a ${variable} as the start of a map, so these characters replace its delimiters during
@@ -58,36 +59,20 @@ func unmask(s string) string {
 // hasVariable reports whether a scalar contains a masked variable.
 func hasVariable(n *yaml.Node) bool { return strings.ContainsRune(n.Value, maskedOpen) }
 
-// parseDocuments returns the documents up to the first syntax error, and that error as a finding.
-func parseDocuments(text []byte) (docs []*yaml.Node, failure *Finding) {
-	defer func() {
-		if p := recover(); p != nil {
-			failure = &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: fmt.Sprintf("cannot be read: %v", p)}
-		}
-	}()
+// parseMasked masks the variables of text. It returns the documents up to the first error, and that error as a finding.
+func parseMasked(text []byte, limits yamlnode.Limits) (docs []*yaml.Node, failure *Finding) {
 	text = maskVariables(text)
 	if head := bytes.TrimSpace(text); len(head) > 0 && head[0] == '[' {
 		text = bytes.ReplaceAll(text, []byte("\t"), []byte(" ")) // JSON allows tab indentation, but YAML does not
 	}
 
-	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var n yaml.Node
-		err := d.Decode(&n)
-		if errors.Is(err, io.EOF) {
-			return docs, nil
-		}
-		if line := FindEllipsisLine(string(text)); err != nil && line > 0 {
-			return docs, &Finding{
-				Line: line, Column: 1, Severity: Error, Problem: Syntax, Message: "... stands for what a guide leaves out", Hint: fmt.Sprintf("remove line %d", line),
-			}
-		}
+	for doc, err := range yamlnode.NewParser(limits).Documents(string(text)) {
 		if err != nil {
 			return docs, syntaxFinding(string(text), err)
 		}
-		if n.Kind == yaml.DocumentNode && len(n.Content) == 1 {
-			docs = append(docs, n.Content[0])
-		}
+		docs = append(docs, doc.Content[0])
 	}
+	return docs, nil
 }
 
 // FindEllipsisLine returns the 1-based number of the first line that is only "...", or 0. Guides use such lines for omitted text.
@@ -119,6 +104,14 @@ const renderTemplateHint = "save what that tool makes of its template; ${hostnam
 
 func syntaxFinding(text string, err error) *Finding {
 	f := &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: err.Error()}
+	if limit := yamlnode.AsLimit(err); limit != nil {
+		f.Line, f.Message, f.Hint = limit.Line, limit.Reason, limit.Hint
+		return f
+	}
+	if line := FindEllipsisLine(text); line > 0 {
+		f.Line, f.Message, f.Hint = line, "... stands for what a guide leaves out", fmt.Sprintf("remove line %d", line)
+		return f
+	}
 	var loadErr *yaml.LoadError
 	if errors.As(err, &loadErr) {
 		f.Line, f.Column, f.Message = max(loadErr.Mark.Line, 1), max(loadErr.Mark.Column, 1), unmask(loadErr.Message)

@@ -13,17 +13,7 @@ import (
 
 // checkValue checks a value against its entry's type in this release.
 func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
-	if l.visitedNodes++; l.visitedNodes > maxVisitedNodes {
-		return
-	}
-	if n.Anchor != "" || n.Kind == yaml.AliasNode {
-		if n = yamlnode.Resolve(n); n == nil || l.activeAnchors[n] {
-			return
-		}
-		l.activeAnchors[n] = true
-		defer delete(l.activeAnchors, n)
-	}
-
+	n = yamlnode.Resolve(n)
 	if yamlnode.IsNull(n) || n.Kind == yaml.ScalarNode && hasVariable(n) {
 		return
 	}
@@ -149,9 +139,6 @@ func (l *linter) checkDateKeys(n *yaml.Node, p *path) {
 
 // checkFreeForm checks only the keys of a free-form value.
 func (l *linter) checkFreeForm(n *yaml.Node, p *path) {
-	if l.visitedNodes++; l.visitedNodes > maxVisitedNodes {
-		return
-	}
 	switch n.Kind {
 	case yaml.MappingNode:
 		l.checkDuplicateKeys(n, p)

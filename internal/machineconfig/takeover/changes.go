@@ -31,11 +31,11 @@ func collectSettings(ours, theirs []byte, allowSecrets bool) (all []Setting, err
 	if err != nil {
 		return nil, err
 	}
-	a, err := parseDocuments(ours)
+	a, err := splitConfig(ours)
 	if err != nil {
 		return nil, err
 	}
-	b, err := parseDocuments(theirs)
+	b, err := splitConfig(theirs)
 	if err == nil {
 		err = checkNoDuplicates(b)
 	}

@@ -10,12 +10,12 @@ import (
 
 // WithCommentsFrom copies comments into a generated patch from the same paths in other texts. The first text with a comment wins.
 func WithCommentsFrom(patch string, sources ...string) (string, error) {
-	docs, err := parseDocuments([]byte(strings.ReplaceAll(patch, "$${", "${")))
+	docs, err := splitConfig([]byte(strings.ReplaceAll(patch, "$${", "${")))
 	if err != nil {
 		return "", err
 	}
 	for _, text := range sources {
-		others, err := parseDocuments([]byte(text))
+		others, err := splitConfig([]byte(text))
 		if err != nil {
 			continue // no comments to copy
 		}

@@ -43,7 +43,7 @@ func DetectForm(config []byte, in machineconfig.Input) (version string, err erro
 // StructureKey returns a key made of a config's document kinds and sections. Configs with equal keys have the same form; configs
 // with different keys may too.
 func StructureKey(config []byte) (string, error) {
-	docs, err := parseDocuments(config)
+	docs, err := splitConfig(config)
 	if err != nil {
 		return "", err
 	}
@@ -65,7 +65,7 @@ func StructureKey(config []byte) (string, error) {
 // ExtractSettings returns the settings that config has and our config for the same node lacks; see DiffSettingsWithSecrets. Errors are of
 // kind fleet.Invalid.
 func ExtractSettings(config []byte, in machineconfig.Input) ([]Setting, error) {
-	if docs, err := parseDocuments(config); err == nil { // the comparison reports an error
+	if docs, err := splitConfig(config); err == nil { // the comparison reports an error
 		in.EphemeralDisk = ephemeralDisk(docs)
 	}
 	ours, err := renderComparable(config, in)

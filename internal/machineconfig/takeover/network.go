@@ -20,7 +20,7 @@ type Network struct {
 // Networks returns the private networks in which a node has a static address, followed by the subnets from which its kubelet and
 // etcd pick addresses. Virtual IPs move between nodes and do not count.
 func Networks(config []byte) (all []Network, err error) {
-	docs, err := parseDocuments(config)
+	docs, err := splitConfig(config)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func Networks(config []byte) (all []Network, err error) {
 
 // VIPs returns the virtual IP addresses that a config shares with other nodes.
 func VIPs(config []byte) (all []netip.Addr, err error) {
-	docs, err := parseDocuments(config)
+	docs, err := splitConfig(config)
 	if err != nil {
 		return nil, err
 	}

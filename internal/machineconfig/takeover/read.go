@@ -1,9 +1,6 @@
 package takeover
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"strconv"
 	"strings"
 
@@ -22,13 +19,13 @@ type Cluster struct {
 
 // IsCompleteConfig reports whether text is a complete machine config rather than a secrets bundle or a patch.
 func IsCompleteConfig(text []byte) bool {
-	docs, err := parseDocuments(text)
+	docs, err := splitConfig(text)
 	return err == nil && findValue(docs, "", "machine", "type") != nil
 }
 
 // ReadCluster extracts the cluster details from a machine config. Errors are of kind fleet.Invalid.
 func ReadCluster(config []byte) (c Cluster, err error) {
-	docs, err := parseDocuments(config)
+	docs, err := splitConfig(config)
 	if err != nil {
 		return c, err
 	}
@@ -77,20 +74,18 @@ type document struct {
 	root       *yaml.Node
 }
 
-func parseDocuments(text []byte) (docs []document, err error) {
-	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var n yaml.Node
-		switch err := dec.Decode(&n); {
-		case errors.Is(err, io.EOF):
-			return docs, nil
-		case err != nil:
-			return nil, fleet.Errorf(fleet.Invalid, "the machine config is not YAML").WithHint("give it as it is: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
-		}
-		if len(n.Content) == 1 && n.Content[0].Kind == yaml.MappingNode {
-			root := n.Content[0]
-			docs = append(docs, document{yamlnode.Text(root, "kind"), yamlnode.Text(root, "name"), root})
-		}
+func splitConfig(text []byte) (docs []document, err error) {
+	roots, err := yamlnode.Parse(string(text), yamlnode.Stored)
+	if e := yamlnode.AsLimit(err); e != nil {
+		return nil, fleet.Errorf(fleet.Invalid, "machine config: %w", e).WithHint("%s", e.Hint)
 	}
+	if err != nil {
+		return nil, fleet.Errorf(fleet.Invalid, "the machine config is not YAML").WithHint("give it as it is: talosctl get machineconfig v1alpha1 -o jsonpath='{.spec}'")
+	}
+	for _, root := range yamlnode.Mappings(roots) {
+		docs = append(docs, document{yamlnode.Text(root, "kind"), yamlnode.Text(root, "name"), root})
+	}
+	return docs, nil
 }
 
 // findValue returns the node at path in the first document of a kind, or nil.
