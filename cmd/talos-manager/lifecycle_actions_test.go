@@ -127,12 +127,20 @@ func (c *clusterModel) setFirewall(on bool) {
 
 func (c *clusterModel) recoverEtcd() {
 	id := fmt.Sprint(c.rand.Uint32())
+	c.backUp(id)
+	c.restoreEtcd(id)
+}
+
+// backUp unpacks a new backup into the directory id, and then makes a change that a restore must undo.
+func (c *clusterModel) backUp(id string) {
 	c.kubectl("create", "configmap", "before-"+id)
 	c.cli("cluster", "backup", "plan", c.name, "--to", c.t.TempDir(), "--recipient", c.recipient, "--every", "24h")
 	c.cli("cluster", "backup", "now", c.name, "--wait")
 	c.cli("cluster", "backup", "get", c.name, "--identity", "age.key", "-d", id)
 	c.kubectl("create", "configmap", "after-"+id)
+}
 
+func (c *clusterModel) restoreEtcd(id string) {
 	for _, n := range c.nodes() {
 		if n.ControlPlane {
 			c.allow(1, n.Machine.Name, wiped)

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ type lifecycle struct {
 	oracle
 
 	dataDir, databaseURL string
+	managerMoves         atomic.Int32
 
 	home      string // of the user
 	recipient string // the user's age key
@@ -72,14 +74,18 @@ func newLifecycle(t *testing.T, seed uint64, replay string) *lifecycle {
 	})
 	l.useEmptyDatabase()
 	l.manager.start()
+	l.addLabAccounts()
+	return l
+}
+
+func (l *lifecycle) addLabAccounts() {
 	for _, account := range []client.NewAccount{
 		{Name: "robot", Provider: client.HetznerRobot, User: l.login.User, Password: l.login.Password},
 		{Name: "hcloud", Provider: client.HetznerCloud, Token: l.token},
 	} {
-		_, err := l.manager.client.AddAccount(t.Context(), account)
+		_, err := l.manager.client.AddAccount(l.t.Context(), account)
 		l.must(err)
 	}
-	return l
 }
 
 // step runs an action, lets the manager finish, and checks the invariants.

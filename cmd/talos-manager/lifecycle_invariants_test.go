@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -75,6 +74,7 @@ func (l *lifecycle) checkInvariants() {
 	l.checkBilledResources()
 	l.must(os.RemoveAll(filepath.Join(l.home, "export")))
 	l.cli("export", "--to", "export")
+	l.checkNoGeneratedPatches()
 	l.cli("plan", "-f", "export", "--exit-code")
 }
 
@@ -137,7 +137,7 @@ func ephemeralGUID(m *world.Machine) string {
 // watchFirewalls fails the test at the moment that any rule closes a node's Talos API to the manager.
 func (l *lifecycle) watchFirewalls() {
 	l.sim.OnRulesChanged(func(m *world.Machine) {
-		isOpen := l.sim.Reach(netip.MustParseAddr("127.0.0.1"), m, world.TCP, 50000)
+		isOpen := l.sim.Reach(l.managerAddress(), m, world.TCP, 50000)
 		if !isOpen && m.IsOn() && ephemeralGUID(m) != "" {
 			l.t.Errorf("the manager cut itself off from %s", m.Name)
 		}

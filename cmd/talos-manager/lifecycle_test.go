@@ -40,6 +40,7 @@ var actions = []action{
 	{"recover etcd", 2, (*clusterModel).isUp, (*clusterModel).recoverEtcd},
 	{"restore the manager", 3, (*clusterModel).isUp, (*clusterModel).restoreManagerAtRandom},
 	{"apply on a new manager", 1, (*clusterModel).isUp, (*clusterModel).applyOnNewManager},
+	{"lose the cluster and the manager", 3, (*clusterModel).canLoseEverything, (*clusterModel).recoverFromDisaster},
 	{"move a server", 3, (*clusterModel).canTakeSpare, (*clusterModel).takeSpare},
 	{"down", 3, (*clusterModel).isUp, (*clusterModel).downAtRandom},
 	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
@@ -59,6 +60,7 @@ func TestLifecycle(t *testing.T) {
 		seeds = []uint64{*lifecycleSeed}
 	default:
 		t.Run("scenario", runScenario)
+		t.Run("disaster", runDisasterScenario)
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
