@@ -86,7 +86,7 @@ var allowedImports = map[string][]string{
 	"internal/manage/managetest": {"/client", "app/core", "extension", "fleet", "imagecache", "imagefactory", "installer", "machineconfig", "manage", "notify", "operation", "panics", "patches", "provider", "provider/hcloud", "provider/manual", "provider/robot", "simulator", "simulator/hetzner", "simulator/world", "store", "store/storetest"},
 	"internal/operation/etcd":    {"fleet", "kube", "panics", "store", "talos"},
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "panics", "store", "verb", "workflow"},
-	"internal/operation":         {"firewall", "fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "operation/etcd", "panics", "patches", "provider", "rights", "store", "talos", "verb", "workflow"},
+	"internal/operation":         {"firewall", "fleet", "imagefactory", "installer", "kube", "machineconfig", "machineconfig/diff", "operation/etcd", "panics", "patches", "provider", "rights", "store", "talos", "verb", "workflow", "yamlnode"},
 	// subpackages with one group of operations each
 	"internal/operation/cloud":   {"/client", "fleet", "machineconfig", "manage", "operation", "patches", "provider", "rights", "store", "verb", "workflow"},
 	"internal/operation/cluster": {"/client", "backup", "firewall", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "panics", "patches", "provider", "snapshot", "store", "talos", "verb", "workflow"},

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // maxManifestErrorBytes limits Kubernetes' reason, which may quote a whole pod template before it says what is wrong.
@@ -71,7 +72,7 @@ func (r *Runner) InspectManifests(ctx context.Context, cluster fleet.Cluster, s 
 }
 
 func inspectManifest(ctx context.Context, k *kube.Cluster, m talos.InlineManifest) (status ManifestStatus, err error) {
-	if !m.Parsed {
+	if !m.Parsed || isMalformedManifest(m.Text) {
 		return ManifestStatus{Failure: "inline manifest " + m.Name + " fails: it is not valid Kubernetes YAML"}, nil
 	}
 	objects, hasInventory, err := k.NotInInventory(ctx, m.Objects)
@@ -99,6 +100,18 @@ func inspectManifest(ctx context.Context, k *kube.Cluster, m talos.InlineManifes
 		status.Pending = cmp.Or(status.Pending, d.Object)
 	}
 	return status, nil
+}
+
+// isMalformedManifest finds an edit that Talos cannot parse. Talos then keeps the previous objects, and only logs the error.
+func isMalformedManifest(text string) bool {
+	roots, err := yamlnode.Parse(text, yamlnode.File)
+	for _, root := range roots {
+		mayInheritKind := yamlnode.Get(root, "<<") != nil
+		if len(root.Content) > 0 && yamlnode.Text(root, "kind") == "" && !mayInheritKind {
+			return true
+		}
+	}
+	return err != nil && yamlnode.AsLimit(err) == nil
 }
 
 // manifestCheck is the part of a ClusterReport that covers inline manifests.

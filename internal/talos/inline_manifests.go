@@ -12,7 +12,8 @@ import (
 // InlineManifest is an inline manifest of a control plane's running machine config.
 type InlineManifest struct {
 	Name    string
-	Objects []map[string]any // may contain secrets
+	Text    string           // may contain secrets
+	Objects []map[string]any // of the last text that Talos could parse
 	Parsed  bool
 	Applied bool // at some time since the boot, possibly with earlier contents
 }
@@ -43,7 +44,7 @@ func (n *Node) InlineManifests(ctx context.Context) (all []InlineManifest, err e
 		if err != nil && !state.IsNotFoundError(err) {
 			return nil, n.wrapError("manifest "+id, err)
 		}
-		m := InlineManifest{Name: extra.Name, Parsed: err == nil, Applied: slices.Contains(applied, id)}
+		m := InlineManifest{Name: extra.Name, Text: extra.InlineManifest, Parsed: err == nil, Applied: slices.Contains(applied, id)}
 		if m.Parsed {
 			for _, item := range parsed.TypedSpec().Items {
 				m.Objects = append(m.Objects, item.Object)

@@ -117,9 +117,10 @@ func TestAFailingInlineManifestFailsTheApplyAndDegradesTheCluster(t *testing.T) 
 				t.Errorf("want %q; problems %q, causes %+v, %v", reason, report.Problems(), causes, err)
 			}
 		}
+		first, last := configMapManifest("first", "one"), configMapManifest("last", "one")
+		l.WaitSuccess(t, applyInlineManifest(t, l, first).ID)
 		op := applyInlineManifest(t, l, "kind: [")
 		l.WantFailure(t, op.ID, "not valid Kubernetes YAML", "operation retry")
-		first, last := configMapManifest("first", "one"), configMapManifest("last", "one")
 		setInlineManifest(t, l, first)
 		l.Retry(t, op.ID)
 		l.WaitSuccess(t, op.ID)
