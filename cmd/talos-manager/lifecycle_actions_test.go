@@ -66,11 +66,18 @@ func (c *clusterModel) up(size int, flags ...string) {
 	c.hasRecord, c.size = true, size
 	c.change(func() error {
 		out, _ := c.start("kubectl", "--context", "admin@"+c.name, "get", "nodes", "--no-headers")()
-		if strings.Count(out, " Ready ") != size || strings.Count(out, "\n") != size {
-			return fmt.Errorf("kubectl does not show %d Ready nodes:\n%s", size, out)
+		status := "Ready"
+		if c.hasOwnCNI() {
+			status = "NotReady"
+		}
+		if strings.Count(out, " "+status+" ") != size || strings.Count(out, "\n") != size {
+			return fmt.Errorf("kubectl does not show %d %s nodes:\n%s", size, status, out)
 		}
 		return c.verifySize()
 	}, append([]string{"up", c.name, "--yes"}, flags...)...)
+	if c.hasOwnCNI() {
+		c.installCNI()
+	}
 }
 
 func (c *clusterModel) scaleAtRandom() { c.scale((c.poolSize + pick(c.rand, 1, 2)) % 3) }

@@ -12,11 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// runDisasterScenario hands a cluster with a firewall to new managers: first running, then as a backup.
+// runDisasterScenario hands a cluster with a firewall and its own CNI to new managers: first running, then as a backup.
 func runDisasterScenario(t *testing.T) {
 	t.Parallel()
 	l := newLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/disaster")
 	c := l.clusters[1]
+	c.createWithoutCNI("--firewall")
 	l.step("up", func() { c.up(1, append(diskAnswer(c.dedicated), "--servers", c.dedicated.Name, "--firewall")...) })
 	l.step("apply on a new manager", c.applyOnNewManager)
 	l.step("lose the cluster and the manager", c.recoverFromDisaster)

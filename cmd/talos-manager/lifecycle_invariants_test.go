@@ -10,7 +10,6 @@ import (
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -146,7 +145,7 @@ func (l *lifecycle) watchFirewalls() {
 
 func (c *clusterModel) verifyPaths() error {
 	if nodes := c.nodes(); len(nodes) > 0 {
-		if cut := c.sim.CutPaths(nodes[0].Machine, simulator.FlannelPort); len(cut) > 0 {
+		if cut := c.sim.CutPaths(nodes[0].Machine, c.cniPort()); len(cut) > 0 {
 			return fmt.Errorf("the firewall of %s blocks %v", c.name, cut)
 		}
 	}

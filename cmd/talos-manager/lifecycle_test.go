@@ -32,6 +32,7 @@ type action struct {
 
 var actions = []action{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
+	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
 	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
 	{"upgrade Talos", 2, (*clusterModel).hasOldTalos, (*clusterModel).upgradeTalos},
@@ -60,6 +61,7 @@ func TestLifecycle(t *testing.T) {
 		seeds = []uint64{*lifecycleSeed}
 	default:
 		t.Run("scenario", runScenario)
+		t.Run("own-cni", runOwnCNIScenario)
 		t.Run("disaster", runDisasterScenario)
 	}
 	for _, seed := range seeds {

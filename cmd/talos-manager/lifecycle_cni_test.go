@@ -1,0 +1,115 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
+)
+
+const ciliumManifest = `apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: cilium, namespace: kube-system}
+spec:
+  selector: {matchLabels: {k8s-app: cilium}}
+  template:
+    metadata: {labels: {k8s-app: cilium}}
+    spec:
+      hostNetwork: true
+      tolerations: [{operator: Exists}]
+      containers: [{name: cilium-agent, image: quay.io/cilium/cilium}]
+`
+
+func runOwnCNIScenario(t *testing.T) {
+	t.Parallel()
+	l := newLifecycle(t, 0, "go test ./cmd/talos-manager -run TestLifecycle/own-cni")
+	c := l.clusters[0]
+	l.step("up without a CNI, then an inline manifest", func() {
+		c.createWithoutCNI("--firewall")
+		c.size = 1
+		c.allow(1, c.name+"-control-plane-*", bought)
+		c.wantOutput("Install your CNI now.", "up", c.name, "--yes", "--type", serverType, "--location", "fsn1", "--count", "1")
+		c.wantOutput("No CNI is installed", "status")
+		c.cli("cluster", "kubeconfig", c.name, "--merge")
+		c.kubectl("get", "nodes")
+		c.scale(1)
+		c.linger(replaceAfter + 2*time.Minute) // auto-repair has no consent
+
+		patch := fmt.Sprintf("cluster: {inlineManifests: [{name: cilium, contents: %q}]}", ciliumManifest)
+		c.cli("patch", "add", "role/"+c.name+"/controlplane", "cilium", patch)
+		c.cli("cluster", "apply", c.name, "--yes", "--wait")
+	})
+	l.step("only a control plane", func() {
+		c.scale(0)
+		recipe := "recipe apply control-plane-workloads --layer cluster/" + c.name
+		c.wantOutput(recipe, "up", c.name)
+		c.wantOutput(recipe, "cluster", "health", c.name)
+		c.awaitSchedulingWarning(true)
+		c.cli(strings.Fields(recipe)...)
+		c.cli("cluster", "apply", c.name, "--yes", "--wait")
+		c.awaitSchedulingWarning(false)
+	})
+}
+
+func (l *lifecycle) wantOutput(text string, args ...string) {
+	l.t.Helper()
+	if out := l.cli(args...); !strings.Contains(out, text) {
+		l.t.Fatalf("%q does not say %q:\n%s", args, text, out)
+	}
+}
+
+func (c *clusterModel) awaitSchedulingWarning(want bool) {
+	c.await(func() error {
+		record, err := c.manager.client.Cluster(c.t.Context(), c.name)
+		c.must(err)
+		if got := record.Condition; got.Code != "healthy" || strings.Contains(got.Why, "no ordinary pod") != want {
+			return fmt.Errorf("the condition is %+v, want a warning: %t", got, want)
+		}
+		return nil
+	})
+}
+
+func (c *clusterModel) hasNoRecord() bool { return !c.hasRecord }
+
+func (c *clusterModel) upWithOwnCNI() {
+	c.createWithoutCNI(pick(c.rand, "--firewall", "--firewall=false"))
+	c.upAtRandom()
+}
+
+func (c *clusterModel) createWithoutCNI(firewall string) {
+	endpoint := "--load-balancer=api"
+	if c.dedicated != nil {
+		endpoint = "--endpoint=https://" + c.dedicated.IPv4.String() + ":6443"
+	}
+	c.cli("cluster", "create", c.name, firewall, endpoint,
+		"--talos-version", talosVersions[0], "--kubernetes-version", kubernetesVersions[0])
+	c.cli("recipe", "apply", "cni-none", "--layer", "cluster/"+c.name)
+	c.hasRecord = true
+}
+
+func (c *clusterModel) hasOwnCNI() bool {
+	return slices.ContainsFunc(c.nodes(), func(n talosnode.State) bool {
+		return n.ControlPlane && n.Config.K8sFlannelCNIConfig() == nil
+	})
+}
+
+// installCNI leaves the CNI only in etcd, as Helm does.
+func (c *clusterModel) installCNI() {
+	c.must(os.WriteFile(filepath.Join(c.home, "cilium.yaml"), []byte(ciliumManifest), 0o600))
+	c.kubectl("create", "--validate=false", "-f", "cilium.yaml")
+	c.await(c.verifyReady)
+	c.wantOutput("is healthy", "up", c.name)
+}
+
+func (c *clusterModel) cniPort() uint16 {
+	if c.hasOwnCNI() {
+		return 8472 // Cilium's VXLAN
+	}
+	return simulator.FlannelPort
+}
