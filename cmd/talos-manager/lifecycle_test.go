@@ -47,6 +47,7 @@ var actions = []action{
 	{"hung node", 3, (*clusterModel).hasPoolMember, (*clusterModel).hangPoolMember},
 	{"node off", 3, (*clusterModel).hasPoolMember, (*clusterModel).powerOffPoolMember},
 	{"deleted at the provider", 3, (*clusterModel).hasPoolMember, (*clusterModel).deletePoolMember},
+	{"slow nodes", 1, (*clusterModel).isUp, (*clusterModel).rollOutWithSlowNodes},
 	{"sold out", 1, (*clusterModel).isUp, (*clusterModel).abandonOrder},
 }
 
@@ -61,6 +62,7 @@ func TestLifecycle(t *testing.T) {
 		seeds = []uint64{*lifecycleSeed}
 	default:
 		t.Run("scenario", runScenario)
+		t.Run("slow", runSlowNodesScenario)
 		t.Run("own-cni", runOwnCNIScenario)
 		t.Run("disaster", runDisasterScenario)
 	}
