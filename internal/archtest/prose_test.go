@@ -35,6 +35,7 @@ var (
 		`([,"]|$)`:                              "the same",
 	}
 	allowedMessageSearches = map[string]string{
+		`"only one member"`:                                   "a message of Talos",
 		`"not supported for learner"`:                         "a message of etcd",
 		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "a message of cobra",
 		`strings.Contains(err.Error(), "flags in the group")`: "the same",
