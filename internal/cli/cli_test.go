@@ -2,11 +2,14 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"net"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,7 +21,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
+func dialLoopbackOnly(ctx context.Context, network, address string) (net.Conn, error) {
+	if host, _, _ := net.SplitHostPort(address); host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
 func TestMain(m *testing.M) {
+	testHookDial = dialLoopbackOnly
 	testscript.Main(m, map[string]func(){
 		"talos-manager": func() {
 			if dir := os.Getenv("KEPT_DIR"); dir != "" {

@@ -40,7 +40,7 @@ the others are, and the exit code is 3.`,
 		if err != nil {
 			return err
 		}
-		r, err := app.ImportRails(cmd.Context(), settings, app.Options{Version: p.build.Version}, imp)
+		r, err := app.ImportRails(cmd.Context(), settings, app.Options{Version: p.build.Version, Dial: testHookDial}, imp)
 		if err != nil {
 			return err
 		}

@@ -20,6 +20,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
+// testHookDial keeps the managers of test scripts away from the addresses in their fixtures. It is nil in the binary.
+var testHookDial func(ctx context.Context, network, address string) (net.Conn, error)
+
 // minPacedTimeout is how far PACE may shorten a timeout. It leaves room for two calls of a step on a busy machine.
 const minPacedTimeout = 30 * time.Second
 
@@ -92,7 +95,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting listen (LISTEN): %w", err).WithHint("choose another address: --listen :8081")
 	}
-	options := app.Options{Version: p.build.Version, Log: newLogger(p.err, s)}
+	options := app.Options{Version: p.build.Version, Log: newLogger(p.err, s), Dial: testHookDial}
 	if s.Pace > 1 {
 		options.Engine.MinTimeout = minPacedTimeout
 	}
