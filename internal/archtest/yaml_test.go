@@ -17,16 +17,17 @@ var yamlParser = regexp.MustCompile(`/x?yaml([./]v\d)? (Unmarshal(Strict)?|Load|
 
 // directYAML lists the files and directories that may call them, with the reason.
 var directYAML = map[string]string{
-	"internal/yamlnode/":                    "applies the limits",
-	"internal/machineconfig/parse/parse.go": "calls yamlnode first",
-	"internal/machineconfig/patch.go":       "loads what parseTemplate has parsed",
-	"internal/machineconfig/rejected.go":    "combines patches that parse.Patch has loaded",
-	"internal/machineconfig/diff/shape.go":  "loads constant texts",
-	"internal/cli/output.go":                "reads its own JSON",
-	"internal/sops/encrypt.go":              "reads the secrets that the manager wrote",
-	"internal/operation/install/disk.go":    "reads a stored secrets bundle",
-	"internal/simulator/":                   "must not share our code",
-	"internal/operation/operationtest/":     "only for tests",
+	"internal/yamlnode/":                        "applies the limits",
+	"internal/machineconfig/parse/parse.go":     "calls yamlnode first",
+	"internal/machineconfig/patch.go":           "loads what parseTemplate has parsed",
+	"internal/machineconfig/rejected.go":        "combines patches that parse.Patch has loaded",
+	"internal/machineconfig/diff/shape.go":      "loads constant texts",
+	"internal/machineconfig/jsonpatch_apply.go": "converts a config that has passed the limits",
+	"internal/cli/output.go":                    "reads its own JSON",
+	"internal/sops/encrypt.go":                  "reads the secrets that the manager wrote",
+	"internal/operation/install/disk.go":        "reads a stored secrets bundle",
+	"internal/simulator/":                       "must not share our code",
+	"internal/operation/operationtest/":         "only for tests",
 }
 
 func TestYAMLIsParsedWithinLimits(t *testing.T) {

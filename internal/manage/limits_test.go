@@ -74,6 +74,7 @@ func oversizedPatches() []oversizedPatch {
 		{"manifest", manifestPatch("kind: Secret\ndata: " + nestedAliases(10)), "of the manifest, aliases expand"},
 		{"operations", strings.Repeat("- {op: add, path: /debug, value: true}\n", 1001), "more than 1000 JSON patch operations"},
 		{"copies", doublingPatch(40), "copy and move operations add"},
+		{"moves", strings.Repeat("- {op: move, from: /machine, path: /machine}\n", 51), "more than 50 copy and move"},
 		{"variables", podPatch(strings.Repeat("${long}", 1000)), "variables expand"},
 		{"variables in aliases", podPatch("[&a '${long}'" + strings.Repeat(", *a", 1000) + "]"), "variables expand"},
 	}
@@ -99,7 +100,7 @@ func TestOversizedPatchesAreRefusedOnEveryPath(t *testing.T) {
 			}
 		}
 		contents := contentsWithPatch(c.text)
-		_, err := l.SetLayer(ctx, "test", layer, contents, patches.SaveOptions{Modernise: c.name != "copies"})
+		_, err := l.SetLayer(ctx, "test", layer, contents, patches.SaveOptions{Modernise: true})
 		check("save", err)
 		_, err = l.SaveConfig(ctx, "test", fleet.Config{Name: "new", Contents: contents})
 		check("config", err)

@@ -10,19 +10,23 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
-// Finding the faulty label among 10,000 takes seconds. Other saves proceed meanwhile, and cancellation ends the search.
+// Finding the faulty label among 10,000 keys takes seconds. Other saves proceed meanwhile, and cancellation ends the search.
 func TestOthersSaveWhileARefusalIsExplained(t *testing.T) {
 	l := newLab(t)
 	var labels strings.Builder
 	for i := range 10_000 {
+		if i == yamlnode.MaxKeys {
+			labels.WriteString("  nodeLabels:\n")
+		}
 		fmt.Fprintf(&labels, "    example.com/label-%d: %s\n", i, map[bool]string{true: "not good", false: "good"}[i == 7_000])
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	refused := make(chan error)
 	go func() {
-		_, err := l.SaveConfig(ctx, "ada", fleet.Config{Name: "giant", Contents: fleet.Contents{Patches: []fleet.Patch{{Name: "all", Text: "machine:\n  nodeLabels:\n" + labels.String()}}}})
+		_, err := l.SaveConfig(ctx, "ada", fleet.Config{Name: "giant", Contents: fleet.Contents{Patches: []fleet.Patch{{Name: "all", Text: "machine:\n  nodeAnnotations:\n" + labels.String()}}}})
 		refused <- err
 	}()
 	for i := range 5 {

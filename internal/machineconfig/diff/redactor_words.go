@@ -1,6 +1,7 @@
 package diff
 
 import (
+	"index/suffixarray"
 	"regexp"
 	"strings"
 	"unicode"
@@ -50,8 +51,9 @@ func (r *Redactor) redactPatterns(text string) string {
 	if r.anyPattern.Replace(squeezed) == squeezed {
 		return text
 	}
+	index := suffixarray.New([]byte(squeezed))
 	for _, p := range r.patterns {
-		if strings.Contains(squeezed, p.squeezed) {
+		if p.squeezed == "" || len(index.Lookup([]byte(p.squeezed), 1)) > 0 {
 			text = p.secret.ReplaceAllLiteralString(text, p.label)
 		}
 	}

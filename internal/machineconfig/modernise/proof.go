@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Verdict is the result of a proof.
@@ -106,6 +107,9 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	}
 	vars, guessed := machineconfig.SampleValues(old, o.Variables, kubernetes)
 	p := &prover{minor: minor, opts: o, oldPatch: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
+	if limit := p.exceededCopyLimit(); limit != nil {
+		return Proof{Verdict: Unproven, Problem: limit.Error()}
+	}
 	filled := *res
 	filled.Text, filled.ControlPlane = machineconfig.SubstituteText(res.Text, vars), machineconfig.SubstituteText(res.ControlPlane, vars)
 	p.res = &filled
@@ -254,4 +258,16 @@ func (p *prover) compare(oldBase *baseConfig, before config.Provider, targetBase
 		out.Verdict = Differs
 	}
 	return out
+}
+
+// exceededCopyLimit tries a patch with copy or move operations once. The proof would reach the limit again for every Talos version.
+func (p *prover) exceededCopyLimit() *yamlnode.LimitError {
+	if _, copies := machineconfig.References(p.oldPatch); !copies {
+		return nil
+	}
+	base, err := getBase(oldestMinor, fleet.ControlPlane, p.kubernetes)
+	if err == nil {
+		_, err = base.applyAndValidate(false, p.oldPatch)
+	}
+	return yamlnode.AsLimit(err)
 }
