@@ -252,3 +252,23 @@ func (c *clusterModel) remove(command ...string) {
 		c.network = ""
 	}
 }
+
+func (c *clusterModel) canGrowPool() bool { return c.isUp() && c.poolSize < 2 }
+
+// growTaintedPool adds a member that a rule taints, and then deletes the rule.
+func (c *clusterModel) growTaintedPool() {
+	awaitTaints := func(want int) {
+		c.await(func() error {
+			taints := c.kubectl("get", "nodes", "-o", "jsonpath={.items[*].spec.taints[*].key}")
+			if strings.Count(taints, "dedicated") != want || strings.Contains(taints, "talos-manager/") {
+				return fmt.Errorf("want %d dedicated nodes and no startup taint, got %s", want, taints)
+			}
+			return nil
+		})
+	}
+	c.cli("rule", "create", "--name", "pool", "--cluster", c.name, "--match", "pool", "--taint", "dedicated=x:NoSchedule")
+	c.scale(c.poolSize + 1)
+	awaitTaints(c.poolSize)
+	c.cli("rule", "delete", "pool")
+	awaitTaints(0)
+}

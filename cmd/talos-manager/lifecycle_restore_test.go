@@ -117,6 +117,9 @@ func (c *clusterModel) applyOnNewManager() {
 	for _, each := range c.clusters {
 		each.inherited = each.isUp()
 	}
+	if record, err := c.manager.client.Cluster(c.t.Context(), c.name); record.Condition.Code != "runs-already" {
+		c.t.Fatalf("before it is adopted, the cluster is %+v, %v", record.Condition, err)
+	}
 	c.resumeClusters()
 }
 

@@ -34,6 +34,7 @@ var actions = []action{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
 	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
+	{"grow a tainted pool", 2, (*clusterModel).canGrowPool, (*clusterModel).growTaintedPool},
 	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
 	{"upgrade Talos", 2, (*clusterModel).hasOldTalos, (*clusterModel).upgradeTalos},
 	{"upgrade Kubernetes", 2, (*clusterModel).hasOldKubernetes, (*clusterModel).upgradeKubernetes},
@@ -84,7 +85,7 @@ func runScenario(t *testing.T) {
 		l.orderSoldOut("up", c.name, "--count", "1")
 		c.upInCloud(1)
 	})
-	l.step("scale the pool", func() { c.scale(1) })
+	l.step("grow a tainted pool", c.growTaintedPool)
 	l.step("hung node", c.hangPoolMember)
 	l.step("restore after a repair", c.restoreAfterRenewal)
 	l.step("restore after a scale-down", c.restoreAfterScaleDown)

@@ -309,6 +309,7 @@ func (a *applier) save(ctx context.Context) error {
 	})
 	if err == nil {
 		a.m.recordImageDrift(ctx, store.ServerFilter{})
+		a.probeNewClusters(ctx)
 		for _, p := range a.groupPlans {
 			a.m.keepGroup(ctx, p)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -172,6 +173,23 @@ func (a *applier) stageAssignment(ctx context.Context, s fleet.Server, to fleet.
 		return err
 	})
 	return nil
+}
+
+// probeNewClusters finds out whether the control planes of clusters from files already run, so that the status never
+// advises installing them. Package reconcile probes the workers later.
+func (a *applier) probeNewClusters(ctx context.Context) {
+	var probes panics.WaitGroup
+	for _, s := range a.after.servers {
+		_, existed := a.before.Clusters[s.Assignment.ClusterID]
+		if a.imported == nil && !existed && s.Assignment.Role == fleet.ControlPlane {
+			probes.Go(func() {
+				if saved, err := a.m.Store.Server(ctx, s.ID); err == nil {
+					a.m.ProbeNewlyAssigned(ctx, saved)
+				}
+			})
+		}
+	}
+	probes.Wait()
 }
 
 // firstChangedField returns the field to blame for a refused change of an assignment, or "" for a new assignment.
