@@ -99,7 +99,7 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 	if err := cmp.Or(err, v.Refusal); err != nil {
 		return err
 	}
-	return o.checkExtensions(ctx, s)
+	return cmp.Or(o.CheckAdmitsManager(ctx, s), o.checkExtensions(ctx, s))
 }
 
 func (o *Operations) checkInstallable(s fleet.Server) error {
