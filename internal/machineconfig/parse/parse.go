@@ -6,9 +6,9 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
-	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
+	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
@@ -32,6 +32,33 @@ var ErrNotJSON = errors.New("a date, or a key that is not a string, cannot be us
 // Config is like configloader.NewFromBytes, but refuses a config that the library cannot copy. The result shares no memory with
 // the results of other calls.
 func Config(text []byte) (config.Provider, error) {
+	// Firewall rules come last. They grow with the cluster, and all nodes of a role share them, so they are cached apart.
+	if i := bytes.Index(text, []byte(ruleDocumentStart)); i >= 0 && len(text) <= maxCachedSize {
+		if c, err := configFromParts(text, text[:i+1], text[i+1:]); err == nil {
+			return c, nil
+		}
+	}
+	return configFromParts(text, text) // errors need the line numbers of the whole text
+}
+
+const ruleDocumentStart = "\n---\napiVersion: v1alpha1\nkind: NetworkRuleConfig\n"
+
+func configFromParts(text []byte, parts ...[]byte) (config.Provider, error) {
+	var documents []talos.Document
+	for _, part := range parts {
+		shared, err := loadShared(part)
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range shared.Documents() {
+			documents = append(documents, Clone(d))
+		}
+	}
+	return container.NewReadonly(bytes.Clone(text), documents...)
+}
+
+// loadShared returns a cached config, which must not be modified.
+func loadShared(text []byte) (config.Provider, error) {
 	key := sha256.Sum256(text)
 	cached, ok := recent.Get(key)
 	if !ok {
@@ -46,12 +73,7 @@ func Config(text []byte) (config.Provider, error) {
 			recent.Add(key, cached)
 		}
 	}
-
-	documents := slices.Clone(cached.(config.Provider).Documents())
-	for i, d := range documents {
-		documents[i] = Clone(d)
-	}
-	return container.NewReadonly(bytes.Clone(text), documents...)
+	return cached.(config.Provider), nil
 }
 
 // Load is configloader.NewFromBytes within limits.

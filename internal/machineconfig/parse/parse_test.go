@@ -1,8 +1,10 @@
 package parse
 
 import (
+	"crypto/sha256"
 	"testing"
 
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 )
 
@@ -23,6 +25,26 @@ func TestCallersDoNotShareAConfig(t *testing.T) {
 
 		if _, err := Config([]byte(text + "unknown: true\n")); err == nil {
 			t.Fatalf("call %d: an unknown key is accepted", call)
+		}
+	}
+}
+
+func TestNodesShareTheirDecodedFirewallRules(t *testing.T) {
+	const (
+		head = "version: v1alpha1\nmachine: {type: worker}"
+		rule = ruleDocumentStart + "name: a\nportSelector: {protocol: tcp, ports: [80]}"
+	)
+	c, err := Config([]byte(head + rule))
+	if err != nil || len(c.Documents()) != 2 {
+		t.Fatal(c, err)
+	}
+	if _, ok := recent.Get(sha256.Sum256([]byte(rule[1:]))); !ok {
+		t.Error("the next node's rules would be decoded again")
+	}
+	for _, text := range []string{head + rule + rule, head + rule + "\n---\n" + head, head + rule + "\ningress: ["} {
+		_, want := configloader.NewFromBytes([]byte(text))
+		if _, err := Config([]byte(text)); err == nil || err.Error() != want.Error() {
+			t.Errorf("got %v, want %v", err, want)
 		}
 	}
 }
