@@ -21,8 +21,8 @@ func AdmitsManager(ingress fleet.ClusterIngress, from netip.Addr) bool {
 // judges by the rules that the node was last seen with, because the stored ones also change while it is unreachable.
 func BlockedAddress(addresses []netip.Addr, node fleet.Server, stored fleet.ClusterIngress) netip.Addr {
 	if !node.IsNode() || node.Observed == nil { // no address has reached it yet
-return netip.Addr{}
-}
+		return netip.Addr{}
+	}
 	target, _ := netip.ParseAddr(node.Address())
 	for _, a := range addresses {
 		admits := AdmitsManager(stored, a)

@@ -61,7 +61,7 @@ func (r *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 	}
 	return nil, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s gives a kubeconfig: %w", cluster.Name, errors.Join(problems...)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable}).
-WithHint("a login kubeconfig does not need the Talos API: %s", fleet.Command("cluster kubeconfig", cluster.Name, "--login"))
+		WithHint("a login kubeconfig does not need the Talos API: %s", fleet.Command("cluster kubeconfig", cluster.Name, "--login"))
 }
 
 func (r *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {

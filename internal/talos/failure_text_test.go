@@ -10,8 +10,8 @@ import (
 
 func TestATimeoutIsToldFromOtherFailures(t *testing.T) {
 	for message, want := range map[string]string{
-		"context deadline exceeded": "",
-		"Error while dialing: dial tcp 192.0.2.7:50000: i/o timeout": "",
+		"context deadline exceeded":                                                      "",
+		"Error while dialing: dial tcp 192.0.2.7:50000: i/o timeout":                     "",
 		"authentication handshake failed: x509: certificate signed by unknown authority": "unknown authority",
 	} {
 		got := FailureText(new(Node).wrapError("call", status.Error(codes.Unavailable, message)))

@@ -14,18 +14,18 @@ import (
 
 // flow is traffic that a node must accept with the firewall on.
 type flow struct {
-	to fleet.Role
+	to       fleet.Role
 	protocol fleet.Protocol
-	port uint16
-	from string
+	port     uint16
+	from     string
 }
 
 const (
-	fromWorker = "198.51.100.20"
-	fromVSwitch = "10.0.1.2"
+	fromWorker   = "198.51.100.20"
+	fromVSwitch  = "10.0.1.2"
 	fromLocalPod = "10.42.3.7" // of a CNI with its own address pool
-	fromRouter = "198.51.100.1"
-	fromAnyone = "198.18.0.66"
+	fromRouter   = "198.51.100.1"
+	fromAnyone   = "198.18.0.66"
 )
 
 // fromPods returns the flows from a pod on the same node, and from one on a worker.
@@ -35,12 +35,12 @@ func fromPods(to fleet.Role, port uint16) []flow {
 
 // recipeFlows has the incoming traffic that each recipe's example needs.
 var recipeFlows = map[string][]flow{
-	"cni-none": {{fleet.Worker, fleet.UDP, 8472, fromWorker}, {fleet.Worker, fleet.TCP, 179, fromWorker}},
-	"containerd": fromPods(fleet.Worker, 11234),
+	"cni-none":           {{fleet.Worker, fleet.UDP, 8472, fromWorker}, {fleet.Worker, fleet.TCP, 179, fromWorker}},
+	"containerd":         fromPods(fleet.Worker, 11234),
 	"containerd-metrics": append(fromPods(fleet.Worker, 11234), fromPods(fleet.ControlPlane, 11234)...),
-	"kubespan": {{fleet.Worker, fleet.UDP, 51820, fromAnyone}},
-	"talos-api-access": fromPods(fleet.ControlPlane, 50000),
-	"vswitch-vlan": {{fleet.ControlPlane, fleet.TCP, 50001, fromVSwitch}, {fleet.Worker, fleet.UDP, 4789, fromVSwitch}},
+	"kubespan":           {{fleet.Worker, fleet.UDP, 51820, fromAnyone}},
+	"talos-api-access":   fromPods(fleet.ControlPlane, 50000),
+	"vswitch-vlan":       {{fleet.ControlPlane, fleet.TCP, 50001, fromVSwitch}, {fleet.Worker, fleet.UDP, 4789, fromVSwitch}},
 }
 
 // recipesWithoutPorts open no port, and at most connect out.
@@ -73,7 +73,7 @@ func TestTalosFeaturesWorkWithTheFirewallOn(t *testing.T) {
 	t.Parallel()
 	const (
 		plane = fleet.ControlPlane
-		key = "privateKey: GA1E1VB+g41Dl0+UH2TMW9C5953y+moVg6JIIqkJbmw="
+		key   = "privateKey: GA1E1VB+g41Dl0+UH2TMW9C5953y+moVg6JIIqkJbmw="
 	)
 	wireGuard, dhcpv6 := []flow{{plane, fleet.UDP, 5000, fromAnyone}}, []flow{{plane, fleet.UDP, 546, "fe80::1"}}
 	cache := machineconfig.NewCache(1 << 20)

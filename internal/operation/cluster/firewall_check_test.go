@@ -39,7 +39,7 @@ type checkLab struct {
 	mu     sync.Mutex
 	dialed []string
 	leaks  string // an address that answers whatever the rules say
-	slow string // an address that answers late
+	slow   string // an address that answers late
 }
 
 func newCheckLab(t *testing.T, dedicated, cloud []string) *checkLab {
