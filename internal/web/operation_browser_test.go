@@ -141,6 +141,7 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	b.Type("[name=answer]", "S64GNX0T123")
 	b.ClickText("Go on, and lose what is listed")
 	b.WaitForText("is not exactly what the question asks for", "answer with S64GNX0T123 S64GNX0T456")
+	b.WaitUntil("the new page has its stream", `!!document.getElementById("stream").source`)
 	webtest.Eval[bool](b, patchQuestionJS)
 	b.WaitUntil("what was typed is there", `document.querySelector("[name=answer]").value === "S64GNX0T123"`)
 	b.Type("[name=answer]", "S64GNX0T456, S64GNX0T123")
