@@ -70,6 +70,7 @@ func (r *Runner) PlanFirewall(ctx context.Context, c fleet.Cluster, record fleet
 	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, r.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)
 	p.Ingress = p.Plan.Ingress()
+	p.keepRulesOnOldTalos()
 	return p, err
 }
 
