@@ -121,3 +121,19 @@ func recoverByHand(t *testing.T, l *operationtest.Lab, name string, snapshot *by
 	time.Sleep(l.Ops.Paced(5 * time.Minute))
 	l.WithNode(t, name, func(n *talos.Node) error { return n.RecoverEtcd(t.Context(), snapshot, true) })
 }
+
+func TestARecoveryReportsAKubeletThatWasNotRestarted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
+		var data bytes.Buffer
+		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
+		snapshot, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Machine(t, "worker-1").CutPower()
+		op := l.Start(t, verb.Recover, "prod", `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
+		l.WantOutcome(t, op.ID, "Recovered, not all kubelets restarted")
+	})
+}

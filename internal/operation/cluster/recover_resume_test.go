@@ -58,6 +58,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WantLog(t, l.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
+		l.WantOutcome(t, op.ID, "Recovered, kube-system not restarted") // the small lab serves no workloads
 		if last.Machine.BootCount() != boots {
 			t.Error("the etcd that was recovered by hand was deleted again")
 		}

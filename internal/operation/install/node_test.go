@@ -4,9 +4,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -20,5 +22,22 @@ func TestAWaitForANodeShowsItsError(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
 		l.WaitForReason(t, op.ID, `the kubelet of control-plane-1 fails: Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)
+	})
+}
+
+func TestAnInstallReportsAnUnverifiedEndpoint(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const name = "control-plane-1"
+		l := operationtest.New(t)
+		l.CreateCluster(t, nil, []string{name})
+		l.StartEngineWithHook(t, verb.Install, "wait for the control plane", func(op fleet.Operation) {
+			// The step records the node's version, then connects again to check the endpoint.
+			l.FailDial.Store(func(string) bool {
+				now, err := l.Store.Operation(t.Context(), op.ID)
+				return err == nil && now.Step == "check the node" && l.Server(t, name).TalosVersion != ""
+			})
+		})
+		l.WantOutcome(t, l.StartInstall(t, name).ID, "Installed, endpoint not verified")
 	})
 }

@@ -256,3 +256,14 @@ func checkEncryptOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 		}
 	}
 }
+
+func TestAnApplyToAnUnhealthyNodeReportsUnverifiedHealth(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
+		l.SetState(t, "control-plane-1", fleet.Unhealthy)
+		l.SetPatch(t, "swap", `machine: {sysctls: {vm.swappiness: "1"}}`)
+		op := l.Start(t, verb.Apply, "control-plane-1", `{"yes": true}`)
+		l.WantOutcome(t, op.ID, "Applied, health not verified")
+	})
+}

@@ -309,3 +309,25 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 		operationtest.WantError(t, "a second one", start(`{"to": "v1.37.0"}`), "busy", "")
 	})
 }
+
+func TestAKubernetesUpgradeFailsIfAKubeletFallsBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmallWithoutFaults(t)
+		l.Mu.Lock()
+		for _, n := range l.Nodes {
+			if n.Configs != nil {
+				n.RunningConfig, n.BootConfig = n.Configs[0], n.Configs[0]
+			}
+		}
+		l.Mu.Unlock()
+		l.StartEngineWithHook(t, verb.Kubernetes, "bring the manifests up to date", func(fleet.Operation) {
+			l.Mu.Lock()
+			defer l.Mu.Unlock()
+			n := l.Node("worker-1")
+			n.RunningConfig, n.BootConfig = n.Configs[0], n.Configs[0]
+		})
+		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "`+nextPatch+`", "yes": true}`)
+		l.WantFailure(t, op.ID, "the kubelet of worker-1 to run "+nextPatch, "cluster health prod")
+	})
+}

@@ -98,6 +98,7 @@ func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string)
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Reset, name, `{"yes": true, "wholeDisk": true, "loseQuorum": true}`)
 	l.WaitSuccessAfterCrashes(t, op.ID)
+	l.WantOutcome(t, op.ID, "Done, Node object not deleted") // no API server is left
 	if m := l.Machine(t, name); m.IsOn() || !l.LogContains(t, op.ID, "it is off") {
 		t.Errorf("with nothing to boot, it is on: %v", m.IsOn())
 	}

@@ -59,3 +59,15 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUnreadableKubeletCertificateDoesNotCountAsValid(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmallWithoutFaults(t) // its nodes answer, but have no kubelet certificates
+		f, err := l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"ending": true}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		operationtest.WantError(t, "a dry run", f.Problem, "kubelet certificate cannot be read", "")
+	})
+}

@@ -159,3 +159,16 @@ func TestASupersededResetIsNotRetried(t *testing.T) {
 		operationtest.WantError(t, "the first reset", a.Ops.Retry(t.Context(), "test", first.ID), "has had another reset since", "server reset worker-2")
 	})
 }
+
+func TestAResetReportsAnUnverifiedWipe(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewSmallWithoutFaults(t)
+		l.Mu.Lock()
+		l.Node("worker-1").ListsNoVolumes = true
+		l.Mu.Unlock()
+		l.StartManager(t)
+		op := l.Start(t, verb.Reset, "worker-1", `{"yes": true, "volumes": "EPHEMERAL"}`)
+		l.WantOutcome(t, op.ID, "Reset, wipe not verified")
+	})
+}

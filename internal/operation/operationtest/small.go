@@ -74,6 +74,8 @@ type SmallNode struct {
 	RunningConfig, BootConfig config.Provider
 	Configs                   []config.Provider // the rendered config, and three variants
 	sharesConfig              bool              // Configs are another worker's, so their hostname is not its own
+	ListsNoVolumes            bool              // like Talos before 1.8
+	DropsDefragment           bool              // the call is cut off before etcd gets it
 	nodeVersions
 	nodeData
 }

@@ -42,6 +42,9 @@ var SmallVolumes = []string{"EPHEMERAL", "STATE", "/dev/sdb-1", "s-swap"}
 // volumes returns the node's volume statuses. A wiped volume gets a new partition UUID, and reports its file system UUID only
 // from the next boot on.
 func (n *SmallNode) volumes() (all []resource.Resource) {
+	if n.ListsNoVolumes {
+		return nil
+	}
 	for i, name := range SmallVolumes {
 		v := block.NewVolumeStatus(block.NamespaceName, name)
 		s := v.TypedSpec()

@@ -164,8 +164,11 @@ func (svc *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty)
 	}
 	n, c := svc.n, svc.n.c
 	c.Mu.Lock()
-	boot := n.BootID
+	boot, drops := n.BootID, n.DropsDefragment
 	c.Mu.Unlock()
+	if drops {
+		return nil, status.Error(codes.Unavailable, "connection reset by peer")
+	}
 	n.SetVoting(false)
 	c.World.Sleep(c.World.Context(), 2*time.Second) // continues even if the caller disconnects
 	c.Mu.Lock()

@@ -179,3 +179,12 @@ func (l *Lab) WantFailure(t *testing.T, id, text, hint string) {
 		t.Errorf("it %s: %s; %s", op.State, op.Error, op.Hint)
 	}
 }
+
+// WantOutcome waits for an operation to succeed, and checks its outcome.
+func (l *Lab) WantOutcome(t *testing.T, id, want string) {
+	t.Helper()
+	if op := l.WaitSuccess(t, id); op.Outcome != want {
+		l.LogOperation(t, op)
+		t.Errorf("the outcome is %q, want %q", op.Outcome, want)
+	}
+}
