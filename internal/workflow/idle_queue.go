@@ -11,6 +11,9 @@ type idleQueue struct {
 	queue
 	idleTimeout time.Duration
 
+	// base is the context of all jobs. That of a request that wakes the queue would give them its user and permissions.
+	base context.Context
+
 	lock        chan struct{} // cancellable mutex for starting, stopping and the fields below
 	running     bool
 	stopPending bool // a stop began but timed out
@@ -24,7 +27,7 @@ func newIdleQueue(q queue, idleTimeout time.Duration) *idleQueue {
 
 // open enables and starts the queue.
 func (q *idleQueue) open(ctx context.Context) error {
-	if err := q.withLock(ctx, func() error { q.enabled = true; return nil }); err != nil {
+	if err := q.withLock(ctx, func() error { q.enabled, q.base = true, context.WithoutCancel(ctx); return nil }); err != nil {
 		return err
 	}
 	return q.ensureRunning(ctx)
@@ -53,7 +56,7 @@ func (q *idleQueue) ensureRunning(ctx context.Context) error {
 		if q.running {
 			return nil
 		}
-		if err := q.start(context.WithoutCancel(ctx)); err != nil {
+		if err := q.start(q.base); err != nil {
 			return fmt.Errorf("start river: %w", err)
 		}
 		q.running = true

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -59,4 +60,21 @@ func TestAQueueStopsWhenIdle(t *testing.T) {
 		needed("the end", r.shutdown(ctx), "stop")
 		needed("a job after the end", r.insert(ctx, nil, 0), "insert")
 	})
+}
+
+func TestAQueueDoesNotInheritTheRequestThatWakesIt(t *testing.T) {
+	type callerKey struct{}
+	var starts []context.Context
+	q := newIdleQueue(queue{
+		start:  func(ctx context.Context) error { starts = append(starts, ctx); return nil },
+		stop:   func(context.Context) error { return nil },
+		insert: func(context.Context, []string, int64) error { return nil },
+	}, 0)
+	request := context.WithValue(t.Context(), callerKey{}, "operator")
+	if err := errors.Join(q.open(t.Context()), q.stopIfIdle(t.Context(), false), q.insert(request, nil, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if len(starts) != 2 || starts[1].Value(callerKey{}) != nil {
+		t.Errorf("the queue started with %v", starts)
+	}
 }
