@@ -57,6 +57,22 @@ func (c *Cluster) ApplyRules(ctx context.Context, node string, labels map[string
 	})
 }
 
+// DisownExcept makes the labels and taints that rules once set the node's own, so that ApplyRules keeps them. The given
+// ones still belong to their rules.
+func (c *Cluster) DisownExcept(ctx context.Context, node string, labels map[string]string, taints []fleet.Taint) error {
+	return c.updateNode(ctx, node, "label", func(o *corev1.Node) (map[string]any, error) {
+		old, wanted := convertNode(o).fromRules, ruleRecord{Labels: labels}
+		kept := ruleRecord{Labels: maps.Clone(old.Labels), Taints: slices.Clone(old.Taints)}
+		maps.DeleteFunc(kept.Labels, func(key, _ string) bool { return !wanted.hasLabel(key) })
+		kept.Taints = slices.DeleteFunc(kept.Taints, func(t fleet.Taint) bool { return !slices.Contains(taints, t) })
+		if kept.equal(old) {
+			return nil, nil
+		}
+		annotations := map[string]any{rulesAnnotation: kept.annotationValue()}
+		return map[string]any{"metadata": map[string]any{"annotations": annotations, "resourceVersion": o.ResourceVersion}}, nil
+	})
+}
+
 // AfterRules returns all labels and taints that the node would have after ApplyRules.
 func (n Node) AfterRules(labels map[string]string, taints []fleet.Taint) (map[string]string, []fleet.Taint) {
 	record, all := ruleRecord{Labels: map[string]string{}}, map[string]string{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // Adopt takes over a server that already runs Talos. The server must be assigned to a cluster whose secrets were imported, and
@@ -51,6 +52,11 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		return s, err
 	}
 
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.keepForeignRules(ctx, s) })
+	if err != nil && fleet.KindOf(err) != fleet.NotFound { // a cluster is also adopted while its API is down
+		o.Log.Warn("the node may lose labels and taints from another manager's rules", "server", s.Name, "error", err)
+	}
+
 	state := fleet.Configured
 	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" {
 		state = fleet.Ready
@@ -60,6 +66,25 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	}
 	s.State = state
 	return s, o.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
+}
+
+// keepForeignRules keeps the labels and taints of another manager's rules, which would count as those of deleted rules.
+func (o *Operations) keepForeignRules(ctx context.Context, s fleet.Server) error {
+	rules, err := o.Store.Rules(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer k.Close()
+	n, err := k.Node(ctx, s.Hostname())
+	if err != nil {
+		return err
+	}
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
+	return k.DisownExcept(ctx, n.Name, labels, taints)
 }
 
 // recordFacts reads the hardware of a server from its node, unless it is known. Variables such as ${mac} need it. Failures are
