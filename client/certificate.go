@@ -51,7 +51,7 @@ type RemainingAccess struct {
 	Opens   []string  `json:"opens" doc:"talos, kubernetes, or both"`
 	As      string    `json:"as" doc:"keys: the holder's role in the manager; otherwise the certificate's roles or groups"`
 	Left    time.Time `json:"left,omitzero" doc:"keys: when the holder lost the role; manifests: when the last certificate expired"`
-	Until   time.Time `json:"until" doc:"when the file or the CA expires; zero for manifests, which never do"`
+	Until   time.Time `json:"until" doc:"when the file or the CA expires; the year 9999 for manifests, which never do"`
 }
 
 // RemainingAccessFilter selects remaining access. Zero fields match everything.

@@ -30,6 +30,8 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 		return reinstall("a node keeps the role that it joined with")
 	case after.Hostname() != before.Hostname():
 		return reinstall("Kubernetes cannot rename node " + before.Hostname())
+	case to.InstallDisk != from.InstallDisk && kernelDiskName.MatchString(to.InstallDisk):
+		return checkInstallDisk(before, to.InstallDisk)
 	case to.InstallDisk != from.InstallDisk:
 		return reinstall("Talos cannot move to another disk")
 	case to.EphemeralDisk != from.EphemeralDisk:

@@ -88,6 +88,8 @@ func TestANodesDiskMayBeNamedInAnySpelling(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want the assignment unchanged", disk, got.Assignment, err)
 		}
 	}
+	_, err := l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{InstallDisk: new("/dev/sda")})
+	assertRefused(t, "a kernel name", err, fleet.Invalid, "changes between boots", "serial:")
 	for _, disk := range []string{"serial:B", "rule:largest", ""} {
 		_, err := l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{InstallDisk: &disk})
 		assertRefused(t, disk, err, fleet.Refused, "another disk", "server leave")

@@ -192,11 +192,11 @@ func TestRemainingAccessListsFormerReadersOfManifests(t *testing.T) {
 		managetest.OK(l.IssueGrant(t.Context(), "admin", "prod", file))(t)
 		l.Now = func() time.Time { return time.Now().Add(2 * time.Hour) }
 
-		for person, want := range map[string][]string{"": {"prod anna", "prod token ci", "prod dora"}, "anna": {"prod anna"}} {
+		for person, want := range map[string][]string{"": {"prod anna", "prod token ci", "prod dora"}, "anna": {"prod anna"}, "ci": {"prod token ci"}} {
 			for _, ctx := range []context.Context{t.Context(), asAnna(t, bind(rights.Reader, false, prod.ID))} {
 				var got []string
 				for _, a := range managetest.OK(l.RemainingAccess(ctx, client.RemainingAccessFilter{Person: person}))(t) {
-					if a.Through == client.ThroughManifests {
+					if a.Through == client.ThroughManifests && a.Until.After(l.Now()) {
 						got = append(got, a.Cluster+" "+a.Holder)
 					}
 				}

@@ -25,6 +25,9 @@ func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessF
 		return nil, err
 	}
 	holders = slices.DeleteFunc(holders, func(h store.HeldRights) bool { return f.Person != "" && h.Holder != f.Person })
+	isOfOthers := func(a client.RemainingAccess) bool {
+		return f.Person != "" && a.Holder != f.Person && a.Holder != "token "+f.Person
+	}
 
 	for _, c := range clusters {
 		grants, err := m.Store.Grants(ctx, c.ID)
@@ -37,7 +40,7 @@ func (m *Manager) RemainingAccess(ctx context.Context, f client.RemainingAccessF
 		}
 
 		all = append(all, knownKeys(&c, holders)...)
-		all = append(all, slices.DeleteFunc(readers, func(a client.RemainingAccess) bool { return f.Person != "" && a.Holder != f.Person })...)
+		all = append(all, slices.DeleteFunc(readers, isOfOthers)...)
 		for _, g := range grants {
 			if g.ExpiresAt.After(m.Now()) && (f.Person == "" || slices.Contains([]string{g.Holder, g.IssuedBy, g.Person}, f.Person)) {
 				all = append(all, client.RemainingAccess{
@@ -56,7 +59,7 @@ func (m *Manager) formerManifestReaders(ctx context.Context, c *fleet.Cluster, g
 	add := func(holder, role string, expired time.Time) {
 		all = append(all, client.RemainingAccess{
 			Cluster: c.Name, Holder: holder, Through: client.ThroughManifests, Opens: []string{string(fleet.KubernetesAPI)},
-			As: role, Left: expired,
+			As: role, Left: expired, Until: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), // zero would look expired
 		})
 	}
 	holders, err := m.Store.UnprivilegedTalosHolders(ctx, c.ID)
