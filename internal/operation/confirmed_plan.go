@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -35,4 +36,16 @@ func buildConfirmation(ctx context.Context, run *workflow.Run, req Request, buil
 		return q, err
 	}
 	return q, run.Set(ctx, unreachableKey, req.dryRun.Plan.Unreachable)
+}
+
+// logConfirmed logs a question that the request has answered. If nodes came or went since the preview, the user saw another.
+func logConfirmed(ctx context.Context, run *workflow.Run, q fleet.Question) error {
+	var now []string
+	_, err := run.Get(unreachableKey, &now)
+	if previewed := run.Operation().Unreachable; previewed != nil && !slices.Equal(previewed, now) {
+		run.Log(ctx, "confirmed, but the set of reachable nodes has changed since the preview")
+	} else {
+		run.Log(ctx, "agreed to beforehand: %s", q.Text)
+	}
+	return err
 }

@@ -243,8 +243,7 @@ func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (
 			return err
 		}
 		if verb.IsConfirmed(req.Options) {
-			run.Log(ctx, "agreed to beforehand: %s", q.Text)
-			return nil
+			return logConfirmed(ctx, run, q)
 		}
 		if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
 			return nil

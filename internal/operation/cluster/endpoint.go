@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -232,9 +231,11 @@ func (o *Operations) setEndpointOnWorkers(ctx context.Context, run *workflow.Run
 			return err
 		}
 	}
+	if err := o.waitThenSkipUnreachable(ctx, run, unreachable); err != nil {
+		return err
+	}
 	run.Log(ctx, "%d of %d workers have it", len(workers)-len(unreachable), len(workers))
-
-	return o.waitThenSkipUnreachable(ctx, run, unreachable)
+	return nil
 }
 
 // waitThenSkipUnreachable waits a while for unreachable nodes and then continues without them. A dead node may be the reason for
@@ -249,7 +250,7 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointPollInterval))
 	}
 	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)
-	run.SetOutcome(fmt.Sprintf("Endpoint changed, %d skipped", len(names)))
+	run.SetOutcome("Endpoint changed, some nodes skipped")
 	return nil
 }
 

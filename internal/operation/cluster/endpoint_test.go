@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -70,12 +71,16 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		}
 
 		l.Machine(t, "control-plane-2").CutPower() // a dead node does not block the others
+		l.Machine(t, "worker-2").CutPower()
 		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := l.WaitSuccess(t, op.ID).Outcome; got != "Endpoint changed, 1 skipped" {
+		if got := l.WaitSuccess(t, op.ID).Outcome; got != "Endpoint changed, some nodes skipped" {
 			t.Errorf("outcome %q", got)
+		}
+		if lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0); strings.Count(fmt.Sprint(lines), "workers have it") != 1 {
+			t.Errorf("want one line about the workers: %v, %v", lines, err)
 		}
 		if !l.LogContains(t, op.ID, "control-plane-2 did not answer and have the old endpoint") {
 			t.Error("nobody says who has the old endpoint")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -119,10 +120,15 @@ func TestAFailingInlineManifestFailsTheApplyAndDegradesTheCluster(t *testing.T) 
 		}
 		first, last := configMapManifest("first", "one"), configMapManifest("last", "one")
 		l.WaitSuccess(t, applyInlineManifest(t, l, first).ID)
-		op := applyInlineManifest(t, l, "kind: [")
-		l.WantFailure(t, op.ID, "not valid Kubernetes YAML", "operation retry")
+		setInlineManifest(t, l, "kind: [")
+		op := l.Wait(t, l.Start(t, verb.ApplyCluster, "prod", agreed).ID, time.Hour)
+		if q := op.Question.Text; !strings.Contains(q, "not valid Kubernetes YAML") || !strings.Contains(q, "then: answer retry") {
+			t.Fatalf("the rollout is %s, and asks %q", op.State, q)
+		}
 		setInlineManifest(t, l, first)
-		l.Retry(t, op.ID)
+		if err := l.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
+			t.Fatal(err)
+		}
 		l.WaitSuccess(t, op.ID)
 
 		// Talos' status still lists the manifest as applied.

@@ -145,7 +145,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 
 	a.StartEngine(t, workflow.Options{})
 	op := a.Start(t, verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "yes": true}`)
-	a.WaitSuccess(t, op.ID)
+	a.WaitSuccess(t, a.Wait(t, op.ID, 5*time.Minute).ID) // time is real, and this package runs at a low priority
 	who, lost := client.Stop()
 	if len(lost) > 0 || len(who) < 4 { // each pod had to move, some more than once
 		t.Errorf("%v answered, nobody did %d times: %.500q", who, len(lost), lost)

@@ -297,7 +297,8 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 	}
 	hint := ""
 	if op, err := sc.c.ops.Store.Operation(ctx, n.OperationID); err == nil && op.Hint != "" {
-		hint = " " + fleet.AsSentence(op.Hint)
+		retryAlone := fleet.Command("operation retry", op.ID).Command // would leave the rollout waiting for its answer
+		hint = " " + fleet.AsSentence(strings.ReplaceAll(op.Hint, retryAlone, "answer "+answerRetry))
 	}
 	pending, skip := sc.describePending(), "; "+answerSkip+" to continue with the others"
 	if sc.state.blocksOthers(*n) {
