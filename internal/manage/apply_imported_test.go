@@ -145,10 +145,10 @@ func filesWithSecretPatch(shown, whole string) string {
 	return prodAnd(fmt.Sprintf("patches: [{name: p, secret: p, patch: %q}]", shown)) + fmt.Sprintf("--- {kind: Secrets, name: s, values: {p: %q}}", whole)
 }
 
-func TestValuesOfASecretPatchDoNotReplaceWordsOfMessages(t *testing.T) {
+func TestValuesOfASecretPatchDoNotReplaceShortWordsOfMessages(t *testing.T) {
 	t.Parallel()
 	l := newFilesLab(t)
-	const patch = "machine: {env: {A: has, B: address, C: swordfish}, kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}}"
+	const patch = "machine: {env: {A: has, B: node, C: swordfish}, kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}}"
 	got := string(ok(json.Marshal(l.plan(files(filesWithSecretPatch("[secret]", patch)))))(t))
 	if !strings.Contains(got, "the node has no address in [secret]") || strings.Contains(got, "swordfish") {
 		t.Error(got)

@@ -15,7 +15,7 @@ type secretWord struct {
 
 var (
 	wordPattern  = regexp.MustCompile(`\w+`)
-	ordinaryWord = regexp.MustCompile(`^[A-Za-z][a-z]{0,9}$`)
+	ordinaryWord = regexp.MustCompile(`^([A-Za-z][a-z]{0,3}|secret)$`) // a longer word may be a password
 )
 
 // redactWords takes one pass, however many words are secret.
