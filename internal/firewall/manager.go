@@ -80,7 +80,7 @@ func isSamePath(a, b fleet.ManagerAddress) bool {
 	return a.Host == b.Host && a.Local.Is4() == b.Local.Is4() && a.Local.IsPrivate() == b.Local.IsPrivate()
 }
 
-// AddressesInUse returns the recent addresses, except those that their host has since replaced with a new one.
+// AddressesInUse returns the recent addresses that their host has not replaced since.
 func AddressesInUse(all []fleet.ManagerAddress, now time.Time) []fleet.ManagerAddress {
 	return slices.DeleteFunc(slices.Clone(all), func(a fleet.ManagerAddress) bool {
 		return now.Sub(a.LastAt) >= AddressInUseFor || slices.ContainsFunc(all, func(b fleet.ManagerAddress) bool {

@@ -104,7 +104,7 @@ func (r *Runner) refuseUntilApproved(ctx context.Context, actor, clusterID strin
 		if request, err = r.Enqueue(ctx, workflow.Request{Kind: verb.Request.Kind, ClusterID: clusterID, Actor: actor, Input: change}); err != nil {
 			return err
 		}
-		if err := r.Store.AuditRequested(ctx, request, nil, "asked for a second person's yes for "+change.What); err != nil {
+		if err := r.Store.AuditRequested(ctx, request, nil, "requested approval for "+change.What); err != nil {
 			return err
 		}
 	}

@@ -28,8 +28,10 @@ func ConfirmedUnreachable(run *workflow.Run) (names []string, err error) {
 }
 
 // buildConfirmation returns a running operation's question, and records the nodes that it names as unreachable. After an answer
-// it keeps those that the user saw.
-func buildConfirmation(ctx context.Context, run *workflow.Run, req Request, build func(context.Context, Request) (fleet.Question, error)) (fleet.Question, error) {
+// it keeps the list that the user saw.
+func buildConfirmation(
+	ctx context.Context, run *workflow.Run, req Request, build func(context.Context, Request) (fleet.Question, error),
+) (fleet.Question, error) {
 	req.dryRun = &DryRunResult{}
 	q, err := build(ctx, req)
 	if _, answered := run.Answer(); err != nil || answered || !req.dryRun.Plan.Known {

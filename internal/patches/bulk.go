@@ -17,7 +17,7 @@ type BulkChange struct {
 	Before, After *store.Records
 	Servers       []ServerChange   // all servers, changed or not; only Before and After are used
 	NextInstall   bool             // as in SaveOptions
-	Secrets       redact.SecretSet // to redact, beside those that are recognized
+	Secrets       redact.SecretSet // to redact, in addition to recognized secrets
 }
 
 // BulkTrial returns the trial of a change, with the servers that it affects.

@@ -88,7 +88,7 @@ func ToNamedPatches(name string, settings []Setting) ([]fleet.Patch, error) {
 			continue
 		}
 		if s.value == nil || s.deleteFirst {
-			setAtPath(ensureDocument(&deletions, s), s.path, &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{yamlnode.String("$patch"), yamlnode.String("delete")}})
+			setAtPath(ensureDocument(&deletions, s), s.path, yamlnode.Mapping(yamlnode.String("$patch"), yamlnode.String("delete")))
 		}
 		if s.value != nil {
 			setAtPath(ensureDocument(&additions, s), s.path, s.value)

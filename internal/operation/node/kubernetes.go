@@ -133,7 +133,8 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 		return err
 	}
 	if len(unreachable) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(rollout.ServerNames(unreachable), ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s",
+			strings.Join(rollout.ServerNames(unreachable), ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
@@ -151,7 +152,9 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 }
 
 // planComponent returns the nodes that need a component. Unreachable nodes can be skipped only for the kubelet.
-func (o *Operations) planComponent(ctx context.Context, run *workflow.Run, req operation.Request, component string) (due, skipped []rollout.PlannedNode, err error) {
+func (o *Operations) planComponent(
+	ctx context.Context, run *workflow.Run, req operation.Request, component string,
+) (due, skipped []rollout.PlannedNode, err error) {
 	if component == fleet.Kubelet {
 		return o.rollouts.PlanConfirmed(ctx, run, req, o.kubernetesSeries())
 	}

@@ -280,7 +280,8 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 			ref, _ := options.Change()
 			args = append(args, ref)
 		}
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(ServerNames(unreachable), ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s",
+			strings.Join(ServerNames(unreachable), ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
 	}
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {

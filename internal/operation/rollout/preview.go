@@ -47,7 +47,7 @@ func splitPreviews(all []PlannedNode) (planned, unreachable []PlannedNode) {
 	return planned, unreachable
 }
 
-// previewNodes returns a preview of each selected node. It retries those that do not answer, unless they are known to be down.
+// previewNodes returns a preview of each selected node. It retries unreachable nodes, unless they are known to be down.
 func (c *Controller) previewNodes(ctx context.Context, req operation.Request, spec Spec) ([]PlannedNode, error) {
 	servers, err := c.SelectServers(ctx, req)
 	if err != nil {
