@@ -174,6 +174,9 @@ func (m *Manager) Backups(ctx context.Context, c fleet.Cluster) ([]fleet.Backup,
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	files, err := backup.Find(ctx, p, c.Name)
+	if len(all) == 0 && fleet.KindOf(err) == fleet.Unavailable {
+		return nil, fmt.Errorf("no backup of cluster %s is recorded, and the destination cannot be listed: %w", c.Name, err)
+	}
 	if err != nil { // an access key need not be allowed to list
 		m.Log.WarnContext(ctx, "only recorded backups are listed", "cluster", c.Name, "error", err)
 	}

@@ -1,6 +1,8 @@
 package manage_test
 
 import (
+	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -40,4 +42,19 @@ func TestAnUnusableTempDirIsNotBlamedOnTheDestination(t *testing.T) {
 	t.Setenv("TMPDIR", own)
 	_, err := l.SetBackupPlan(t.Context(), "test", "prod", plan)
 	assertRefused(t, "no folder", err, fleet.Unavailable, "write a test file", own)
+}
+
+func TestAnUnreadableDestinationIsNotReportedAsEmpty(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c, dir := l.AddCluster(t, "prod"), t.TempDir()
+	plan := fleet.BackupPlan{Destination: dir, Recipient: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"}
+	if _, err := l.SetBackupPlan(t.Context(), "test", "prod", plan); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := l.Backups(t.Context(), c)
+	assertRefused(t, "not a directory", err, fleet.Unavailable, "the destination cannot be listed", "look at the folder")
 }

@@ -97,7 +97,9 @@ func (s *Site) loadBackupList(ctx context.Context, c fleet.Cluster, plan fleet.B
 
 	all, err := s.Store.Backups(ctx, c.ID)
 	if err == nil && len(all) == 0 { // live updates would otherwise list the destination again and again
-		all, err = s.Manager.Backups(ctx, c)
+		if all, err = s.Manager.Backups(ctx, c); fleet.KindOf(err) == fleet.Unavailable {
+			list.Warning, err = err.Error(), nil
+		}
 	}
 	if err != nil {
 		return list, err
