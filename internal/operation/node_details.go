@@ -96,7 +96,13 @@ var (
 // ReadNodeFile reads a file from a node. It refuses paths that may hold secrets, and redacts those of clusters and patches elsewhere.
 func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
 	name = path.Clean("/" + strings.TrimSpace(name))
-	if secretPaths.MatchString(name) || !slices.ContainsFunc(readableDirs, func(f string) bool { return strings.HasPrefix(name, f) }) {
+	entry := store.AuditEntry{Action: "server.read-file", Kind: "server", ObjectID: s.ID, Text: "read " + name + " on " + s.Name}
+	inReadableDir := slices.ContainsFunc(readableDirs, func(dir string) bool { return strings.HasPrefix(name, dir) })
+	if !inReadableDir || secretPaths.MatchString(name) {
+		entry.Result = store.AuditRefused
+		if err := r.Store.AddAuditEntry(ctx, entry); err != nil {
+			return nil, err
+		}
 		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
 			WithHint("files below %s can be read. For others, use your own access: %s", strings.Join(readableDirs, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
 	}
@@ -118,7 +124,6 @@ func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 	if err != nil {
 		return nil, err
 	}
-	entry := store.AuditEntry{Action: "server.read-file", Kind: "server", ObjectID: s.ID, Text: "read " + name + " on " + s.Name}
 	if err := r.Store.AddAuditEntry(ctx, entry); err != nil {
 		return nil, err
 	}
