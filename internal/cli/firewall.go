@@ -52,7 +52,8 @@ only what they name. The command shows what will close, and asks; then each chan
 }
 
 func (f *firewallCommand) addFlags(cmd *cobra.Command) {
-	f.flags.StringArrayVar(&f.ports, "port", nil, "open an own port on workers, or replace the one of that name: 443, 53/udp or 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
+	f.flags.StringArrayVar(&f.ports, "port", nil, "open a port on workers, or replace the custom rule of that name: "+
+		"443, 53/udp or 'NAME: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', "+
 		"and 'on controlplanes' or 'on all'; or just http, https, web or nodeports")
 	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "close the own port of this name")
 	addStructFlags(cmd, client.FirewallSettings{})

@@ -39,7 +39,8 @@ func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster
 		p.notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
 	}
 	return machineconfig.LoginKubeconfig{
-		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities), Program: p.kubeconfigCommand(merge), ManagerURL: c.URL(), Context: p.context,
+		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities),
+		Program: p.kubeconfigCommand(merge), ManagerURL: c.URL(), Context: p.context,
 	}.Bytes()
 }
 

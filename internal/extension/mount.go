@@ -32,7 +32,11 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 	d.requireField(n, fields, fieldPath, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
 	d.checkMountSource(fields["source"], fieldPath)
 	d.checkBindOption(n, fields, fieldPath)
-	if destination := fields["destination"]; destination != nil && strings.Trim(yamlnode.Resolve(destination).Value, "/") == "" && yamlnode.Resolve(destination).Value != "" {
+	destination := fields["destination"]
+	if destination == nil {
+		return
+	}
+	if dir := yamlnode.Resolve(destination).Value; dir != "" && strings.Trim(dir, "/") == "" {
 		d.addError(destination, joinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
 	}
 }

@@ -131,7 +131,8 @@ type ownPort struct {
 
 var ownPortPattern = regexp.MustCompile(`^([^\s:]+)(?:\s*:\s*(tcp\+udp|tcp|udp)[ /]*([-0-9, ]+?))?(?:\s+from\s+(.+?))?(?:\s+on\s+(workers|controlplanes|all))?$`)
 
-const ownPortHint = `write 443, 53/udp or "NAME: tcp 80,443", with "from NETWORK,…" or "from cluster", and "on controlplanes" or "on all", if needed; or just http, https, web or nodeports`
+const ownPortHint = `write 443, 53/udp or "NAME: tcp 80,443", with "from NETWORK,…" or "from cluster", ` +
+	`and "on controlplanes" or "on all", if needed; or just http, https, web or nodeports`
 
 // shortPortPattern matches "80", "tcp 443", "53/udp" and "dns: 53/udp", each with optional sources and nodes.
 var shortPortPattern = regexp.MustCompile(

@@ -2,6 +2,7 @@ package fleet
 
 // NoCNIReason is why a node is not Ready if its kubelet only lacks a pod network, and the cluster has no CNI.
 // It is stored as a server's StateReason.
+// It is stored and compared, so its text must not change.
 const NoCNIReason = "no CNI is installed"
 
 // AwaitsCNI reports whether the server's node works, and becomes Ready once the user installs a CNI.

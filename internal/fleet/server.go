@@ -167,6 +167,7 @@ func (s *Server) IsUnadopted() bool {
 }
 
 // ImportedReason is the StateReason of a server that an import lists as a node, but could not adopt.
+// It is stored and compared, so its text must not change.
 const ImportedReason = "It was imported as a node, and may be running. Adopt it; an install would wipe it"
 
 // IsImportedOnly reports whether s was imported as a node, and has not been reached since.

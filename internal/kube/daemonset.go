@@ -60,7 +60,8 @@ func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, con
 		if err != nil {
 			return 0, err
 		}
-		if _, err := doRaw(ctx, c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...).Param("fieldManager", fieldManager).Body(patch)); err != nil {
+		req := c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...)
+		if _, err := doRaw(ctx, req.Param("fieldManager", fieldManager).Body(patch)); err != nil {
 			return 0, c.wrapError(ctx, err, "change the image of DaemonSet %s", name)
 		}
 		return max(1, d.Status.DesiredNumberScheduled), nil

@@ -11,6 +11,7 @@ import (
 const WaitForKubernetesStep = "wait for Kubernetes"
 
 // NoCNIOutcome is the outcome of an operation whose node works, but is not Ready until the user acts.
+// It is stored and compared, so its text must not change.
 const NoCNIOutcome = "Install your CNI now"
 
 // WaitForReadyOrNoCNI is like WaitForReady, but also ends if the node only lacks a CNI that the user has yet to install.

@@ -151,7 +151,8 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 
 // silentNodePause waits for a healthy node. Without the new rules it would shut out a node that joins.
 func (u *ingressUpdate) silentNodePause(m operation.FirewallMember, err error) error {
-	hint := fleet.Advicef("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s", fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
+	hint := fleet.Advicef("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s",
+		fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
 	if address := u.plan.Lockout(); address.IsValid() { // another replica may still reach it
 		err = operation.LockoutError(address)
 		hint = fleet.AdviceOf(err)

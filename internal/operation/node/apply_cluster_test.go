@@ -62,7 +62,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: In effect: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
 		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 	}
-	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "left out, because they do not answer: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")
+	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "skipped unreachable nodes: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")
 	l.UnreachableIP.Store("")
 
 	op = l.WaitSuccess(t, order("test", `{"yes": true}`).ID)

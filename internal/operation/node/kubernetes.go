@@ -132,10 +132,7 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
-	if len(unreachable) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s",
-			strings.Join(rollout.ServerNames(unreachable), ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
-	}
+	rollout.WarnUnreachable(ctx, run, unreachable, fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
 		r.Nodes = append(r.Nodes, rollout.Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name})

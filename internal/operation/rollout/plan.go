@@ -274,15 +274,12 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	if err != nil {
 		return err
 	}
-	if len(unreachable) > 0 {
-		var args []string
-		if options, ok := req.Options.(verb.ExtensionOptions); ok {
-			ref, _ := options.Change()
-			args = append(args, ref)
-		}
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s",
-			strings.Join(ServerNames(unreachable), ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
+	var args []string
+	if options, ok := req.Options.(verb.ExtensionOptions); ok {
+		ref, _ := options.Change()
+		args = append(args, ref)
 	}
+	WarnUnreachable(ctx, run, unreachable, fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name, args...))
 	state := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range planned {
 		s := p.Request.Server

@@ -125,3 +125,10 @@ func (s *State) SkipUnreachable(unreachable []PlannedNode) {
 		}
 	}
 }
+
+// WarnUnreachable logs the nodes that a rollout skips, if any, and the command that updates them later.
+func WarnUnreachable(ctx context.Context, run *workflow.Run, nodes []PlannedNode, catchUp fleet.Remedy) {
+	if len(nodes) > 0 {
+		run.Warn(ctx, "skipped unreachable nodes: %s. When they are back: %s", strings.Join(ServerNames(nodes), ", "), catchUp)
+	}
+}

@@ -32,7 +32,8 @@ func (s *Site) checkWarningsShown(r *http.Request, req request, target string) (
 		return confirmation{}, err
 	}
 	if key := warningsKey(now); key != "" && !slices.Contains(strings.Fields(r.PostFormValue(warnedField)), key) {
-		return confirmation{}, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).WithHint("read them below, then press the button again")
+		return confirmation{}, fleet.Errorf(fleet.Conflict, "nothing has started on %s: %w", now.Name, errWarningsNotShown).
+			WithHint("read them below, then press the button again")
 	}
 	return confirmation{true, now.Plan.Unreachable}, nil
 }
