@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"k8s.io/client-go/tools/clientcmd"
+	kubeconfig "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -86,7 +87,10 @@ func (file ownContexts) remove() error {
 	if slices.Contains(file.contexts, config.CurrentContext) {
 		config.CurrentContext = "" // the next kubectl command must not reach another cluster by surprise
 	}
+	return file.save(config)
+}
 
+func (file ownContexts) save(config *kubeconfig.Config) error {
 	text, err := clientcmd.Write(*config)
 	if err != nil {
 		return err

@@ -30,6 +30,9 @@ func mergeKubeconfig(existing, add []byte, force bool) ([]byte, error) {
 		if old := to.Clusters[name]; old != nil && !force && !bytes.Equal(old.CertificateAuthorityData, c.CertificateAuthorityData) {
 			return nil, nameConflictError(name)
 		}
+		if old := to.Clusters[name]; old != nil && old.Extensions[endpointExtension] != nil {
+			setEndpoint(c, c.Server) // so that up still updates its context
+		}
 		to.Clusters[name] = c
 	}
 	for name, user := range from.AuthInfos {

@@ -192,6 +192,9 @@ func (u *upRun) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := u.updateOwnContexts(ctx); err != nil {
+		return err
+	}
 	unlock()
 	health, err := u.awaitCluster(ctx, installs)
 	if err != nil && u.hasUnfilledOrders {

@@ -49,6 +49,46 @@ func (u *upRun) ensureKubeconfig(ctx context.Context) (kubectl string, err error
 	}
 }
 
+// updateOwnContexts follows an endpoint change. It needs no new credentials, so it also works while the cluster is down.
+// The caller holds the lock.
+func (u *upRun) updateOwnContexts(ctx context.Context) error {
+	if u.cluster.BootstrappedAt.IsZero() {
+		return nil
+	}
+	cluster, err := u.client.Cluster(ctx, u.cluster.ID) // lists omit the CAs
+	if err != nil {
+		return err
+	}
+	for _, file := range findOwnContexts(cluster) {
+		if updated, err := file.updateEndpoint(cluster.Endpoint); err != nil {
+			u.notef("warning: %s keeps the old endpoint: %v", file.path, err)
+		} else if len(updated) > 0 {
+			u.notef("Updated context %s in %s: its endpoint is now %s.", strings.Join(updated, ", "), file.path, cluster.Endpoint)
+		}
+	}
+	return nil
+}
+
+// updateEndpoint replaces the addresses that up wrote, and returns the contexts that changed.
+func (file ownContexts) updateEndpoint(endpoint string) (updated []string, err error) {
+	config, err := clientcmd.LoadFromFile(file.path)
+	if err != nil {
+		return nil, err
+	}
+	for name, entry := range config.Contexts {
+		c := config.Clusters[entry.Cluster]
+		isStale := c != nil && c.Server != endpoint && isFormerEndpoint(c)
+		if isStale && slices.Contains(file.contexts, name) {
+			setEndpoint(c, endpoint)
+			updated = append(updated, name)
+		}
+	}
+	if len(updated) == 0 {
+		return nil, nil
+	}
+	return updated, file.save(config)
+}
+
 // findWorkingContext returns a context whose certificates the endpoint accepts, or "". The address alone proves nothing: an
 // earlier cluster may have had it.
 func findWorkingContext(all *kubeconfig.Config, endpoint string) string {
@@ -86,11 +126,7 @@ func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeco
 		return err
 	}
 
-	if name := added.Contexts[added.CurrentContext].Cluster; existing.Clusters[name] != nil && existing.Clusters[name].Server != added.Clusters[name].Server {
-		u.notef("Updated context %s in %s: its endpoint is now %s.", added.CurrentContext, file, added.Clusters[name].Server)
-	} else {
-		u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
-	}
+	u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
 	if before := existing.CurrentContext; before != "" && before != added.CurrentContext {
 		u.notef("To switch back: kubectl config use-context %s", stripControlChars(quoteForShell(before)))
 	}

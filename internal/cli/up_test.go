@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -173,6 +174,15 @@ func TestUpKeepsWhatTheUserSetInTheKubeconfig(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		own := ownContexts{path: filepath.Join(t.TempDir(), "config"), contexts: []string{"admin@prod"}}
+		if err := own.save(existing); err != nil {
+			t.Fatal(err)
+		}
+		wantsUpdate := !strings.Contains(c.cluster, server) && strings.HasPrefix(c.want, "admin@prod ")
+		if updated, err := own.updateEndpoint("https://a"); err != nil || (len(updated) > 0) != wantsUpdate {
+			t.Errorf("%s: updated %v: %v", c.why, updated, err)
+		}
+
 		added, err := renameKubeconfig(file(server, "namespace: default", "client-key-data: bmV3"), existing, "prod", nil)
 		if err != nil {
 			t.Fatal(err)
