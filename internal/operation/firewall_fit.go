@@ -11,17 +11,19 @@ import (
 // keepRulesOnOldTalos leaves the ports of optional features closed if opening them would cost a node all its rules,
 // because its Talos loads only a few. No user confirms those ports. It never closes one that is open already.
 func (p *FirewallPlan) keepRulesOnOldTalos() {
-	i := slices.IndexFunc(p.Members, func(m FirewallMember) bool { return m.Running.Ingress != "" && p.Misfit(m) != "" })
-	if i < 0 {
+	losesRules := func(m FirewallMember) bool { return m.Running.Ingress != "" && p.Misfit(m) != "" }
+	if !slices.ContainsFunc(p.Members, losesRules) {
 		return
 	}
-	node, lean := p.Members[i], *p
+	lean := *p
 	lean.Facts.HostDNS, lean.Facts.ControlPlaneListeners, lean.Facts.WorkerListeners = false, nil, nil
 	lean.Plan, _ = firewall.NewPlan(p.Record.Settings, lean.Facts) // these facts cause no refusal
 	lean.Ingress = lean.Plan.Ingress()
-	if lean.Misfit(node) != "" {
+	i := slices.IndexFunc(p.Members, func(m FirewallMember) bool { return losesRules(m) && lean.Misfit(m) == "" })
+	if i < 0 {
 		return
 	}
+	node := p.Members[i]
 
 	var closed []string
 	for role, services := range map[fleet.Role][]firewall.Service{fleet.ControlPlane: p.ControlPlanes, fleet.Worker: p.Workers} {

@@ -41,6 +41,9 @@ func TestAFeaturesPortDoesNotCostAnOldTalosItsFirewall(t *testing.T) {
 			Server:  fleet.Server{TalosVersion: tc.talos, Assignment: fleet.Assignment{Role: fleet.ControlPlane}},
 			Running: fleet.NodeNetwork{Ingress: tc.stored.ControlPlanes.Hash, OtherRules: 8 - len(without.ControlPlanes.Rules)},
 		}}
+		overfull := p.Members[0] // loses its rules either way, which must not decide for the other node
+		overfull.Running.OtherRules = 8
+		p.Members = []FirewallMember{overfull, p.Members[0]}
 		p.keepRulesOnOldTalos()
 
 		got := p.Ingress.ControlPlanes
