@@ -1,6 +1,7 @@
 package kube_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +9,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func TestWhatAKubeletMayWriteToItsNode(t *testing.T) {
@@ -24,7 +27,7 @@ func TestWhatAKubeletMayWriteToItsNode(t *testing.T) {
 		register := func(name, label string) error {
 			_, err := nodes.Create(l.Context(), &corev1.Node{
 				ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{label: ""}},
-				Spec:       corev1.NodeSpec{Taints: []corev1.Taint{{Key: "pool", Value: "db", Effect: corev1.TaintEffectNoSchedule}}},
+				Spec:       corev1.NodeSpec{Taints: []corev1.Taint{{Key: fleet.StartupTaint.Key, Effect: corev1.TaintEffectNoSchedule}}},
 			}, metav1.CreateOptions{})
 			return err
 		}
@@ -57,6 +60,13 @@ func TestWhatAKubeletMayWriteToItsNode(t *testing.T) {
 		} {
 			_, err := nodes.Patch(l.Context(), name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 			check(patch, refusal, err)
+		}
+
+		rule := fleet.Taint{Key: "pool", Value: "db", Effect: fleet.NoSchedule}
+		check("replace the startup taint", "", l.ApplyRules(l.Context(), name, nil, []fleet.Taint{rule}))
+		n, err := l.Node(l.Context(), name)
+		if err != nil || !slices.Contains(n.Taints, rule) || slices.Contains(n.Taints, fleet.StartupTaint) {
+			l.Errorf("the taints are %v: %v", n.Taints, err)
 		}
 	})
 }
