@@ -96,10 +96,14 @@ func (c *clusterModel) scale(count int) {
 func (c *clusterModel) patchAndApply() {
 	value := fmt.Sprint(100_000_000 + c.rand.IntN(100_000_000))
 	c.cli("patch", "add", "cluster/"+c.name, "files-"+value, `machine: {sysctls: {fs.file-max: "`+value+`"}}`, "--modernise")
-	c.change(c.allNodes("the patch", func(n talosnode.State) bool {
+	c.change(c.allNodes("the patch", configContains(value)), "cluster", "apply", c.name, "--yes", "--wait")
+}
+
+func configContains(value string) func(talosnode.State) bool {
+	return func(n talosnode.State) bool {
 		text, err := n.Config.Bytes()
 		return err == nil && strings.Contains(string(text), value)
-	}), "cluster", "apply", c.name, "--yes", "--wait")
+	}
 }
 
 func (c *clusterModel) upgradeTalos() {
@@ -212,9 +216,7 @@ func (c *clusterModel) down(flags ...string) {
 
 // remove runs a command that ends all nodes of the cluster.
 func (c *clusterModel) remove(command ...string) {
-	record, err := c.manager.client.Cluster(c.t.Context(), c.name)
-	c.must(err)
-	members := c.members()
+	record, members := c.record(), c.members()
 	for _, m := range members {
 		c.allow(1, m.Name, deleted, wiped)
 	}
@@ -267,7 +269,8 @@ func (c *clusterModel) growTaintedPool() {
 		})
 	}
 	c.cli("rule", "create", "--name", "pool", "--cluster", c.name, "--match", "pool", "--taint", "dedicated=x:NoSchedule")
-	c.scale(c.poolSize + 1)
+	awaitTaints(c.poolSize)
+	c.wantTaintedThroughout("dedicated", func() { c.scale(c.poolSize + 1) })
 	awaitTaints(c.poolSize)
 	c.cli("rule", "delete", "pool")
 	awaitTaints(0)

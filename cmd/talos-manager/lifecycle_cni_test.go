@@ -38,7 +38,7 @@ func runOwnCNIScenario(t *testing.T) {
 		c.wantOutput("No CNI is installed", "status")
 		c.cli("cluster", "kubeconfig", c.name, "--merge")
 		c.kubectl("get", "nodes")
-		c.scale(1)
+		c.growTaintedPool()
 		c.linger(replaceAfter + 2*time.Minute) // auto-repair has no consent
 
 		patch := fmt.Sprintf("cluster: {inlineManifests: [{name: cilium, contents: %q}]}", ciliumManifest)
@@ -55,20 +55,28 @@ func runOwnCNIScenario(t *testing.T) {
 		c.cli("cluster", "apply", c.name, "--yes", "--wait")
 		c.awaitSchedulingWarning(false)
 	})
+	l.step("change the endpoint", c.changeEndpoint)
+	l.step("failing inline manifest", c.breakInlineManifest)
+	l.step("upgrade Kubernetes with a conflict", c.upgradeWithConflict)
 }
 
 func (l *lifecycle) wantOutput(text string, args ...string) {
 	l.t.Helper()
-	if out := l.cli(args...); !strings.Contains(out, text) {
-		l.t.Fatalf("%q does not say %q:\n%s", args, text, out)
+	l.wantExit(0, text, args...)
+}
+
+// wantExit checks a command's exit code, and that its output has text, however the lines are wrapped.
+func (l *lifecycle) wantExit(want int, text string, args ...string) {
+	l.t.Helper()
+	out, code := l.start(binaryPath(l.t), args...)()
+	if code != want || !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+		l.must(fmt.Errorf("%q exited with %d, want %d and %q:\n%s", args, code, want, text, out))
 	}
 }
 
 func (c *clusterModel) awaitSchedulingWarning(want bool) {
 	c.await(func() error {
-		record, err := c.manager.client.Cluster(c.t.Context(), c.name)
-		c.must(err)
-		if got := record.Condition; got.Code != "healthy" || strings.Contains(got.Why, "no ordinary pod") != want {
+		if got := c.record().Condition; got.Code != "healthy" || strings.Contains(got.Why, "no ordinary pod") != want {
 			return fmt.Errorf("the condition is %+v, want a warning: %t", got, want)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -119,4 +120,10 @@ func (c *clusterModel) verifyReady() error {
 // kubectl uses the context that up has written.
 func (c *clusterModel) kubectl(args ...string) string {
 	return c.exec("kubectl", append([]string{"--context", "admin@" + c.name}, args...)...)
+}
+
+func (c *clusterModel) record() client.Cluster {
+	record, err := c.manager.client.Cluster(c.t.Context(), c.name)
+	c.must(err)
+	return record
 }
