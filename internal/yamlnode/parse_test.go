@@ -57,12 +57,21 @@ func TestLimitsOfAPatch(t *testing.T) {
 	}
 }
 
+// This test fails if an update of the library changes the name or the meaning of a private field that stream reads.
 func TestALargeDocumentIsNotReadToItsEnd(t *testing.T) {
 	for _, start := range []string{"[", "a: ["} {
 		s := newStream(NewParser(Patch), start+strings.Repeat("a,", 500_000))
-		if _, err := s.next(); AsLimit(err) == nil || s.offset > 200_000 {
+		if _, err := s.next(); AsLimit(err) == nil || s.offset < 100_000 || s.offset > 200_000 {
 			t.Errorf("%s: %v after %d bytes", start, err, s.offset)
 		}
+	}
+}
+
+func TestAChangedLibraryFailsClosed(t *testing.T) {
+	s := newStream(NewParser(Patch), "a: b")
+	s.findCounters(&struct{}{})
+	if _, err := s.next(); AsLimit(err) == nil {
+		t.Errorf("got %v, which Check would ignore", err)
 	}
 }
 

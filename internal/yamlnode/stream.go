@@ -26,7 +26,7 @@ type stream struct {
 	exceeded error
 
 	// The library has no limit on nodes and no API for tokens, so these are private fields of its scanner, read by reflection.
-	// Every test fails if an update renames them.
+	// Counting bytes instead would refuse long block scalars, such as inline manifests.
 	parsedTokens, queuedTokens reflect.Value
 	firstToken                 int64 // of the current document
 }
@@ -34,13 +34,29 @@ type stream struct {
 func newStream(p *Parser, text string) *stream {
 	s := &stream{parser: p, text: text}
 	s.loader, _ = yaml.NewLoader(s, yaml.WithV3Defaults(), yaml.WithPlugin(limit.New(limit.DepthFunc(s.checkDepth)))) // valid options
-	scanner := reflect.ValueOf(s.loader).Elem().FieldByName("composer").Elem().FieldByName("Parser")
-	s.parsedTokens, s.queuedTokens = scanner.FieldByName("tokens_parsed"), scanner.FieldByName("tokens")
+	s.findCounters(s.loader)
 	return s
+}
+
+func (s *stream) findCounters(loader any) {
+	scanner := field(field(reflect.ValueOf(loader), "composer"), "Parser")
+	s.parsedTokens, s.queuedTokens = field(scanner, "tokens_parsed"), field(scanner, "tokens")
+}
+
+// field returns a field of a struct or of a pointer to one, or the zero Value.
+func field(v reflect.Value, name string) reflect.Value {
+	if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	return v.FieldByName(name)
 }
 
 // next returns the next document node, or io.EOF.
 func (s *stream) next() (doc *yaml.Node, err error) {
+	if !s.parsedTokens.CanInt() || s.queuedTokens.Kind() != reflect.Slice {
+		// Check ignores any other kind of error, and would let the text pass.
+		return nil, exceeded(0, "use a release build", "this build cannot enforce input limits with its version of the YAML library")
+	}
 	defer func() {
 		if recover() != nil { // the library panics on some malformed input
 			err = errors.New("the YAML cannot be parsed")
