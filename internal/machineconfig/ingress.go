@@ -78,16 +78,6 @@ func newBlockDocument() talos.Document {
 	return doc
 }
 
-func isIngressRule(doc talos.Document) bool {
-	rule, ok := doc.(*network.RuleConfigV1Alpha1)
-	return ok && strings.HasPrefix(rule.MetaName, ingressPrefix)
-}
-
-func isDefaultAction(doc talos.Document) bool {
-	_, ok := doc.(*network.DefaultActionConfigV1Alpha1)
-	return ok
-}
-
 // readIngress returns the firewall's rules in a config, and the number of other rule documents.
 func readIngress(c config.Provider) (ingress fleet.Ingress, others int) {
 	var rules []fleet.IngressRule
@@ -96,7 +86,7 @@ func readIngress(c config.Provider) (ingress fleet.Ingress, others int) {
 		if !ok {
 			continue
 		}
-		if !isIngressRule(doc) {
+		if !IsFirewallDocument(kindAndName(doc)) {
 			others++
 			continue
 		}
@@ -131,26 +121,11 @@ func (r *rendering) addIngress(d *documents) error {
 		r.ingress.put(r.in.Ingress.Hash, shared, 1)
 	}
 
-	d.removeFirewall()
+	d.list = slices.DeleteFunc(d.list, func(have document) bool { return belongsToFirewall(have.kindAndName()) })
 	for _, doc := range shared {
 		d.list = append(d.list, document{Document: doc.document, shared: doc})
 	}
 	return nil
-}
-
-// MayCopyRules reports whether a patch may hold generated firewall rules. Earlier releases stored them when adopting.
-func MayCopyRules(p Patch) bool {
-	return strings.Contains(p.Text, ingressPrefix) && strings.Contains(p.Text, network.RuleConfigKind)
-}
-
-func dropRuleCopies(d *documents) {
-	if slices.ContainsFunc(d.list, func(have document) bool { return isIngressRule(have.Document) }) {
-		d.removeFirewall()
-	}
-}
-
-func (d *documents) removeFirewall() {
-	d.list = slices.DeleteFunc(d.list, func(have document) bool { return isIngressRule(have.Document) || isDefaultAction(have.Document) })
 }
 
 // WithIngress returns a node's machine config with only the firewall's rules changed. It has none then if they do not fit.
@@ -168,7 +143,7 @@ func WithIngress(text []byte, ingress fleet.Ingress, talosVersion string, patche
 		return text, nil
 	}
 
-	docs := slices.DeleteFunc(slices.Clone(c.Documents()), func(doc talos.Document) bool { return isIngressRule(doc) || isDefaultAction(doc) })
+	docs := slices.DeleteFunc(slices.Clone(c.Documents()), func(doc talos.Document) bool { return belongsToFirewall(kindAndName(doc)) })
 	if docs = append(docs, ingressDocuments(ingress)...); len(ingress.Rules) > 0 || patchesBlock && node.OtherRules > 0 {
 		docs = append(docs, newBlockDocument())
 	}
@@ -177,11 +152,6 @@ func WithIngress(text []byte, ingress fleet.Ingress, talosVersion string, patche
 		return nil, err
 	}
 	return encodeConfig(changed)
-}
-
-// IsFirewallDocument reports whether a document is one of the rules of a cluster's firewall.
-func IsFirewallDocument(kind, name string) bool {
-	return kind == network.RuleConfigKind && strings.HasPrefix(name, ingressPrefix)
 }
 
 // TrimIngress returns a rendered config without the firewall's documents, which are its last. They change by themselves, so a hash

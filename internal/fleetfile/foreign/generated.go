@@ -2,7 +2,6 @@ package foreign
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
@@ -16,17 +15,15 @@ func (im *importer) withoutGeneratedRules(at fleetfile.Position, text string) st
 	if !machineconfig.MayCopyRules(machineconfig.Patch{Text: text}) {
 		return text
 	}
-	hasRules := false
-	rest := slices.DeleteFunc(documentSeparator.Split(text, -1), func(part string) bool {
+	parts := documentSeparator.Split(text, -1)
+	rest := machineconfig.WithoutFirewall(parts, func(part string) (kind, name string) {
 		docs, err := im.parse(at.File, part)
 		if err != nil || len(docs) != 1 {
-			return false
+			return "", ""
 		}
-		isRule := machineconfig.IsFirewallDocument(docs[0].value("kind"), docs[0].value("name"))
-		hasRules = hasRules || isRule
-		return isRule || docs[0].value("kind") == "NetworkDefaultActionConfig"
+		return docs[0].value("kind"), docs[0].value("name")
 	})
-	if !hasRules {
+	if len(rest) == len(parts) {
 		return text
 	}
 	im.skip(at, "the generated firewall rules in this patch: set firewall.on of the cluster instead")

@@ -13,12 +13,10 @@ import (
 
 // splitFirewall replaces the differences in generated firewall documents with one setting that no patch may contain.
 func splitFirewall(changed []diff.Document, ours, theirs []document) (rest []diff.Document, skipped []Setting) {
-	isRule := func(d document) bool { return machineconfig.IsFirewallDocument(d.kind, d.name) }
-	if !slices.ContainsFunc(ours, isRule) && !slices.ContainsFunc(theirs, isRule) {
-		return changed, nil
-	}
+	all := slices.Concat(ours, theirs)
+	kept := machineconfig.WithoutFirewall(all, func(d document) (kind, name string) { return d.kind, d.name })
 	rest = slices.DeleteFunc(changed, func(d diff.Document) bool {
-		return machineconfig.IsFirewallDocument(d.Kind, d.Name) || d.Kind == "NetworkDefaultActionConfig"
+		return findRoot(all, d.Kind, d.Name) != nil && findRoot(kept, d.Kind, d.Name) == nil
 	})
 	if len(rest) == len(changed) {
 		return rest, nil
