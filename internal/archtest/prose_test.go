@@ -23,6 +23,7 @@ var (
 		`(own-extensions/`:                      "names of images in containerd's errors",
 		`topology|label|annotation`:             "fields of a patch",
 		`[^/@]*:[^/@]*@`:                        "a password in an option",
+		`(copy|move)`:                           "operations of a JSON patch",
 		`bearer|basic`:                          "secrets in a patch",
 		`^# Recipe ([a-z0-9-]+) for Talos`:      "earlier releases named a patch's recipe only in this comment",
 		`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*`:  "names of disks",

@@ -245,7 +245,10 @@ func (m runtimeMode) InContainer() bool     { return m.container }
 
 // SecretsFromConfig extracts the secrets bundle from a control plane's config, like `talosctl gen secrets --from-controlplane-config`.
 func SecretsFromConfig(text []byte, now time.Time) ([]byte, error) {
-	c, err := parse.Load(text, yamlnode.Patch)
+	c, err := parse.Load(text, yamlnode.Adopted)
+	if limit := explainLimit(err); limit != nil {
+		return nil, limit
+	}
 	if err != nil {
 		return nil, diagnoseRejectedText(err, string(text))
 	}

@@ -73,6 +73,10 @@ func (m *Manager) exportNotes(ctx context.Context, st *fleetState) (notes []stri
 			notes = append(notes, "files do not say which servers were put into group "+st.groupName(g)+": on another manager, it orders all its workers")
 		}
 	}
+	for _, limit := range m.LayersPastLimits(ctx, st.Records, slices.Collect(maps.Values(st.servers))) {
+		notes = append(notes, limit+". This manager accepts the export, but a new one will refuse it. "+
+			"Reduce the patch, for example by deploying bulk data with kubectl, Helm or Flux, and export again")
+	}
 	slices.Sort(notes)
-	return notes, nil
+	return notes, ctx.Err()
 }

@@ -145,6 +145,46 @@ func TestStoredPatchesPastTheLimitsStillApply(t *testing.T) {
 	l.assertRefused("an edited patch", files(strings.Replace(export, "k5000: v", "k5000: w", 1)), "more than 5000 keys")
 }
 
+func TestExportWarnsOfPatchesThatANewManagerRefuses(t *testing.T) {
+	t.Parallel()
+	l, ctx := newFilesLab(t), t.Context()
+	stored := store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: ok(l.Store.Server(ctx, "db-1"))(t).ID, Verb: store.VerbSave, Actor: "test"}
+	for _, c := range []oversizedPatch{
+		{"depth", podPatch(nestedMappings(110)), "levels deep"},
+		{"copies", doublingPatch(6), "copy and move operations add"},
+		{"within the limits", doublingPatch(1), ""},
+	} {
+		stored.Contents = contentsWithPatch(c.text)
+		must(t, l.Store.Edit(ctx, "save as an earlier release", nil, func(e *store.Edit) error {
+			_, err := e.SaveLayer(ctx, stored)
+			return err
+		}))
+		notes := strings.Join(ok(l.Export(ctx, "test", client.ExportRequest{}))(t).Notes, "\n")
+		if warned := strings.Contains(notes, `server db-1, patch "p"`); warned != (c.want != "") || !strings.Contains(notes, c.want) {
+			t.Errorf("%s: got %q, want %q", c.name, notes, c.want)
+		}
+	}
+}
+
+// Disaster recovery on a new manager creates the cluster from the machine config in a backup.
+func TestRestoreKeepsSettingsPastTheLimits(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLab(t), t.Context()
+	e := externalCluster{talos: "v1.13.4", form: "v1.13.4", kubernetes: "v1.35.2", patch: podPatch("DEEP")}
+	config := strings.Replace(string(e.nodes(t)[0].Config), "DEEP", strings.Replace(nestedMappings(110), "x", "innermost", 1), 1)
+	c, _, err := l.TakeOverCluster(ctx, "test", client.NewCluster{Name: "home", Secrets: config}, "")
+	must(t, err)
+	ok(l.AddServer(ctx, "test", client.NewServer{Name: "cp-1", Address: "203.0.113.10"}))(t)
+	ok(l.Assign(ctx, "test", "cp-1", client.AssignmentChange{Cluster: &c.ID, Role: new("controlplane")}))(t)
+	if !strings.Contains(l.MachineConfigYAML(t, "cp-1"), "a: innermost") {
+		t.Error("the setting is lost")
+	}
+
+	config = strings.Replace(config, "innermost", nestedAliases(10), 1)
+	_, _, err = l.TakeOverCluster(ctx, "test", client.NewCluster{Name: "other", Secrets: config}, "")
+	managetest.AssertRefused(t, "aliases", err, fleet.Invalid, "aliases expand", "fewer aliases")
+}
+
 func TestCanceledRequestsStopBetweenDocuments(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -129,6 +129,7 @@ func inheritFirewall(c fleet.Cluster, settings []takeover.Setting, report *Takeo
 // layersFromSettings turns the settings in which a control plane's config differs from the default into layers of patches.
 func layersFromSettings(c fleet.Cluster, all []takeover.Setting, report *TakeoverReport) []store.LayerEdit {
 	in := baseInput(&c)
+	in.StoredPatches = map[string]bool{}
 	byScope := map[fleet.Scope][]takeover.Setting{}
 	for _, s := range all {
 		switch {
@@ -177,6 +178,7 @@ func validatedPatches(settings []takeover.Setting, role fleet.Role, in *machinec
 		for _, p := range converted {
 			if p.Role == "" || p.Role == nodeRole {
 				next.Patches = append(next.Patches, machineconfig.Patch{Name: p.Name, Text: p.Text})
+				next.StoredPatches[p.Name] = true // a node ran with it, so it may be older than the limits
 			}
 		}
 		return next

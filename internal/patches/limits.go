@@ -2,11 +2,13 @@ package patches
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -72,4 +74,53 @@ func (snap *snapshot) storedPatches(cfg *ServerConfig, s fleet.Server) func(text
 		inEffect := slices.ContainsFunc(saved, func(p fleet.Patch) bool { return !p.Off && p.Text == text })
 		return inEffect && !slices.ContainsFunc(changed, func(ref string) bool { return strings.Contains(text, ref) })
 	}
+}
+
+// LayersPastLimits returns the stored layers that would be refused as new input, each with the limit that it exceeds.
+func (ls *Layers) LayersPastLimits(ctx context.Context, records *store.Records, servers []fleet.Server) map[LayerRef]string {
+	snap, found, mayGrow := ls.Renderer.newSnapshot(records), map[LayerRef]string{}, false
+	check := func(layer resolvedLayer) {
+		contents := snap.contents(layer.scope, layer.owner)
+		mayGrow = mayGrow || mayGrowWhenRendered(contents)
+		if err := CheckLimits(ctx, layer.ref(), contents); err != nil {
+			found[layer.ref()] = err.Error()
+		}
+	}
+	for _, c := range records.Configs {
+		check(configLayer(c))
+	}
+	for _, c := range records.Clusters {
+		check(clusterLayer(c))
+		check(roleLayer(c, fleet.ControlPlane))
+		check(roleLayer(c, fleet.Worker))
+	}
+	for _, s := range servers {
+		check(snap.serverLayer(s))
+	}
+	if !mayGrow {
+		return found
+	}
+
+	asNew := *snap
+	asNew.saved = &store.Records{}
+	for i, o := range ls.Renderer.renderAll(ctx, &asNew, serverPointers(servers)) {
+		at := fleet.LocationsOf(o.err)
+		if len(at) > 0 && found[at[0].Layer] == "" && snap.renderAndCheck(ctx, ls.Renderer, &servers[i]).err == nil {
+			found[at[0].Layer] = at[0].String() + ": " + at[0].Reason // limit errors never quote the input
+		}
+	}
+	return found
+}
+
+var copyOperation = regexp.MustCompile(`op\W+(copy|move)\b`)
+
+// mayGrowWhenRendered reports whether contents may exceed a limit that only rendering checks. Few do, and rendering is slow.
+func mayGrowWhenRendered(c fleet.Contents) bool {
+	const longValue = 256
+	for _, value := range c.Variables {
+		if len(value) > longValue {
+			return true
+		}
+	}
+	return slices.ContainsFunc(c.Patches, func(p fleet.Patch) bool { return copyOperation.MatchString(p.Text) })
 }

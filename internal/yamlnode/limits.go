@@ -36,6 +36,8 @@ var (
 	File = Limits{nodes: 120_000, aliasBytes: 4 << 20, depth: MaxDepth, keys: MaxKeys, bytes: 64 << 20}
 	// Fleet limits the documents of plan and apply. Their nodes must be walked, never decoded.
 	Fleet = Limits{nodes: 120_000, perDocument: true, aliasBytes: 32 << 20, depth: MaxDepth}
+	// Adopted limits the machine config from which an administrator restores or adopts a cluster. It may hold stored patches.
+	Adopted = Limits{nodes: 120_000, aliasBytes: 1 << 20, depth: 1_000, keys: 20_000, documents: 5_000, bytes: 16 << 20}
 	// Stored is for text that has passed other limits, runs on a node, or was saved before there were any limits.
 	Stored = Limits{nodes: 1_000_000, aliasBytes: 32 << 20, depth: 10_000}
 )

@@ -132,6 +132,8 @@ func FindSecrets(raw []byte) (bundles, configs [][]byte) {
 	switch {
 	case len(configs) > 0 && !strings.HasPrefix(strings.TrimSpace(string(text)), "{"):
 		return nil, configs
+	case yamlnode.AsLimit(err) != nil && configStart.Match(text): // a machine config has its own limits
+		return nil, [][]byte{text}
 	case err != nil || len(docs) == 0:
 		return nil, nil
 	case yamlnode.Get(docs[0], "machine") != nil:
