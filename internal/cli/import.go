@@ -30,6 +30,7 @@ func (p *program) importCommand() *cobra.Command {
 
 func (p *program) importFrom(tool, what, example string, convert converter) *cobra.Command {
 	var output fleetOutput
+	options := foreign.Options{Getenv: os.Getenv, Decrypt: decryptForImport}
 	cmd := &cobra.Command{
 		Use: tool + " PATH", Short: "Convert " + what, Args: expectArgs("PATH"),
 		Long: "Convert " + what + ` to files for apply. PATH is the file or its folder. What is not carried over goes to stderr, with file
@@ -40,7 +41,7 @@ and line. SOPS files are opened with your age key. Known secrets are left out: -
 			if err != nil {
 				return err
 			}
-			path, options := inputPath(args[0]), foreign.Options{Getenv: os.Getenv, Decrypt: decryptForImport}
+			path := inputPath(args[0])
 			if path == stdinName {
 				if options.Stdin, err = p.openInput(path); err != nil {
 					return err
@@ -56,6 +57,9 @@ and line. SOPS files are opened with your age key. Known secrets are left out: -
 		},
 	}
 	output.addFlags(cmd)
+	if tool == "omni" {
+		cmd.Flags().StringVar(&options.Endpoint, "endpoint", "", "URL of the Kubernetes API, which a template lacks: https://HOST:6443")
+	}
 	return cmd
 }
 

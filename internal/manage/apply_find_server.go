@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -57,6 +59,10 @@ func (a *applier) findServer(ctx context.Context, f *serverFinder, doc fleetfile
 			return fleet.Server{}, atField("name", unknownNameError("server", doc.Name, nil))
 		}
 		id, err := f.names.find("server", doc.Name)
+		if f.names.ids[doc.Name] == nil && uuid.Validate(doc.Name) == nil {
+			err = unknownNameError("server", doc.Name, nil).
+				WithHint("the manager has not seen this UUID on any server: replace it with the server's name")
+		}
 		if err != nil && fleet.HintOf(err) == "" {
 			err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("add its account, or its address if no account lists it. If it is new: %s", fleet.Command("server sync", ""))
 		}

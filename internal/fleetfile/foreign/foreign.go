@@ -20,8 +20,9 @@ import (
 
 // Options connect an import to its environment.
 type Options struct {
-	Getenv func(name string) string
-	Stdin  io.Reader // read for the path "-", which only Terraform accepts
+	Getenv   func(name string) string
+	Stdin    io.Reader // read for the path "-", which only Terraform accepts
+	Endpoint string    // of the Kubernetes API, for Omni, whose templates have none
 	// Decrypt opens a SOPS file, and returns any other text unchanged.
 	Decrypt func(name string, text []byte) ([]byte, error)
 }

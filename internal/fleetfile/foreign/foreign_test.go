@@ -44,7 +44,11 @@ func TestSecretsStayOutOfOutputAndMessages(t *testing.T) {
 		{"a dollar sign in an encrypted patch", Talhelper, files{"talconfig.yaml": patch, "a.yaml": "# sealed\na: pa$hidden"}, "a.yaml:1: a variable has no value"},
 		{"a dollar sign in the bundle", Talhelper, files{"talconfig.yaml": talconfig, "talsecret.yaml": "a: b\nc: pa$hidden"}, "talsecret.yaml:2: a variable has no value"},
 		{"braces in an encrypted patch", Talhelper, files{"talconfig.yaml": patch, "a.yaml": "# sealed\na: 'pa{{hidden}}'"}, "a: the template fails"},
-		{"a password that looks like an alias", Talhelper, files{"talconfig.yaml": talconfig, "talenv.yaml": "A: b\nX: *hidden"}, "talenv.yaml:2: an alias (*) has no anchor"},
+		{
+			"a password that looks like an alias", Talhelper,
+			files{"talconfig.yaml": talconfig, "talenv.yaml": "A: b\nX: *hidden"},
+			"talenv.yaml:2: an alias (*) has no anchor",
+		},
 		{"a password that looks like a tag", Talhelper, files{"talconfig.yaml": talconfig, "talenv.yaml": "X: !!int hidden"}, "talenv.yaml:1: not YAML"},
 		{"an encrypted talconfig", Talhelper, files{"talconfig.yaml": talconfig + "domain: ENC[hidden]"}, "talconfig.yaml:5: domain is encrypted"},
 		{"an encrypted kernel argument", Omni, files{"template.yaml": "kind: Cluster\nname: prod\nkernelArgs:\n- ENC[hidden]"}, "template.yaml:4: entry is encrypted"},

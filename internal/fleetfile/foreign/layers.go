@@ -88,7 +88,8 @@ func (l *nodeList) readCluster(endpointKey string) {
 }
 
 func (l *nodeList) skipBundle(file string) {
-	l.root.skip("there is no %s: the secret %s has no value", file, l.cluster.Secrets.Secret)
+	l.root.skip("there is no %s: the secret %s has no value. Add that file and import again. "+
+		"If no node runs yet, you can remove secrets from the Cluster to generate new ones", file, l.cluster.Secrets.Secret)
 }
 
 // addNode adds a node. Its first public and its first private address are carried over.

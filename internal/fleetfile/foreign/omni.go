@@ -39,6 +39,9 @@ func Omni(path string, o Options) (Result, error) {
 	}
 
 	t.convertCluster()
+	if err := fleet.CheckEndpoint(t.cluster.Name, o.Endpoint); o.Endpoint != "" && err != nil {
+		return Result{}, err
+	}
 	for _, set := range t.sets {
 		t.convertSet(set)
 	}
@@ -104,7 +107,10 @@ func (t *omniTemplate) convertCluster() {
 	t.patches = t.readPatches(t.root, omniClusterWeight, "cluster-"+name)
 	addPatches(&c.Layer, t.patches...)
 
-	t.root.skip("endpoint: a template has none, because Omni itself is the endpoint. Add endpoint: https://HOST:6443 to the Cluster")
+	if c.Endpoint = t.Endpoint; c.Endpoint == "" {
+		t.root.skip("endpoint: a template has none, because Omni itself is the endpoint. Before you run plan, " +
+			"add endpoint: https://HOST:6443 to the Cluster, or import again with --endpoint")
+	}
 	t.root.skip("secrets: Omni keeps them, so the cluster gets new ones, and its servers must be installed again, which deletes their data. "+
 		"If the cluster was imported into Omni, take it over instead, with the archive of that import: %s",
 		fleet.Command("cluster adopt", c.Name, "--secrets", "@controlplane.yaml"))
