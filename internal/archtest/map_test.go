@@ -34,7 +34,7 @@ var allowedImports = map[string][]string{
 	"internal/machineconfig/incoming":   {"fleet", "yamlnode"},
 	"internal/machineconfig/kubeschema": {"fleet"},
 	"internal/machineconfig/parse":      {"yamlnode"},
-	"internal/machineconfig/schema":     {"yamlnode"},
+	"internal/machineconfig/schema":     {"fleet", "yamlnode"},
 	"internal/machineconfig/diff":       {"fleet", "yamlnode"},
 	"internal/machineconfig/modernise":  {"fleet", "machineconfig", "machineconfig/parse", "machineconfig/schema", "yamlnode"},
 	"internal/machineconfig/recipe":     {"fleet", "yamlnode"},

@@ -35,6 +35,8 @@ type Error struct {
 	Locations []PatchLocation // in patches, in the order of Text; may be empty
 	Values    []string        // the rejected values: quoted strings and numbers in Text
 	Ambiguity *Ambiguity      // the servers that a name in Text means; nil unless they are several
+
+	text, hint Message // Error() and Hint, for redaction
 }
 
 func (e *Error) Error() string {
@@ -49,10 +51,11 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Errorf returns an Error of the given kind. A %w verb wraps its operand, as in fmt.Errorf.
+// Errorf returns an Error of the given kind. A %w verb wraps its operand, as in fmt.Errorf. The format is never
+// redacted, so user input belongs in args.
 func Errorf(kind Kind, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
-	e := &Error{Kind: kind, Values: quotedValues(err.Error(), args)}
+	e := &Error{Kind: kind, Values: quotedValues(err.Error(), args), text: markValues(format, args).orVerbatim(err.Error())}
 	if _, several := err.(interface{ Unwrap() []error }); several || errors.Unwrap(err) != nil {
 		e.Err = err
 	} else {
@@ -88,8 +91,21 @@ func RejectedValuesOf(err error) (all []string) {
 // WithHint returns a copy of e with the user's next step. A Remedy or Advice in args is also recorded in e.Cause.
 func (e *Error) WithHint(format string, args ...any) *Error {
 	advice, c := Advicef(format, args...), *e
-	c.Hint, c.Cause.Remedies = advice.Text, advice.Remedies
+	c.Hint, c.hint, c.Cause.Remedies = advice.Text, markValues(format, args), advice.Remedies
 	return &c
+}
+
+// WithHintOf returns a copy of e with the hint and remedies of err.
+func (e *Error) WithHintOf(err error) *Error {
+	c := e.WithHint("%s", AdviceOf(err))
+	c.hint = HintMessageOf(err)
+	return c
+}
+
+// HintMessageOf is like HintOf, for use in another message.
+func HintMessageOf(err error) Message {
+	e := findError(err, func(e *Error) bool { return e.Hint != "" })
+	return e.hint.orVerbatim(e.Hint)
 }
 
 // WithCause returns a copy of e with the given cause. It keeps the remedies of e's hint.
@@ -128,13 +144,14 @@ func findError(err error, match func(*Error) bool) Error {
 	return Error{}
 }
 
-// RedactError flattens err into one Error and passes each of its texts through redact to remove secrets.
+// RedactError flattens err into one Error and passes all but our own wording through redact to remove secrets.
 func RedactError(err error, redact func(string) string) Error {
-	out, advice := Error{Kind: KindOf(err), Text: redact(err.Error()), SuggestedField: SuggestedFieldOf(err)}, AdviceOf(err)
-	out.Hint, out.Cause.Code = redact(advice.Text), CauseOf(err).Code
-	out.Ambiguity = AmbiguityOf(err)
-	for _, remedy := range advice.Remedies {
-		if redact(remedy.Command) == remedy.Command { // a redacted command would not work
+	text := messageOf(err, err.Error())
+	out := Error{Kind: KindOf(err), SuggestedField: SuggestedFieldOf(err), Ambiguity: AmbiguityOf(err)}
+	out.text, out.hint = text.MapValues(redact), HintMessageOf(err).MapValues(redact)
+	out.Text, out.Hint, out.Cause.Code = out.text.String(), out.hint.String(), CauseOf(err).Code
+	for _, remedy := range AdviceOf(err).Remedies {
+		if messageOf(remedy, remedy.Command).MapValues(redact).String() == remedy.Command { // a redacted command would not work
 			out.Cause.Remedies = append(out.Cause.Remedies, remedy)
 		}
 	}
@@ -144,7 +161,8 @@ func RedactError(err error, redact func(string) string) Error {
 		}
 	}
 	for _, p := range LocationsOf(err) {
-		p.Layer.Owner, p.Patch, p.Path, p.Reason = redact(p.Layer.Owner), redact(p.Patch), redact(p.Path), redact(p.Reason)
+		p.Layer.Owner, p.Patch, p.Path = redact(p.Layer.Owner), redact(p.Patch), redact(p.Path)
+		p.Reason = text.excerpt(p.Reason).MapValues(redact).String()
 		out.Locations = append(out.Locations, p)
 	}
 	return out

@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -14,11 +13,13 @@ type LayerRef struct {
 }
 
 // String returns the layer's name as used in errors: "config base", "role worker of prod".
-func (r LayerRef) String() string {
+func (r LayerRef) String() string { return r.message().String() }
+
+func (r LayerRef) message() Message {
 	if r.Scope == ScopeRole {
-		return "role " + string(r.Role) + " of " + r.Owner
+		return "role " + Message(r.Role) + " of " + Verbatim(r.Owner)
 	}
-	return string(r.Scope) + " " + r.Owner
+	return Message(r.Scope) + " " + Verbatim(r.Owner)
 }
 
 // PatchLocation is the position in a patch, or in another text, that an error refers to. The error's text also names it.
@@ -32,29 +33,31 @@ type PatchLocation struct {
 }
 
 // String formats the location as errors do: `config base, patch "all": line 5, column 14`.
-func (p PatchLocation) String() string {
+func (p PatchLocation) String() string { return p.message().String() }
+
+func (p PatchLocation) message() Message {
 	if p.Patch != "" && p.Layer.Owner != "" {
-		return p.Layer.String() + ", " + p.formatWithoutLayer()
+		return p.Layer.message() + ", " + p.formatWithoutLayer()
 	}
 	return p.formatWithoutLayer()
 }
 
-func (p PatchLocation) formatWithoutLayer() string {
-	var words []string
+func (p PatchLocation) formatWithoutLayer() Message {
+	var words []Message
 	if p.Patch != "" {
-		words = append(words, fmt.Sprintf("patch %q", p.Patch))
+		words = append(words, Messagef("patch %q", p.Patch))
 	}
 	if p.Line > 0 && p.Column > 0 {
-		words = append(words, fmt.Sprintf("line %d, column %d", p.Line, p.Column))
+		words = append(words, Messagef("line %d, column %d", p.Line, p.Column))
 	} else if p.Line > 0 {
-		words = append(words, fmt.Sprintf("line %d", p.Line))
+		words = append(words, Messagef("line %d", p.Line))
 	}
-	return strings.Join(words, ": ")
+	return JoinMessages(words, ": ")
 }
 
 // FindIn returns the byte range in which text mentions the location, including a layer name just before it.
 func (p PatchLocation) FindIn(text string) (from, to int, found bool) {
-	short := p.formatWithoutLayer()
+	short := p.formatWithoutLayer().String()
 	if from = strings.Index(text, short); p.Patch == "" || from < 0 {
 		return 0, 0, false
 	}
@@ -75,8 +78,14 @@ func (p PatchLocation) InPatch(layer LayerRef, patch string) PatchLocation {
 func (p PatchLocation) Message() string { return strings.TrimPrefix(p.Path+": "+p.Reason, ": ") }
 
 // ErrorAt returns an Invalid error whose text begins with the location p.
-func ErrorAt(p PatchLocation) *Error {
-	return Errorf(Invalid, "%s: %s", p, p.Message()).WithLocations(p)
+func ErrorAt(p PatchLocation) *Error { return MessageAt(p, Verbatim(p.Reason)) }
+
+// MessageAt is like ErrorAt for a reason in our own wording.
+func MessageAt(p PatchLocation, reason Message) *Error {
+	if p.Reason = reason.String(); p.Path != "" {
+		reason = Messagef("%s: %s", p.Path, reason)
+	}
+	return Errorf(Invalid, "%s: %s", p, reason).WithLocations(p)
 }
 
 // WithLocations returns a copy of e with the locations that it refers to, in the order of its text.

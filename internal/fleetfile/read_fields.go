@@ -181,7 +181,8 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 			continue
 		}
 		value, kind := yamlnode.Get(n, f.name), v.FieldByIndex(f.index).Kind()
-		if value == nil || (kind == reflect.String || kind == reflect.Int) && yamlnode.IsNull(value) || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
+		missing := value == nil || (kind == reflect.String || kind == reflect.Int) && yamlnode.IsNull(value)
+		if missing || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
 			r.report(line, invalid("%s is missing in %s", joinPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
 		}
 	}

@@ -2,13 +2,14 @@ package machineconfig
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Talos accepts a config with any arguments for etcd and the Kubernetes components. If the config overrides an argument that
@@ -43,7 +44,7 @@ var reservedArgs = []struct {
 }
 
 // reservedArgHints maps "component argument" to the config setting to use instead.
-var reservedArgHints = map[string]string{
+var reservedArgHints = map[string]fleet.Message{
 	"kubelet config":                            "settings of the kubelet go to machine.kubelet.extraConfig, since Talos 1.14 to config of KubeletConfig",
 	"kubelet container-runtime-endpoint":        "leave it out: it is the containerd of Talos",
 	"kube-scheduler config":                     "settings of the scheduler go to cluster.scheduler.config, since Talos 1.14 to config of KubeSchedulerConfig",
@@ -66,14 +67,16 @@ func argumentProblems(c config.Provider, version string) (out []problem) {
 					continue
 				}
 				hint := cmp.Or(reservedArgHints[a.component+" "+name], "leave it out")
-				out = append(out, problem{fmt.Sprintf("argument %s of %s: Talos sets it itself: with another value %s would never start", name, a.component, a.component), hint})
+				out = append(out, problem{
+					fleet.Messagef("argument %s of %s: Talos sets it itself: with another value %s would never start", name, a.component, a.component), hint,
+				})
 			}
 		}
 		if a.component == "kubelet" {
 			out = append(out, nodeLabelArgProblems(a.args["node-labels"])...)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text, b.text) })
+	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text.String(), b.text.String()) })
 	return slices.Compact(out)
 }
 
@@ -153,8 +156,8 @@ func nodeLabelArgProblems(values []string) (out []problem) {
 			key, _, _ := strings.Cut(strings.TrimSpace(label), "=")
 			if !kubeletCanSetLabel(key) {
 				out = append(out, problem{
-					fmt.Sprintf("argument node-labels of kubelet: it may not give itself the label %s: with it kubelet would never start", key),
-					"leave the label out, and have a rule set it: " + labelRuleCommand(key),
+					fleet.Messagef("argument node-labels of kubelet: it may not give itself the label %s: with it kubelet would never start", key),
+					fleet.Messagef("leave the label out, and have a rule set it: %s", labelRuleCommand(key)),
 				})
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,7 +59,7 @@ func (r *rendering) diagnoseStepError(ctx context.Context, quick bool, i int, ca
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	reason := cleanMessage(cause.Error())
+	reason := fleet.Verbatim(cleanMessage(cause.Error()))
 	if errors.Is(cause, configloader.ErrLookupFailed) {
 		reason = "there is nothing of this name to delete"
 	}
@@ -77,24 +76,26 @@ func (r *rendering) diagnoseProblems(ctx context.Context, quick bool, problems [
 	if r.in.NextKubernetes != "" { // an upgrade plan lists every blocker
 		limit = len(problems)
 	}
-	var text []string
+	var text []fleet.Message
 	var locations []fleet.PatchLocation
-	hint := ""
+	var hint fleet.Message
 	for _, p := range problems[:min(limit, len(problems))] {
 		err, _ := r.blameProblem(ctx, p)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		text, locations, hint = append(text, err.Error()), append(locations, err.Locations...), cmp.Or(hint, err.Hint)
+		text, locations = append(text, fleet.Messagef("%s", err)), append(locations, err.Locations...)
+		hint = cmp.Or(hint, fleet.HintMessageOf(err))
 	}
 	if n := len(problems) - limit; n > 0 {
-		text = append(text, fmt.Sprintf("and %d more", n))
+		text = append(text, fleet.Messagef("and %d more", n))
 	}
-	return r.stepError(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", r.withSearchLimitNote(hint)).WithLocations(locations...))
+	return r.stepError(step{}, fleet.Errorf(fleet.Invalid, "%s", fleet.JoinMessages(text, "; ")).
+		WithHint("%s", r.withSearchLimitNote(hint)).WithLocations(locations...))
 }
 
 // withSearchLimitNote extends the hint if the search stopped at maxSearchBytes.
-func (r *rendering) withSearchLimitNote(hint string) string {
+func (r *rendering) withSearchLimitNote(hint fleet.Message) fleet.Message {
 	if r.searchedBytes <= r.searchLimit {
 		return hint
 	}
@@ -104,6 +105,7 @@ func (r *rendering) withSearchLimitNote(hint string) string {
 // blameProblem returns an error with the patch, line and field that cause a problem, and a hint on how to fix it. The Patch is
 // zero if no patch causes the problem.
 func (r *rendering) blameProblem(ctx context.Context, p problem) (*fleet.Error, Patch) {
+	text := p.text.String()
 	for n := r.numPrePatchSteps; n <= r.userStepsEnd() && ctx.Err() == nil; n++ {
 		problems, err := r.problemsUpTo(n, nil)
 		if err != nil || !slices.Contains(problems, p) {
@@ -117,20 +119,21 @@ func (r *rendering) blameProblem(ctx context.Context, p problem) (*fleet.Error, 
 		if err != nil {
 			break
 		}
-		node, path := r.findCulprit(ctx, s.user, expanded, p.text, func(part *expandedPatch, strict bool) bool {
+		node, path := r.findCulprit(ctx, s.user, expanded, text, func(part *expandedPatch, strict bool) bool {
 			remaining, err := r.problemsUpTo(n, part)
 			return err == nil && isSolved(p, problems, remaining, strict)
 		})
-		hint := cmp.Or(p.hint, r.hintForLine(p.text, s.user.Text, node.Line), r.schemaHint(s.user.Text, node.Line), fallbackHint(p.text))
-		if strings.HasPrefix(p.text, path) || strings.HasPrefix(p.text, "."+path) {
+		hint := cmp.Or(p.hint, r.hintForLine(text, s.user.Text, node.Line), r.schemaHint(s.user.Text, node.Line), fallbackHint(text))
+		if strings.HasPrefix(text, path) || strings.HasPrefix(text, "."+path) {
 			path = "" // the message already has the path
 		}
 		found := errorAtNode(node, path, "%s", explainProblem(p.text, r.contract))
-		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", hint).WithLocations(r.errorLocations(s, found)...), s.user.Patch
+		return fleet.Errorf(fleet.Invalid, "%s: %s", r.stepTitle(s.name), found).WithHint("%s", hint).
+			WithLocations(r.errorLocations(s, found)...), s.user.Patch
 	}
 
 	return fleet.Errorf(fleet.Invalid, "machine config for Talos %s: %s", r.in.TalosVersion, p.text).
-		WithHint("%s", cmp.Or(p.hint, hintForError(p.text, r.contract), fallbackHint(p.text))), Patch{}
+		WithHint("%s", cmp.Or(p.hint, hintForError(text, r.contract), fallbackHint(text))), Patch{}
 }
 
 // isSolved reports whether p is absent from remaining. If strict is set, remaining must not contain a new problem either.
@@ -184,11 +187,20 @@ func (r *rendering) problemsUpTo(n int, replacement *expandedPatch) ([]problem, 
 
 // stepError wraps cause for the caller of Render. It adds the server name and removes the cluster's secrets.
 func (r *rendering) stepError(s step, cause error) error {
-	text := "server " + r.in.Server + ": "
+	text := fleet.Messagef("server %s: ", r.in.Server)
 	if s.name != "" {
-		text += s.name + ": "
+		text += r.stepTitle(s.name) + ": "
 	}
-	return r.redactError(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(r.errorLocations(s, cause)...))
+	return r.redactError(fleet.Errorf(fleet.Invalid, "%s%s", text, cause).WithHintOf(cause).WithLocations(r.errorLocations(s, cause)...))
+}
+
+// stepTitle returns the name of a step for an error.
+func (r *rendering) stepTitle(name string) fleet.Message {
+	from := r.in.PatchSources[name]
+	if title := fleet.Messagef("%s, patch %q", from.Layer, from.Patch); title.String() == name {
+		return title
+	}
+	return fleet.Verbatim(name)
 }
 
 // errorLocations locates cause in the step's patch. An error without a line refers to the whole patch.

@@ -3,12 +3,13 @@ package machineconfig
 //lint:file-ignore SA1019 fields that are deprecated for the newest Talos are all that older ones have
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // etcdArgumentProblems reports the flags that make etcd exit: flags that its version lacks, and values that it cannot parse.
@@ -35,7 +36,7 @@ func etcdArgumentProblems(c config.Provider, talos string) (out []problem) {
 				reason, hint = flags.explainMissing(name, etcdV3, minor)
 			}
 			if reason != "" {
-				out = append(out, problem{fmt.Sprintf("argument %s of etcd: %s: with it etcd would never start", name, reason), hint})
+				out = append(out, problem{fleet.Messagef("argument %s of etcd: %s: with it etcd would never start", name, reason), hint})
 			}
 		}
 	}

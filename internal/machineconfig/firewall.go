@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -10,6 +9,8 @@ import (
 	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // The manager does not know the source address of its connections to a node. It only knows that the address is public if the
@@ -61,8 +62,8 @@ func (n *Node) checkFirewall(c config.Provider) (outcome checkOutcome) {
 
 // checkManagerAccess returns a problem and true if none of the port's allowed sources can be the manager.
 func (n *Node) checkManagerAccess(sources []netip.Addr, port uint16, service string) (p problem, closed bool) {
-	p.hint = fmt.Sprintf("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
-	prefix := fmt.Sprintf("the ingress rules close port %d (%s) to ", port, service)
+	p.hint = fleet.Messagef("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
+	prefix := fleet.Messagef("the ingress rules close port %d (%s) to ", port, service)
 	if len(sources) == 0 {
 		p.text = prefix + "everybody, the manager included"
 		return p, true
@@ -93,8 +94,8 @@ func (n *Node) isReachedPrivately() bool {
 
 // checkPeerAccess reports a control plane port that no other node can reach. Such a port allows no source, or only private
 // networks while the node has no private address.
-func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, consequence string) []problem {
-	sources, blocked := sampleAllowedSources(c.NetworkRules(), port), "everybody"
+func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, consequence fleet.Message) []problem {
+	sources, blocked := sampleAllowedSources(c.NetworkRules(), port), fleet.Message("everybody")
 	if len(sources) > 0 {
 		if slices.ContainsFunc(sources, isPublic) || !n.allAddressesKnown(c) || slices.ContainsFunc(n.knownAddresses(c), isPrivate) {
 			return nil
@@ -102,8 +103,8 @@ func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, conseque
 		blocked = "public addresses, and the node has no private one"
 	}
 	return []problem{{
-		fmt.Sprintf("the ingress rules close port %d (%s) to %s: %s", port, service, blocked, consequence),
-		fmt.Sprintf("add the addresses of the other nodes to ingress of the NetworkRuleConfig for tcp port %d", port),
+		fleet.Messagef("the ingress rules close port %d (%s) to %s: %s", port, service, blocked, consequence),
+		fleet.Messagef("add the addresses of the other nodes to ingress of the NetworkRuleConfig for tcp port %d", port),
 	}}
 }
 

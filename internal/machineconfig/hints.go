@@ -5,12 +5,13 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
 // explainProblem replaces a message of the library that points away from the cause. contract is the form of the config.
-func explainProblem(text string, contract *config.VersionContract) string {
-	if contract.UnattendedInstallConfig() && strings.Contains(text, "either install disk or diskSelector") { // a disk would not help
+func explainProblem(text fleet.Message, contract *config.VersionContract) fleet.Message {
+	if contract.UnattendedInstallConfig() && strings.Contains(text.String(), "either install disk or diskSelector") { // a disk would not help
 		return "machine configs for Talos 1.14 and later no longer have this section; kernel arguments and extensions come with the image"
 	}
 	return text
@@ -18,7 +19,7 @@ func explainProblem(text string, contract *config.VersionContract) string {
 
 // hintForError returns a fix for the library's error text, or "" if none is known. These errors typically come from patches
 // written for another Talos version. contract is the form of the config.
-func hintForError(text string, contract *config.VersionContract) string {
+func hintForError(text string, contract *config.VersionContract) fleet.Message {
 	has := func(parts ...string) bool {
 		for _, p := range parts {
 			if strings.Contains(text, p) {
@@ -42,7 +43,7 @@ func hintForError(text string, contract *config.VersionContract) string {
 	case has("static hostname is already set", "'auto' and 'hostname'", "stable hostname"):
 		return "since Talos 1.12 the hostname is a document: kind: HostnameConfig with auto: \"off\" and hostname; or leave it out, the server's name is set for you"
 	case !hasKubeDocuments && has("already set in v1alpha1", "already set in the v1alpha1", "of the v1alpha1 config", "can't be used with ", "image cannot be empty") && !has(".machine.network", "hostDNS"):
-		return "the machine configs have the form of Talos " + contract.String() + ", in which this belongs into machine: or cluster:. " +
+		return fleet.Messagef("the machine configs have the form of Talos %s, in which this belongs into machine: or cluster:. ", contract.String()) +
 			"When all nodes of the cluster run a later Talos, it can have that form: talos-manager cluster update CLUSTER --config-form VERSION"
 	case has("UnattendedInstallConfig", ".machine.install") || contract.UnattendedInstallConfig() && has("install disk"):
 		return "since Talos 1.14 machine.install is the document UnattendedInstallConfig, which the manager needs none of; kernel arguments belong into the schematic (customization.extraKernelArgs)"
@@ -68,7 +69,7 @@ func hintForError(text string, contract *config.VersionContract) string {
 }
 
 // fallbackHint returns the hint for errors that neither hintForError nor the schema recognizes.
-func fallbackHint(text string) string {
+func fallbackHint(text string) fleet.Message {
 	if strings.Contains(text, "already set") || strings.Contains(text, "conflict") || strings.Contains(text, "already configured") {
 		return "a field of the old config and a document say the same thing: keep the document"
 	}

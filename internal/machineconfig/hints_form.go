@@ -3,15 +3,16 @@ package machineconfig
 import (
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
 // hintForLine is like hintForError for one line of a patch. If the document at that line is newer than the config's form, the
 // hint names the older fields.
-func (r *rendering) hintForLine(problem, patch string, line int) string {
+func (r *rendering) hintForLine(problem, patch string, line int) fleet.Message {
 	const sections = "this belongs into machine: or cluster:"
 	hint, older := hintForError(problem, r.contract), ""
-	if !strings.Contains(hint, sections) {
+	if !strings.Contains(hint.String(), sections) {
 		return hint
 	}
 	for _, f := range schema.Lint([]byte(patch), r.contract.String()) {
@@ -22,5 +23,5 @@ func (r *rendering) hintForLine(problem, patch string, line int) string {
 	if !strings.HasPrefix(older, "write ") {
 		return hint
 	}
-	return strings.Replace(hint, sections, sections+" ("+older+")", 1)
+	return fleet.Verbatim(strings.Replace(hint.String(), sections, sections+" ("+older+")", 1))
 }

@@ -43,11 +43,12 @@ func ruleDocumentWarnings(c config.Provider, in *Input) (all []problem) {
 		})
 	case IngressMisfit(in.Ingress, fleet.NodeNetwork{}, in.TalosVersion) == "":
 		all = append(all, problem{
-			"the node gets no rules from the cluster's firewall: Talos " + in.TalosVersion + " has no room for them beside KubeSpan or other rule documents", hint,
+			fleet.Messagef("the node gets no rules from the cluster's firewall: Talos %s has no room for them beside KubeSpan or other rule documents",
+				in.TalosVersion), hint,
 		})
 	}
 	if why := ruleLimitReason(c, in.TalosVersion); why != "" {
-		all = append(all, problem{why, hint})
+		all = append(all, problem{fleet.Verbatim(why), hint})
 	}
 	return all
 }

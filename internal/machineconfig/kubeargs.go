@@ -4,7 +4,6 @@ package machineconfig
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -119,7 +118,7 @@ func componentProblems(components []kubeComponent, talos string) (out []problem)
 	for _, p := range components {
 		out = append(out, p.problems(talos)...)
 	}
-	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text, b.text) })
+	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text.String(), b.text.String()) })
 	return slices.Compact(out)
 }
 
@@ -133,24 +132,24 @@ func (c *kubeComponent) problems(talos string) (out []problem) {
 			if c.hasFlag(name) {
 				flags[name] = append(flags[name], value)
 				if reason, hint := kubeNames()[c.name].checkValue(name, value, c.minor); reason != "" {
-					out = append(out, c.newProblem("argument "+written, reason, hint))
+					out = append(out, c.newProblem(fleet.Messagef("argument %s", written), reason, hint))
 				}
 			} else if ArgReservedSince(c.name, key, talos) == 0 { // argumentProblems reports reserved arguments
 				reason, hint := c.explainUnknownFlag(name)
-				out = append(out, c.newProblem("argument "+written, reason, hint))
+				out = append(out, c.newProblem(fleet.Messagef("argument %s", written), reason, hint))
 			}
 		}
 	}
 	return slices.Concat(out, c.gateProblems(flags), c.pluginProblems(flags))
 }
 
-func (c *kubeComponent) newProblem(subject, reason, hint string) problem {
-	return problem{fmt.Sprintf("%s of %s: %s: with it %s would never start", subject, c.name, reason, c.name), hint}
+func (c *kubeComponent) newProblem(subject, reason, hint fleet.Message) problem {
+	return problem{fleet.Messagef("%s of %s: %s: with it %s would never start", subject, c.name, reason, c.name), hint}
 }
 
 func (c *kubeComponent) hasFlag(name string) bool { return kubeNames()[c.name].has(name, c.minor) }
 
-func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint string) {
+func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint fleet.Message) {
 	flags := kubeNames()[c.name]
 	reason, hint = flags.explainMissing(name, kubernetesV1, c.minor)
 	if flags[name] != nil {
@@ -158,7 +157,7 @@ func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint string) {
 	}
 	for _, other := range fleet.KubernetesComponents() {
 		if kubeNames()[other].has(name, c.minor) {
-			return "it belongs to another program", hint + ", or move it to the extraArgs of " + other
+			return "it belongs to another program", fleet.Messagef("%s, or move it to the extraArgs of %s", hint, other)
 		}
 	}
 	return reason, hint
@@ -181,7 +180,7 @@ func (c *kubeComponent) pluginProblems(flags map[string][]string) (out []problem
 
 	plugins := kubeNames()[pluginKind]
 	for _, name := range slices.Concat(enabled, disabled) {
-		switch subject := "admission plugin " + name; {
+		switch subject := fleet.Messagef("admission plugin %s", name); {
 		case name == "" || name != strings.TrimSpace(name):
 			out = append(out, c.newProblem("argument disable-admission-plugins", "its list has a space or an empty item", "write the names with only a comma between them"))
 		case !plugins.has(name, c.minor):
@@ -226,7 +225,7 @@ func unusedPluginSettings(c config.Provider, talos string) (out []problem) {
 		plugins, minor := kubeNames()[pluginKind], componentMinor(c, fleet.APIServer, talos)
 		if isKnownMinor(minor) && !plugins.has(plugin.Name(), minor) {
 			reason, hint := plugins.explainMissing(plugin.Name(), kubernetesV1, minor)
-			out = append(out, problem{fmt.Sprintf("admission plugin %s: %s: kube-apiserver ignores its settings", plugin.Name(), reason), hint})
+			out = append(out, problem{fleet.Messagef("admission plugin %s: %s: kube-apiserver ignores its settings", plugin.Name(), reason), hint})
 		}
 	}
 	return out

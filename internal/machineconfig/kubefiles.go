@@ -6,6 +6,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/kubeschema"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
@@ -23,14 +24,16 @@ func kubeFileWarnings(c config.Provider, talos string) []problem {
 func checkKubeFiles(c config.Provider, talos string, wantWarnings bool) (out []problem) {
 	for _, f := range kubeschema.Check(c, talos) {
 		if f.Warning == wantWarnings {
-			out = append(out, problem{f.Text, f.Hint})
+			out = append(out, problem{fleet.Verbatim(f.Text), fleet.Verbatim(f.Hint)})
 		}
 	}
 	return out
 }
 
 // mentionsUnknownValue reports whether a problem quotes the placeholder that lintWithGuessedVariables substitutes for a variable.
-func mentionsUnknownValue(p problem) bool { return strings.Contains(p.text, kubeschema.Unknown) }
+func mentionsUnknownValue(p problem) bool {
+	return strings.Contains(p.text.String(), kubeschema.Unknown)
+}
 
 // lintWithGuessedVariables lints an input in which the guessed variables have sample values. A variable's name does not reveal a
 // valid value for a Kubernetes configuration file, so a finding is dropped if it disappears when the variable is marked as

@@ -2,7 +2,6 @@ package machineconfig
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -35,7 +34,7 @@ func (c *kubeComponent) gateProblems(flags map[string][]string) []problem {
 	out = append(out, versionProblems...)
 	for name, on := range gates {
 		if reason, hint := c.checkGate(name, on, emulated); reason != "" {
-			out = append(out, c.newProblem("feature gate "+name, reason, hint))
+			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), reason, hint))
 		}
 	}
 	// Emulated and compatibility versions change defaults in ways that the table does not record.
@@ -62,10 +61,11 @@ func (c *kubeComponent) parseGates(values []string) (gates map[string]bool, out 
 		case takesPrefix && (prefix == "kube" || prefix == ""):
 			name, prefixed, plain = strings.TrimSpace(bare), prefixed || prefix != "", plain || prefix == ""
 		case prefix == "kube":
-			out = append(out, c.newProblem("feature gate "+name, "this program takes no component before a gate", "write "+bare))
+			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name),
+				"this program takes no component before a gate", fleet.Messagef("write %s", bare)))
 			continue
 		case takesPrefix:
-			out = append(out, c.newProblem("feature gate "+name, "the only component is kube", "write each gate as NAME=true or NAME=false"))
+			out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), "the only component is kube", "write each gate as NAME=true or NAME=false"))
 			continue
 		}
 
@@ -82,7 +82,7 @@ func (c *kubeComponent) parseGates(values []string) (gates map[string]bool, out 
 }
 
 func (c *kubeComponent) nonBooleanGateProblem(name string) problem {
-	return c.newProblem("feature gate "+cmp.Or(name, "without a name"), "its value is neither true nor false",
+	return c.newProblem(fleet.Messagef("feature gate %s", cmp.Or(name, "without a name")), "its value is neither true nor false",
 		"write NAME=true or NAME=false in feature-gates, with commas between the gates; in featureGates, NAME: true or NAME: false")
 }
 
@@ -98,12 +98,12 @@ func (c *kubeComponent) emulatedMinor(values []string) (int, []problem) {
 	if minor := int(v.Minor); err == nil && len(items) == 1 && v.Major == 1 && v.Patch == 0 && oldest <= minor && minor <= c.minor {
 		return minor, nil
 	}
-	reason := fmt.Sprintf("Kubernetes v1.%d emulates one version from 1.%d to 1.%d", c.minor, oldest, c.minor)
+	reason := fleet.Messagef("Kubernetes v1.%d emulates one version from 1.%d to 1.%d", c.minor, oldest, c.minor)
 	return c.minor, []problem{c.newProblem("argument emulated-version", reason, "write one of these versions in quotes, or leave it out")}
 }
 
 // checkGate returns why the component rejects this value of a gate and how to fix it, or empty strings.
-func (c *kubeComponent) checkGate(name string, on bool, emulated int) (reason, hint string) {
+func (c *kubeComponent) checkGate(name string, on bool, emulated int) (reason, hint fleet.Message) {
 	table := kubeNames()[gateKind]
 	if !table.has(name, c.minor) {
 		return table.explainMissing(name, kubernetesV1, c.minor)
@@ -111,10 +111,11 @@ func (c *kubeComponent) checkGate(name string, on bool, emulated int) (reason, h
 	spec, existed := table.lookup(name, emulated)
 	switch first := table[name][0]; {
 	case !existed && first.stage == "alpha": // a gate that starts at a later stage may be backdated
-		return fmt.Sprintf("it only comes with Kubernetes v1.%d, which is later than emulated-version", first.first), "leave it out, or emulate a later version"
+		return fleet.Messagef("it only comes with Kubernetes v1.%d, which is later than emulated-version", first.first),
+			"leave it out, or emulate a later version"
 	case spec.locked && spec.enabled != on:
 		since := table[name][slices.IndexFunc(table[name], func(l nameSpec) bool { return l.locked })].first
-		return fmt.Sprintf("it is locked to %t in Kubernetes v1.%d and later", spec.enabled, since), "leave it out: the feature cannot be switched any more"
+		return fleet.Messagef("it is locked to %t in Kubernetes v1.%d and later", spec.enabled, since), "leave it out: the feature cannot be switched any more"
 	}
 	return "", ""
 }
@@ -136,8 +137,8 @@ func (c *kubeComponent) dependencyProblems(gates map[string]bool) (out []problem
 		spec, _ := table.lookup(name, c.minor)
 		for _, needed := range spec.dependsOn {
 			if isOn(name) && !isOn(needed) {
-				reason := fmt.Sprintf("it is on, and in Kubernetes v1.%d it needs %s, which is off", c.minor, needed)
-				out = append(out, c.newProblem("feature gate "+name, reason, fmt.Sprintf("set %s to true, or %s to false", needed, name)))
+				reason := fleet.Messagef("it is on, and in Kubernetes v1.%d it needs %s, which is off", c.minor, needed)
+				out = append(out, c.newProblem(fleet.Messagef("feature gate %s", name), reason, fleet.Messagef("set %s to true, or %s to false", needed, name)))
 			}
 		}
 	}

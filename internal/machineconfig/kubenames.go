@@ -87,9 +87,9 @@ func (t nameTable) names(minor int) []string {
 }
 
 // checkValue returns why a flag rejects a value and how to fix it, or empty strings.
-func (t nameTable) checkValue(name, value string, minor int) (reason, hint string) {
+func (t nameTable) checkValue(name, value string, minor int) (reason, hint fleet.Message) {
 	var err error
-	var want string
+	var want fleet.Message
 	switch spec, _ := t.lookup(name, minor); spec.valueType {
 	case "bool":
 		_, err = strconv.ParseBool(value)
@@ -110,7 +110,7 @@ func (t nameTable) checkValue(name, value string, minor int) (reason, hint strin
 	if err == nil {
 		return "", ""
 	}
-	return fmt.Sprintf("%q is not %s", value, want), hint
+	return fleet.Messagef("%q is not %s", value, want), hint
 }
 
 // product is Kubernetes or etcd, with its major version.
@@ -124,29 +124,29 @@ var kubernetesV1, etcdV3 = product{"Kubernetes", 1}, product{"etcd", 3}
 func (p product) version(minor int) string { return fmt.Sprintf("%s v%d.%d", p.name, p.major, minor) }
 
 // explainMissing returns why a minor version lacks a name and what to use instead.
-func (t nameTable) explainMissing(name string, prod product, minor int) (reason, hint string) {
+func (t nameTable) explainMissing(name string, prod product, minor int) (reason, hint fleet.Message) {
 	for _, spec := range slices.Backward(t[name]) {
 		if spec.last >= minor {
 			continue
 		}
-		reason = prod.version(spec.last+1) + " has removed it"
+		reason = fleet.Messagef("%s has removed it", prod.version(spec.last+1))
 		if spec.enabled && spec.stage == "ga" {
 			return reason, "leave it out: the feature is on without it"
 		}
 		if stable := strings.TrimPrefix(name, "experimental-"); t.has(stable, minor) {
-			return reason, "write " + stable
+			return reason, fleet.Messagef("write %s", stable)
 		}
 		return reason, "leave it out"
 	}
 	if spans := t[name]; len(spans) > 0 {
 		version := prod.version(spans[0].first)
-		return "it only comes with " + version, "leave it out now, and add it after the upgrade to " + version
+		return fleet.Messagef("it only comes with %s", version), fleet.Messagef("leave it out now, and add it after the upgrade to %s", version)
 	}
 	if bare := strings.TrimLeft(name, "-"); bare != name && t.has(bare, minor) {
-		return "Talos adds the dashes itself", "write " + bare
+		return "Talos adds the dashes itself", fleet.Messagef("write %s", bare)
 	}
 	if near := fleet.SimilarWords(name, t.names(minor)); len(near) > 0 {
-		return prod.name + " does not know it", "write " + strings.Join(near, " or ")
+		return fleet.Messagef("%s does not know it", prod.name), fleet.Messagef("write %s", strings.Join(near, " or "))
 	}
-	return prod.name + " does not know it", "leave it out"
+	return fleet.Messagef("%s does not know it", prod.name), "leave it out"
 }

@@ -180,7 +180,7 @@ func (rd *renderer) lint(in *Input) (found []schema.Finding) {
 	problems, severity := r.lintProblems(c)
 	for _, p := range problems {
 		err, _ := r.blameProblem(ctx, p)
-		f := errorToFinding(err.WithHint("%s", r.withSearchLimitNote(err.Hint)))
+		f := errorToFinding(err.WithHint("%s", r.withSearchLimitNote(fleet.HintMessageOf(err))))
 		f.Severity = severity
 		found = append(found, f)
 	}
@@ -214,7 +214,8 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 	for _, p := range problems {
 		pos, hint := &schema.Finding{Line: 1, Column: 1}, p.hint
 		if parsed.err == nil && parsed.static != nil {
-			node, path := r.findCulprit(context.Background(), &userPatch{Patch: Patch{Text: string(text)}}, parsed.static, p.text, func(part *expandedPatch, strict bool) bool {
+			patch := &userPatch{Patch: Patch{Text: string(text)}}
+			node, path := r.findCulprit(context.Background(), patch, parsed.static, p.text.String(), func(part *expandedPatch, strict bool) bool {
 				d := documents{}
 				for _, doc := range part.merge {
 					d.list = append(d.list, document{Document: doc})
@@ -228,7 +229,8 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 			pos = &schema.Finding{Line: node.Line, Column: node.Column, Path: path}
 		}
 		found = append(found, schema.Finding{
-			Line: pos.Line, Column: pos.Column, Path: pos.Path, Severity: severity, Problem: schema.WrongValue, Message: p.text, Hint: hint,
+			Line: pos.Line, Column: pos.Column, Path: pos.Path, Severity: severity, Problem: schema.WrongValue,
+			Message: p.text.String(), Hint: hint.String(),
 		})
 	}
 

@@ -35,7 +35,8 @@ func diagnoseLoadError(cause error, text string, nodes []*yaml.Node) error {
 	case strings.HasSuffix(message, "missing apiVersion"):
 		return errorAtNode(doc, "", "document %s without apiVersion", kind).WithHint("write apiVersion: v1alpha1")
 	case strings.HasSuffix(message, "not registered"):
-		return errorAtNode(doc, "", "there is no document %s %s", yamlnode.Text(doc, "apiVersion"), kind).WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
+		return errorAtNode(doc, "", "there is no document %s %s", yamlnode.Text(doc, "apiVersion"), kind).
+			WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
 	case strings.Contains(message, unknownKeysFound):
 		return diagnoseUnknownKey(cause, doc)
 	case strings.Contains(message, "null value is not allowed"):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -84,10 +83,10 @@ func (c *Cache) CheckForNode(ctx context.Context, in Input, node Node) (result C
 		return result, err
 	}
 	for _, p := range outcome.refusals {
-		result.Refusals = append(result.Refusals, Finding{c.locateProblem(ctx, &in, &node, p), p.text})
+		result.Refusals = append(result.Refusals, Finding{c.locateProblem(ctx, &in, &node, p), p.text.String()})
 	}
 	for _, p := range outcome.warnings {
-		result.Warnings = append(result.Warnings, Finding{c.locateProblem(ctx, &in, &node, p), p.text})
+		result.Warnings = append(result.Warnings, Finding{c.locateProblem(ctx, &in, &node, p), p.text.String()})
 	}
 	result.Warnings = append(result.Warnings, c.renderer.patchWarnings(&in)...)
 	return result, ctx.Err()
@@ -99,7 +98,7 @@ func (c *Cache) CheckForNodeQuick(in Input, node Node) (result CheckResult, err 
 	var outcome checkOutcome
 	result.YAML, outcome, err = c.renderAndCheck(context.Background(), in, node, true)
 	for _, p := range outcome.refusals {
-		result.Refusals = append(result.Refusals, Finding{errors.New(p.text), p.text})
+		result.Refusals = append(result.Refusals, Finding{fleet.Errorf(fleet.Invalid, "%s", p.text), p.text.String()})
 	}
 	return result, err
 }
@@ -178,7 +177,8 @@ func (rd *renderer) patchWarnings(in *Input) (all []Finding) {
 	for _, p := range in.Patches {
 		for _, f := range r.loadPatch(p).warnings {
 			found := findingToError(f, nil)
-			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).WithLocations(r.errorLocations(step{name: p.Name}, found)...)
+			err := fleet.Errorf(fleet.Invalid, "%s: %s", r.stepTitle(p.Name), found).WithHintOf(found).
+				WithLocations(r.errorLocations(step{name: p.Name}, found)...)
 			all = append(all, Finding{err, f.Message})
 		}
 	}

@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
@@ -55,13 +54,13 @@ func (in *Input) nameProblems(c config.Provider) []problem {
 }
 
 // wrongNameSuffix omits the node's name, so that servers that fail for the same reason are grouped.
-const wrongNameSuffix = ": the manager knows the node by another name, and would lose it"
+const wrongNameSuffix fleet.Message = ": the manager knows the node by another name, and would lose it"
 
 func (in *Input) wrongNameProblem(name string) problem {
 	rename := fleet.Command("server assign", in.Server, "--hostname", fleet.NodeName(name))
 	return problem{
-		fmt.Sprintf("the node would be called %q%s", name, wrongNameSuffix),
-		"leave the name out, or write ${hostname}. A server gets another node name before it is installed: " + rename.Command,
+		fleet.Messagef("the node would be called %q%s", name, wrongNameSuffix),
+		fleet.Messagef("leave the name out, or write ${hostname}. A server gets another node name before it is installed: %s", rename),
 	}
 }
 

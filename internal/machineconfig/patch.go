@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -166,5 +165,5 @@ func (p *expandedPatch) apply(d *documents) error {
 }
 
 func errorAtNode(n *yaml.Node, path, format string, args ...any) *fleet.Error {
-	return fleet.ErrorAt(fleet.PatchLocation{Line: n.Line, Column: n.Column, Path: path, Reason: fmt.Sprintf(format, args...)})
+	return fleet.MessageAt(fleet.PatchLocation{Line: n.Line, Column: n.Column, Path: path}, fleet.Messagef(format, args...))
 }

@@ -46,7 +46,7 @@ func imageProblems(c config.Provider, talos string) (out []problem) {
 			continue // Talos' default, or reported by the library
 		}
 		if text, hint := checkImage(i.ref, talos); text != "" {
-			out = append(out, problem{fmt.Sprintf("image of %s: %s", i.component, text), hint})
+			out = append(out, problem{fleet.Messagef("image of %s: %s", i.component, text), hint})
 		}
 	}
 	return out
@@ -98,7 +98,7 @@ func v1alpha1Images(c *v1alpha1.Config) (out []componentImage) {
 }
 
 // checkImage returns why a node rejects the tag of a Kubernetes image and how to fix it, or empty strings.
-func checkImage(ref, talos string) (text, hint string) {
+func checkImage(ref, talos string) (text, hint fleet.Message) {
 	version, err := compatibility.KubernetesVersionFromImageRef(ref)
 	tagged := err == nil
 	t, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: talos})
@@ -109,11 +109,11 @@ func checkImage(ref, talos string) (text, hint string) {
 	}
 
 	oldest, newest := KubernetesRange(talos) // too slow to compute for valid images
-	hint = fmt.Sprintf("leave the image out: it follows the cluster's Kubernetes version; or write a tag from %s to %s", oldest, newest)
+	hint = fleet.Messagef("leave the image out: it follows the cluster's Kubernetes version; or write a tag from %s to %s", oldest, newest)
 	if !tagged {
-		return fmt.Sprintf("%s has no tag with a version, which Talos %s wants", ref, talos), hint
+		return fleet.Messagef("%s has no tag with a version, which Talos %s wants", ref, talos), hint
 	}
-	return fmt.Sprintf("%s: %v: it takes Kubernetes %s to %s", ref, err, oldest, newest), hint
+	return fleet.Messagef("%s: %v: it takes Kubernetes %s to %s", ref, err, oldest, newest), hint
 }
 
 // KubernetesRange returns the oldest and newest Kubernetes minor version that a Talos version supports, such as v1.32 and v1.37.
@@ -150,7 +150,7 @@ func fileProblems(files []*v1alpha1.MachineFile, talos string) (out []problem) {
 			continue
 		}
 		if reason, hint := checkFile(f, earlier, talos); reason != "" {
-			out = append(out, problem{fmt.Sprintf("file %q: %s: each boot would stop there", f.FilePath, reason), hint})
+			out = append(out, problem{fleet.Messagef("file %q: %s: each boot would stop there", f.FilePath, reason), hint})
 		}
 		earlier[f.FilePath] = true
 	}
@@ -170,7 +170,7 @@ func CheckFiles(c config.Provider, talosVersion string) error {
 }
 
 // checkFile returns why Talos cannot write f and how to fix it, or empty strings. earlier holds the paths of the preceding files.
-func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (reason, hint string) {
+func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (reason, hint fleet.Message) {
 	ops := []string{"create", "append", "overwrite"}
 	inVar := strings.HasPrefix(path.Clean("/"+f.FilePath), "/var/")
 	hasFileDocuments := !IsNewerMinor("v1.14", talos)
@@ -179,27 +179,27 @@ func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (
 		return "it has no op", "write op: create"
 	case !slices.Contains(ops, f.FileOp):
 		if near := fleet.SimilarWords(strings.ToLower(f.FileOp), ops); len(near) > 0 {
-			return fmt.Sprintf("there is no op %q", f.FileOp), "write op: " + near[0]
+			return fleet.Messagef("there is no op %q", f.FileOp), fleet.Messagef("write op: %s", near[0])
 		}
-		return fmt.Sprintf("there is no op %q", f.FileOp), "write op: create, append or overwrite"
+		return fleet.Messagef("there is no op %q", f.FileOp), "write op: create, append or overwrite"
 	case f.FilePath == "" || strings.HasSuffix(f.FilePath, "/"):
 		return "its path names no file", "write path: /var/… with the name of the file at the end"
 	case f.FilePath == criCustomizationPath && earlier[criCustomizationPath]:
 		return "it is there twice, and Talos takes one", duplicateCRIFileHint(hasFileDocuments)
 	case f.FilePath == criCustomizationPath && hasFileDocuments && f.FileOp != "create":
-		return "Talos v1.14 and newer have no such file to " + f.FileOp, "write op: create"
+		return fleet.Messagef("Talos v1.14 and newer have no such file to %s", f.FileOp), "write op: create"
 	case f.FilePath == criCustomizationPath, path.Dir(f.FilePath) == staticPodDir:
 		return "", ""
 	case !inVar && f.FileOp == "create":
 		return "Talos creates files below /var only", outsideVarHint(f.FilePath, hasFileDocuments)
 	case inVar && f.FileOp != "create" && !earlier[f.FilePath]:
-		return "there is nothing to " + f.FileOp + " on a new node, whose /var is empty", "write op: create, with all of its content"
+		return fleet.Messagef("there is nothing to %s on a new node, whose /var is empty", f.FileOp), "write op: create, with all of its content"
 	}
 
 	return "", ""
 }
 
-func duplicateCRIFileHint(hasFileDocuments bool) string {
+func duplicateCRIFileHint(hasFileDocuments bool) fleet.Message {
 	if hasFileDocuments {
 		return "write a document CRICustomizationConfig for each instead, with a name and content: all of them count"
 	}
@@ -207,7 +207,7 @@ func duplicateCRIFileHint(hasFileDocuments bool) string {
 }
 
 // outsideVarHint suggests an alternative to creating a file outside /var.
-func outsideVarHint(file string, hasFileDocuments bool) string {
+func outsideVarHint(file string, hasFileDocuments bool) fleet.Message {
 	name, etc := strings.CutPrefix(path.Clean("/"+file), "/etc/")
 	switch {
 	case strings.HasPrefix(name, "cri/") && hasFileDocuments:
@@ -215,9 +215,9 @@ func outsideVarHint(file string, hasFileDocuments bool) string {
 	case strings.HasPrefix(name, "cri/"):
 		return "settings of containerd go to " + criCustomizationPath
 	case etc && hasFileDocuments && isUserEtcFile(name):
-		return "files in /etc are a document EtcFileConfig with name: " + name + ", mode and contents; or write path: /var/etc/" + name
+		return fleet.Messagef("files in /etc are a document EtcFileConfig with name: %s, mode and contents; or write path: /var/etc/%s", name, name)
 	}
-	return "write path: /var" + path.Clean("/"+file) + ", and have what reads it look there"
+	return fleet.Messagef("write path: /var%s, and have what reads it look there", path.Clean("/"+file))
 }
 
 // isUserEtcFile reports whether Talos lets users manage this file under /etc.

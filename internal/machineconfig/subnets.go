@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -17,9 +16,9 @@ import (
 
 // subnetFilter is a list of subnets from which Talos picks the address of a service.
 type subnetFilter struct {
-	setting     string   // such as "validSubnets of the kubelet"
-	subnets     []string // a "!" prefix excludes a subnet
-	consequence string   // what happens if no address matches
+	setting     fleet.Message // such as "validSubnets of the kubelet"
+	subnets     []string      // a "!" prefix excludes a subnet
+	consequence fleet.Message // what happens if no address matches
 }
 
 const (
@@ -46,7 +45,8 @@ func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 		switch {
 		case len(matching) > 0:
 			outcome.refusals = append(outcome.refusals, problem{
-				fmt.Sprintf("the node's addresses in %s (%s) lie in the subnets of pods or services, where Talos ignores them: %s", subnets, filter.setting, filter.consequence),
+				fleet.Messagef("the node's addresses in %s (%s) lie in the subnets of pods or services, where Talos ignores them: %s",
+					subnets, filter.setting, filter.consequence),
 				"give pods and services subnets that do not overlap the network of the nodes",
 			})
 		case filter.setting == defaultKubeletFilter:
@@ -57,10 +57,13 @@ func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 				})
 			}
 		case n.allAddressesKnown(c):
-			outcome.refusals = append(outcome.refusals, problem{fmt.Sprintf("the node has no address in %s (%s): %s", subnets, filter.setting, filter.consequence), addAddressHint})
+			outcome.refusals = append(outcome.refusals, problem{
+				fleet.Messagef("the node has no address in %s (%s): %s", subnets, filter.setting, filter.consequence), addAddressHint,
+			})
 		default:
 			outcome.warnings = append(outcome.warnings, problem{
-				fmt.Sprintf("the node is not known to get an address in %s (%s): without one, %s", subnets, filter.setting, filter.consequence), addAddressHint,
+				fleet.Messagef("the node is not known to get an address in %s (%s): without one, %s", subnets, filter.setting, filter.consequence),
+				addAddressHint,
 			})
 		}
 	}

@@ -144,7 +144,8 @@ func syntaxError(text string, err error) error {
 		return err
 	}
 	if line := schema.FindEllipsisLine(text); line > 0 {
-		return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
+		return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).
+			WithHint("remove line %d", line)
 	}
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
@@ -233,7 +234,8 @@ func resolvePlainTag(value string) string {
 		return "!!int"
 	}
 	var n yaml.Node
-	if yamlnode.Unmarshal([]byte(value), &n, yamlnode.File) != nil || len(n.Content) != 1 || n.Content[0].Kind != yaml.ScalarNode || n.Content[0].Value != value {
+	err := yamlnode.Unmarshal([]byte(value), &n, yamlnode.File)
+	if err != nil || len(n.Content) != 1 || n.Content[0].Kind != yaml.ScalarNode || n.Content[0].Value != value {
 		return "!!str"
 	}
 	switch tag := n.Content[0].Tag; tag {

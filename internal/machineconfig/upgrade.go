@@ -119,7 +119,7 @@ func findIncompatibility(config []byte, from, to string) string {
 	before := startupProblems(c, from)
 	for _, p := range startupProblems(c, to) {
 		if !slices.Contains(before, p) {
-			return p.text
+			return p.text.String()
 		}
 	}
 	return ""

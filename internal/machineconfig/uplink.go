@@ -3,7 +3,6 @@ package machineconfig
 //lint:file-ignore SA1019 fields that are deprecated for the newest Talos are all that older ones have
 
 import (
-	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -51,7 +50,7 @@ func (n *Node) uplinkWarnings(c config.Provider, in *Input) []problem {
 	}
 	gateway := routes[i].gateway
 	if known, err := netip.ParseAddr(in.Variables["gateway"]); err == nil && known != gateway {
-		return []problem{{fmt.Sprintf("the default route leads to %s, which is not the gateway of the server", gateway), hint}}
+		return []problem{{fleet.Messagef("the default route leads to %s, which is not the gateway of the server", gateway), hint}}
 	}
 	if !slices.ContainsFunc(routes, func(r staticRoute) bool { return !r.gateway.IsValid() && r.destination.Contains(gateway) }) {
 		return []problem{{"the gateway of the default route is in no network of the node, so the kernel refuses the route", hint}}

@@ -20,7 +20,7 @@ func (metalMode) RequiresInstall() bool { return true }
 func (metalMode) InContainer() bool     { return false }
 
 // problem describes a fault in a config, with a suggested fix if one is known.
-type problem struct{ text, hint string }
+type problem struct{ text, hint fleet.Message }
 
 // validationProblems returns the settings that a node would reject or fail with: the library's strict validation for metal, plus
 // checks that the library lacks. Deprecated fields are not problems. The library ignores the Talos version, and deprecates
@@ -40,7 +40,7 @@ func validate(c config.Provider, talos string) (problems []problem, warnings []s
 	if err != nil {
 		for _, p := range flattenErrors(err, "") {
 			text, warning := strings.CutPrefix(p, "warning: ")
-			found := problem{text: p}
+			found := problem{text: fleet.Verbatim(p)}
 			switch {
 			case warning && strings.Contains(text, "deprecated"):
 				warnings = append(warnings, text)
@@ -104,20 +104,23 @@ func findingToError(f schema.Finding, cause error) *fleet.Error {
 	if strings.Contains(f.Message, path) {
 		path = "" // the message already has the path
 	}
-	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Hint, fleet.HintOf(cause), defaultHints[f.Problem], genericHint))
+	message, hint := f.Messages()
+	return fleet.MessageAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path}, message).
+		WithHint("%s", cmp.Or(hint, fleet.HintMessageOf(cause), defaultHints[f.Problem], genericHint))
 }
 
 // defaultHints applies to findings without a hint of their own.
-var defaultHints = map[schema.Problem]string{
+var defaultHints = map[schema.Problem]fleet.Message{
 	schema.Gone:         "leave it out for this version",
 	schema.DuplicateKey: "keep one of the two",
 }
 
 // schemaHint returns the schema's suggested fix for a line of a patch, or "".
-func (r *rendering) schemaHint(text string, line int) string {
+func (r *rendering) schemaHint(text string, line int) fleet.Message {
 	for _, f := range schema.Lint([]byte(text), r.in.TalosVersion) {
 		if f.Line == line && f.Hint != "" {
-			return f.Hint
+			_, hint := f.Messages()
+			return hint
 		}
 	}
 	return ""

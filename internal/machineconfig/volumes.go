@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -66,14 +65,14 @@ func (n *Node) checkVolumes(c config.Config, in *Input) (outcome checkOutcome) {
 var arrayDevicePath = regexp.MustCompile(`/dev/(md|dm-|mapper)|/by-id/(md|dm|lvm)-`)
 
 func (f volumeFault) toProblem() problem {
-	outcome := "is never made"
+	outcome := fleet.Message("is never made")
 	switch {
 	case f.partitionNumber > 0:
 		outcome = "cannot be used, so the node does not finish its boot"
 	case f.blocksBoot:
 		outcome = "cannot be made, so a new or reset node does not start"
 	}
-	return problem{fmt.Sprintf("%s %s: %s", f.name, outcome, f.reason), f.hint}
+	return problem{fleet.Messagef("%s %s: %s", f.name, outcome, f.reason), f.hint}
 }
 
 // findFaults simulates the placement of volumes on the server. If the system disk is not chosen yet, it reports only faults that
@@ -169,7 +168,8 @@ func (s serverDisks) arrayWarnings(c config.Config) (warnings []problem) {
 			}
 		}
 		if len(s.disks) > 0 && members < 2 {
-			text := fmt.Sprintf("RAIDArrayConfig %s is never made: beside the system disk, fewer than two disks of the server match %s", array.Name(), selector)
+			text := fleet.Messagef("RAIDArrayConfig %s is never made: beside the system disk, fewer than two disks of the server match %s",
+				array.Name(), selector)
 			warnings = append(warnings, problem{text, otherDiskHint})
 		}
 	}

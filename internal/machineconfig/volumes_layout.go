@@ -36,7 +36,7 @@ type layoutDisk struct {
 // volumeFault explains why a volume cannot be created.
 type volumeFault struct {
 	volume
-	reason, hint string
+	reason, hint fleet.Message
 	certain      bool
 }
 
@@ -74,7 +74,7 @@ func (l *diskLayout) placeAll(volumes []volume) (faults []volumeFault) {
 		found := l.place(v)
 		if len(found) == 0 && len(faults) > 0 && !faults[0].blocksBoot && !l.isFormatted(v) {
 			first := faults[0]
-			found = []volumeFault{{v, "Talos makes it after " + first.name + ", which fails", first.hint, first.certain}}
+			found = []volumeFault{{v, fleet.Messagef("Talos makes it after %s, which fails", first.name), first.hint, first.certain}}
 		}
 		faults = append(faults, found...)
 	}
@@ -119,7 +119,7 @@ func (l *diskLayout) place(v volume) []volumeFault {
 	for _, d := range l.disks {
 		m, err := d.matches(v.selector)
 		if err != nil {
-			return []volumeFault{{v, "its disk selector fails: " + err.Error(), "correct the expression", true}}
+			return []volumeFault{{v, fleet.Messagef("its disk selector fails: %s", err.Error()), "correct the expression", true}}
 		}
 		if m != matchNo {
 			candidates = append(candidates, d)
@@ -132,7 +132,7 @@ func (l *diskLayout) place(v volume) []volumeFault {
 	case len(candidates) == 0 && v.partitionNumber > 0:
 		return []volumeFault{{v, "the server has no such disk", otherDiskHint, true}}
 	case len(candidates) == 0:
-		return []volumeFault{{v, "no disk of the server matches " + v.selector, otherDiskHint, true}}
+		return []volumeFault{{v, fleet.Messagef("no disk of the server matches %s", v.selector), otherDiskHint, true}}
 	case strings.Contains(v.selector, "dev_path") && len(l.disks) > 1 && !l.running:
 		l.guessed = true
 	}
@@ -155,14 +155,14 @@ func (l *diskLayout) place(v volume) []volumeFault {
 	return l.allocate(v, fitting[0])
 }
 
-func (l *diskLayout) singleFault(v volume, reason, hint string) []volumeFault {
+func (l *diskLayout) singleFault(v volume, reason, hint fleet.Message) []volumeFault {
 	return []volumeFault{{v, reason, hint, !l.guessed}}
 }
 
 func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 	size, err := v.ResolveMaxSize(d.free)
 	if err != nil {
-		return l.singleFault(v, fmt.Sprintf("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
+		return l.singleFault(v, fleet.Messagef("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
 	}
 	if size == 0 || size >= d.free {
 		size, d.filledBy = d.free, &v
@@ -176,7 +176,7 @@ func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 
 func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDisk) []volumeFault {
 	if len(certain) > 1 {
-		return l.singleFault(v, "it needs a whole disk, and several disks match "+v.selector, singleDiskHint)
+		return l.singleFault(v, fleet.Messagef("it needs a whole disk, and several disks match %s", v.selector), singleDiskHint)
 	}
 	if len(candidates) > 1 && len(certain) == 0 {
 		return nil
@@ -186,7 +186,7 @@ func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDi
 	case d.system:
 		return l.singleFault(v, "it needs a whole disk, and its selector matches the system disk", singleDiskHint)
 	case d.usedBy != "":
-		return l.singleFault(v, "it needs a whole disk, and "+d.usedBy+" wants the same one", singleDiskHint)
+		return l.singleFault(v, fleet.Messagef("it needs a whole disk, and %s wants the same one", d.usedBy), singleDiskHint)
 	case d.existing != nil && slices.Contains(d.existing.Signatures, "gpt"):
 		return l.singleFault(v, "it needs a blank disk, and its disk has a partition table", "select another disk, or wipe this one if its data can go")
 	}
@@ -200,14 +200,14 @@ func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDi
 func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults []volumeFault) {
 	d := slices.MaxFunc(candidates, func(a, b *layoutDisk) int { return int(int64(a.capacity) - int64(b.capacity)) })
 	if d.capacity < v.MinSize {
-		reason := fmt.Sprintf("it needs %s (minSize), and no disk that it may be on has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
+		reason := fleet.Messagef("it needs %s (minSize), and no disk that it may be on has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
 		faults = l.singleFault(v, reason, "ask for less, or "+otherDiskHint)
 	}
 
 	fullDiskFaults := func(needsSize bool, format string) []volumeFault {
-		reason := fmt.Sprintf(format, d.filledBy.name, d)
+		reason := fleet.Messagef(format, d.filledBy.name, d)
 		if v.partitionNumber == 0 { // the selector lets the error find its line
-			reason += ", and this volume selects " + v.selector
+			reason += fleet.Messagef(", and this volume selects %s", v.selector)
 		}
 		return append(faults, l.singleFault(v, reason, l.shrinkHint(*d.filledBy, needsSize))...)
 	}
@@ -223,7 +223,7 @@ func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults [
 	case d.hasUnpartitionedData():
 		return l.singleFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data can go")
 	}
-	reason := fmt.Sprintf("it needs %s (minSize), and the other volumes on %s leave less", formatSize(v.MinSize), d)
+	reason := fleet.Messagef("it needs %s (minSize), and the other volumes on %s leave less", formatSize(v.MinSize), d)
 	return l.singleFault(v, reason, "ask for less, give the other volumes a smaller maxSize, or select another disk")
 }
 
@@ -239,15 +239,15 @@ const (
 
 // shrinkHint explains how to make a volume release space. Since Talos 1.12 a reset deletes its partition (talos
 // internal/pkg/partition/wipe.go).
-func (l *diskLayout) shrinkHint(v volume, needsSize bool) string {
-	var steps []string
+func (l *diskLayout) shrinkHint(v volume, needsSize bool) fleet.Message {
+	var steps []fleet.Message
 	switch {
 	case needsSize && v.Label == ephemeralLabel && v.selector == systemDiskSelector:
 		steps = append(steps, "give EPHEMERAL a size: talos-manager recipe apply ephemeral-disk --layer LAYER --set max_size=40GiB")
 	case needsSize && v.partitionNumber > 0:
 		return "give each partition but the last a size"
 	case needsSize:
-		steps = append(steps, "give "+v.name+" a maxSize that leaves room")
+		steps = append(steps, fleet.Messagef("give %s a maxSize that leaves room", v.name))
 	}
 	switch {
 	case v.wave == block.WaveSystemDisk && v.Label != ephemeralLabel:
@@ -255,9 +255,9 @@ func (l *diskLayout) shrinkHint(v volume, needsSize bool) string {
 		steps = append(steps, "before Talos 1.12 a partition keeps its size, so a node that has it must be installed again")
 	default:
 		steps = append(steps, "a node that has it must recreate it, which deletes its data: talos-manager server apply NAME, "+
-			"then talos-manager server reset NAME --volumes "+v.Label)
+			fleet.Messagef("then talos-manager server reset NAME --volumes %s", v.Label))
 	}
-	return strings.Join(steps, "; ")
+	return fleet.JoinMessages(steps, "; ")
 }
 
 func formatSize(bytes uint64) string {

@@ -111,10 +111,10 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 		var got []string
 		j := c.node.checkVolumes(config, &in)
 		for _, p := range j.refusals {
-			got = append(got, "refused: "+p.text)
+			got = append(got, "refused: "+p.text.String())
 		}
 		for _, p := range j.warnings {
-			got = append(got, "warning: "+p.text)
+			got = append(got, "warning: "+p.text.String())
 		}
 
 		want := strings.FieldsFunc(c.want, func(r rune) bool { return r == '|' })

@@ -1,13 +1,14 @@
 package machineconfig
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/labels"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // On a worker, Talos sends labels, annotations and taints in one request with the kubelet's credentials (syncOnce in
@@ -18,7 +19,7 @@ import (
 // (kubelet_config.go of its controllers).
 const registersTaintsSince = "v1.14"
 
-const blockedUpdateNote = "Talos sets none of its labels and annotations then"
+const blockedUpdateNote fleet.Message = "Talos sets none of its labels and annotations then"
 
 // workerWarnings reports labels and taints that a worker may not set on itself.
 func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
@@ -29,8 +30,8 @@ func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 	for _, label := range slices.Sorted(maps.Keys(node.Labels())) {
 		if !kubeletCanSetLabel(label) {
 			out = append(out, problem{
-				fmt.Sprintf("a worker may not give itself the label %s: %s", label, blockedUpdateNote),
-				"leave it out, and have a rule set it: " + labelRuleCommand(label) + node.Labels()[label],
+				fleet.Messagef("a worker may not give itself the label %s: %s", label, blockedUpdateNote),
+				fleet.Messagef("leave it out, and have a rule set it: %s%s", labelRuleCommand(label), node.Labels()[label]),
 			})
 		}
 	}
@@ -39,7 +40,7 @@ func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 
 func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	wanted, registered := configuredTaints(c), registeredTaints(c, talos)
-	current, subject := registered, "before Talos "+registersTaintsSince+", a worker"
+	current, subject := registered, fleet.Messagef("before Talos %s, a worker", registersTaintsSince)
 	if n.Joined {
 		current, subject = nil, "a worker that has joined"
 	}
@@ -50,8 +51,8 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		if current[key] != wanted[key] {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not give itself the taint %s: it is never set, and %s", subject, key, blockedUpdateNote),
-				"leave it out, and have a rule set it: talos-manager rule create --match NAME --taint " + formatTaint(key, wanted[key]),
+				fleet.Messagef("%s may not give itself the taint %s: it is never set, and %s", subject, key, blockedUpdateNote),
+				fleet.Messagef("leave it out, and have a rule set it: talos-manager rule create --match NAME --taint %s", formatTaint(key, wanted[key])),
 			})
 		}
 	}
@@ -61,16 +62,16 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(current)) {
 		if _, isWanted := wanted[key]; !isWanted {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not take its taint %s away: it stays, and %s", subject, key, blockedUpdateNote),
-				fmt.Sprintf("remove it after the apply: kubectl taint node NAME %s-", key),
+				fleet.Messagef("%s may not take its taint %s away: it stays, and %s", subject, key, blockedUpdateNote),
+				fleet.Messagef("remove it after the apply: kubectl taint node NAME %s-", key),
 			})
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(registered)) {
 		if _, covered := wanted[key]; !covered && n.Observed != nil && !slices.Contains(n.Observed.JoinTaints, key) {
 			out = append(out, problem{
-				fmt.Sprintf("the kubelet sets the taint %s only when it registers, and this worker has joined already", key),
-				"have a rule set it: talos-manager rule create --match NAME --taint " + formatTaint(key, registered[key]),
+				fleet.Messagef("the kubelet sets the taint %s only when it registers, and this worker has joined already", key),
+				fleet.Messagef("have a rule set it: talos-manager rule create --match NAME --taint %s", formatTaint(key, registered[key])),
 			})
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
@@ -41,6 +43,8 @@ var importedPatches = []string{
 	"machine: {registries: {config: {plain-registry: {auth: {username: a, password: hidden-password}}}}}",
 	"machine: {env: {API_KEY: hidden-api, key: hidden-key, TOPOLOGY_KEY: plain-topology}}",
 }
+
+var omniUUIDs = [2]string{"4c4c4544-0043-3610-8052-00000000000a", "4C4C4544-0043-3610-8052-00000000000B"}
 
 // foreignCluster is a cluster that every tool accepts. Its first node is a control plane, and its second a worker.
 type foreignCluster struct {
@@ -94,8 +98,8 @@ func (c foreignCluster) files(t *testing.T) map[string]string {
 		talhelper = append(talhelper, m{"hostname": host, "ipAddress": address, "controlPlane": i == 0, "installDisk": "/dev/sda"})
 		topf = append(topf, m{"host": host, "ip": address, "role": []string{"control-plane", "worker"}[i]})
 		texts["node/"+host+"/name.yaml"] = c.hostnamePatch(i)
-		omni += "\n--- " + encode(m{"kind": []string{"ControlPlane", "Workers"}[i], "machines": []string{role}}) +
-			"\n--- " + encode(m{"kind": "Machine", "name": role, "patches": []m{{"name": "name", "inline": c.hostnamePatch(i)}}})
+		omni += "\n--- " + encode(m{"kind": []string{"ControlPlane", "Workers"}[i], "machines": []string{omniUUIDs[i]}}) +
+			"\n--- " + encode(m{"kind": "Machine", "name": omniUUIDs[i], "patches": []m{{"name": "name", "inline": c.hostnamePatch(i)}}})
 		config := m{
 			"cluster_name": c.name, "cluster_endpoint": endpoint, "machine_type": role, "talos_version": c.talos,
 			"kubernetes_version": kubernetes, "machine_secrets": stateSecrets, "machine_configuration": role, "config_patches": c.patches,
@@ -116,15 +120,20 @@ func (c foreignCluster) files(t *testing.T) map[string]string {
 func TestPlanAcceptsWhatImportWrites(t *testing.T) {
 	t.Parallel()
 	l := &filesLab{Lab: newLab(t), t: t}
-	l.RentServers(t, "controlplane", "worker") // in place of Omni's UUIDs
-	tools := map[string]importFunc{"talhelper": foreign.Talhelper, "topf": foreign.Topf, "omni": foreign.Omni, "terraform": foreign.Terraform}
+	l.RentServers(t, "controlplane", "worker")
+	for i, name := range []string{"controlplane", "worker"} {
+		id := ok(l.Store.Server(t.Context(), name))(t).ID
+		must(t, l.Store.SetFacts(t.Context(), id, fleet.Facts{UUID: strings.ToLower(omniUUIDs[i])}))
+	}
+	omni := func(path string, o foreign.Options) (foreign.Result, error) {
+		o.Endpoint = "https://k8s.example.org:6443"
+		return foreign.Omni(path, o)
+	}
+	tools := map[string]importFunc{"talhelper": foreign.Talhelper, "topf": foreign.Topf, "omni": omni, "terraform": foreign.Terraform}
 	for seed := range uint64(8) {
 		c := randomForeignCluster(rand.New(rand.NewPCG(seed, 0)))
 		for tool, convert := range tools {
 			f := ok(importFiles(t, convert, c.files(t)))(t).Fleet
-			if tool == "omni" { // as the import asks
-				f.Clusters[0].Endpoint = "https://k8s.example.org:6443"
-			}
 			if refusals := l.plan(files(string(fleetfile.Write(f)))).Refusals; len(refusals) > 0 {
 				t.Errorf("seed %d, %s: %+v", seed, tool, refusals)
 			}
@@ -141,18 +150,87 @@ func TestPlanAcceptsWhatImportWrites(t *testing.T) {
 	}
 }
 
+func TestImportNamesEveryEditThatPlanNeeds(t *testing.T) {
+	t.Parallel()
+	l := &filesLab{Lab: newLab(t), t: t}
+	l.RentServers(t, "controlplane", "worker") // their UUIDs are not known
+	type edit struct {
+		note, refusal string
+		make          func(*fleetfile.Fleet)
+	}
+	endpoint := edit{"add endpoint: https://HOST:6443 to the Cluster", "write it as https://HOST:6443", func(f *fleetfile.Fleet) {
+		f.Clusters[0].Endpoint = "https://k8s.example.org:6443"
+	}}
+	names := edit{"replace each UUID with the server's name", "replace it with the server's name", func(f *fleetfile.Fleet) {
+		f.Servers[0].Name, f.Servers[1].Name = "controlplane", "worker"
+	}}
+	bundle := edit{"remove secrets from the Cluster", "are in none of the files", func(f *fleetfile.Fleet) {
+		f.Clusters[0].Secrets = fleetfile.Value{}
+	}}
+	tools := []struct {
+		convert importFunc
+		edits   []edit
+	}{{foreign.Omni, []edit{endpoint, names}}, {foreign.Talhelper, []edit{bundle}}, {foreign.Topf, []edit{bundle}}}
+
+	for seed := range 2 * len(tools) {
+		tool, texts := tools[seed%len(tools)], randomForeignCluster(rand.New(rand.NewPCG(uint64(seed), 0))).files(t)
+		delete(texts, "talsecret.yaml")
+		delete(texts, "secrets.yaml")
+		result := ok(importFiles(t, tool.convert, texts))(t)
+		refusals := func() []client.FileProblem { return l.plan(files(string(fleetfile.Write(result.Fleet)))).Refusals }
+		for _, e := range tool.edits {
+			notes, got := fmt.Sprint(result.Skipped), fmt.Sprint(refusals())
+			if !strings.Contains(notes, e.note) || !strings.Contains(got, e.refusal) {
+				t.Errorf("seed %d: want %q in %s and %q in %s", seed, e.note, notes, e.refusal, got)
+			}
+			e.make(&result.Fleet)
+		}
+		if left := refusals(); len(left) > 0 {
+			t.Errorf("seed %d, after the edits: %+v", seed, left)
+		}
+	}
+}
+
 func filesWithSecretPatch(shown, whole string) string {
 	return prodAnd(fmt.Sprintf("patches: [{name: p, secret: p, patch: %q}]", shown)) + fmt.Sprintf("--- {kind: Secrets, name: s, values: {p: %q}}", whole)
 }
 
-func TestValuesOfASecretPatchDoNotReplaceShortWordsOfMessages(t *testing.T) {
+func TestValuesOfASecretPatchDoNotReplaceWordsOfMessages(t *testing.T) {
 	t.Parallel()
 	l := newFilesLab(t)
-	const patch = "machine: {env: {A: has, B: node, C: swordfish}, kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}}"
-	got := string(ok(json.Marshal(l.plan(files(filesWithSecretPatch("[secret]", patch)))))(t))
-	if !strings.Contains(got, "the node has no address in [secret]") || strings.Contains(got, "swordfish") {
-		t.Error(got)
+	const env = "env: {A: has, B: address, C: swordfish, D: patch, E: secret, F: line, G: write, PASSWORD: node}"
+	for setting, wanted := range map[string][]string{
+		"kubelet: {nodeIP: {validSubnets: [10.9.0.0/16]}}": {"the node has no address in [secret] (", "give the node an address"},
+		"files: [{path: /var/a, content: swordfish}]":      {`patch \"p\": line 1`, "it has no op", "write op: create"},
+		"unknown: swordfish":                               {"no Talos version has machine.unknown"},
+	} {
+		got := l.planSecretPatch("machine: {" + env + ", " + setting + "}")
+		for _, want := range wanted {
+			if !strings.Contains(got, want) || strings.Contains(got, "swordfish") {
+				t.Errorf("want %q in %s", want, got)
+			}
+		}
 	}
+}
+
+func TestShortValuesOfASecretPatchDoNotLeak(t *testing.T) {
+	t.Parallel()
+	l := newFilesLab(t)
+	for where, patch := range map[string]string{
+		"our message":      "machine: {kubelet: {image: zqx}}",
+		"a Talos error":    "machine: {kubelet: {nodeIP: {validSubnets: [zqx]}}}",
+		"a schema finding": "{apiVersion: v1alpha1, kind: HostnameConfig, auto: zqx}",
+		"a diff":           "machine: {env: {A: zqx}}",
+	} {
+		if got := l.planSecretPatch(patch); strings.Contains(got, "zqx") || !strings.Contains(got, "[secret]") {
+			t.Errorf("%s: %s", where, got)
+		}
+	}
+}
+
+// planSecretPatch returns the plan, as JSON, for a patch that is secret as a whole.
+func (l *filesLab) planSecretPatch(patch string) string {
+	return string(ok(json.Marshal(l.plan(files(filesWithSecretPatch("[secret]", patch)))))(l.t))
 }
 
 func TestAnEarlierExportWithHiddenKeysChangesNothing(t *testing.T) {

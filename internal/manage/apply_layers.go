@@ -147,7 +147,9 @@ func (a *applier) mergeLayer(ctx context.Context, name string, l fileLayer, doc 
 }
 
 // resolvePatches returns the patches of a document with their secrets. A patch that means the same as the stored one keeps its text.
-func (a *applier) resolvePatches(ctx context.Context, name string, l fileLayer, docs []fleetfile.Patch, variables map[string]string, old fleet.Contents) ([]fleet.Patch, error) {
+func (a *applier) resolvePatches(
+	ctx context.Context, name string, l fileLayer, docs []fleetfile.Patch, variables map[string]string, old fleet.Contents,
+) ([]fleet.Patch, error) {
 	whole := fleet.Contents{Variables: variables} // each patch as it was before it was redacted
 	for _, doc := range docs {
 		p := field.Convert[fleet.Patch](doc)

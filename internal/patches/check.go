@@ -94,7 +94,7 @@ func (snap *snapshot) renderAndCheckFor(ctx context.Context, r *Renderer, cfg Se
 }
 
 func refusalError(s *fleet.Server, f machineconfig.Finding) error {
-	return fleet.Errorf(fleet.Invalid, "server %s: %w", s.Name, f).WithHint("%s", fleet.AdviceOf(f))
+	return fleet.Errorf(fleet.Invalid, "server %s: %w", s.Name, f).WithHintOf(f)
 }
 
 // introducedRefusal returns why the change would break a running node. It ignores problems that exist without the change.
@@ -173,7 +173,7 @@ func (t *Trial) checkAllServers(ctx context.Context) (broken, warnings []BrokenG
 // allWarnings returns the warnings, and the refusals that do not block a save.
 func (o *renderOutcome) allWarnings() (all []error) {
 	for _, f := range o.refusals {
-		all = append(all, fleet.Errorf(fleet.Invalid, "an apply or install is refused: %w", f).WithHint("%s", fleet.AdviceOf(f)))
+		all = append(all, fleet.Errorf(fleet.Invalid, "an apply or install is refused: %w", f).WithHintOf(f))
 	}
 	for _, f := range o.warnings {
 		all = append(all, f)

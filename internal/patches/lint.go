@@ -155,7 +155,7 @@ func (e *effectivePatch) lint(l *UpgradeLint, redactor *diff.Redactor) PatchLint
 	text := []byte(e.patch.Text)
 	fresh := schema.LintUpgrade(text, l.From, l.To)
 	for _, f := range lintInForm(text, l.To, l.Form) {
-		p.Findings = append(p.Findings, PatchFinding{redactFinding(redactor, f), !slices.Contains(fresh, f)})
+		p.Findings = append(p.Findings, PatchFinding{f.Redact(redactor.String), !slices.Contains(fresh, f)})
 	}
 	if l.Form != "" { // an upgrade rewrites only what the version rejects in every form
 		if _, changes, err := modernise.RewriteForUpgrade(e.patch.Text, l.To); err == nil && len(changes) > 0 {
@@ -173,7 +173,7 @@ func (e *effectivePatch) lint(l *UpgradeLint, redactor *diff.Redactor) PatchLint
 		}
 	}
 	if err != nil {
-		p.Problem = redactor.String(err.Error())
+		p.Problem = redactor.Error(err).Error()
 	}
 	return p
 }
@@ -213,9 +213,4 @@ func nonEmptyVariables(all machineconfig.Variables) map[string]string {
 		}
 	}
 	return out
-}
-
-func redactFinding(redactor *diff.Redactor, f schema.Finding) schema.Finding {
-	f.Name, f.Path, f.Message, f.Hint = redactor.String(f.Name), redactor.String(f.Path), redactor.String(f.Message), redactor.String(f.Hint)
-	return f
 }

@@ -67,7 +67,7 @@ func LintSchemaOnly(text, talosVersion string) ([]schema.Finding, error) {
 func redactFindings(text string, found []schema.Finding) []schema.Finding {
 	redactor := textRedactor(text)
 	for i := range found {
-		found[i] = redactFinding(redactor, found[i])
+		found[i] = found[i].Redact(redactor.String)
 	}
 	return found
 }

@@ -74,7 +74,7 @@ func (ls *Layers) ListLegacyPatches(ctx context.Context, version string, include
 			old := LegacyPatch{ListedPatch: newListedPatch(&layer, p), TalosVersion: cmp.Or(version, versions[layer.key()], machineconfig.NewestTalos())}
 			needs, err := old.detectNewerForm(p.Text, patchRole(&layer, p))
 			if err != nil {
-				old.Problem = snap.layerRedactor(layer, c).String(err.Error())
+				old.Problem = snap.layerRedactor(layer, c).Error(err).Error()
 			}
 			if needs || err != nil {
 				all = append(all, old)

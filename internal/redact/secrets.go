@@ -21,7 +21,6 @@ import (
 // SecretSet collects the secrets of bundles, patches and variables, even from invalid patches. The zero value is ready to use.
 type SecretSet struct {
 	found           []string
-	hidden          []string        // see diff.RedactorFor
 	secretVariables map[string]bool // variables that the added patches use in secret fields
 	knownVariables  *SecretVariables
 }
@@ -59,13 +58,13 @@ func (s *SecretSet) AddValues(values ...string) {
 // AddHiddenPatches adds the values of patches that are secret as a whole.
 func (s *SecretSet) AddHiddenPatches(patches ...string) {
 	for _, patch := range patches {
-		s.hidden = append(s.hidden, patchValues(patch)...)
+		s.found = append(s.found, patchValues(patch)...)
 	}
 }
 
 // AddSet adds the secrets that another set has found.
 func (s *SecretSet) AddSet(other *SecretSet) {
-	s.found, s.hidden = append(s.found, other.found...), append(s.hidden, other.hidden...)
+	s.found = append(s.found, other.found...)
 }
 
 // patchValues returns the values in a patch that is secret as a whole, without the words that every patch has.
@@ -200,7 +199,7 @@ func (s *SecretSet) addJSONPatch(text string) bool {
 func (s *SecretSet) Redactor() *diff.Redactor {
 	slices.Sort(s.found)
 	s.found = slices.Compact(s.found)
-	return diff.RedactorFor(s.found, s.hidden...)
+	return diff.RedactorFor(s.found)
 }
 
 // SecretVariables is the set of variables that some patch uses in a secret field. Their values are secrets, whatever their

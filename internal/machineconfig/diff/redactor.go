@@ -25,7 +25,7 @@ const Secret = "[secret]"
 type Redactor struct {
 	replacer   *strings.Replacer // nil without secrets
 	patterns   []secretPattern   // secrets with spaces, which YAML may fold, and secrets too short to replace inside words
-	words      map[string]secretWord
+	words      map[string]string // labels of the secrets that are replaced only as whole words
 	anyPattern *strings.Replacer // changes a squeezed text if any of the patterns may match
 }
 
@@ -45,17 +45,9 @@ func NewRedactor(texts ...[]byte) (*Redactor, error) {
 	return RedactorFor(secrets), nil
 }
 
-// RedactorFor returns a Redactor for the given secret values. hidden are the values of a patch that is secret as a whole. Many of
-// those are ordinary words such as "get", which stay where they are part of a sentence.
-func RedactorFor(secrets []string, hidden ...string) *Redactor {
-	others := slices.DeleteFunc(slices.Clone(hidden), ordinaryWord.MatchString)
-	r := newRedactor(slices.Concat(secrets, others), func(string) string { return Secret })
-	for _, value := range hidden {
-		if _, secret := r.words[value]; !secret && ordinaryWord.MatchString(value) {
-			r.words[value] = secretWord{label: Secret, keepInSentence: true}
-		}
-	}
-	return r
+// RedactorFor returns a Redactor for the given secret values.
+func RedactorFor(secrets []string) *Redactor {
+	return newRedactor(secrets, func(string) string { return Secret })
 }
 
 // CollectSecrets returns the secrets in texts. It accepts the same input as NewRedactor.
@@ -79,14 +71,15 @@ const maxShortSecretLen = 4
 // newRedactor returns a Redactor that replaces each secret with its label.
 func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 	known := map[string]string{}
-	r := &Redactor{words: map[string]secretWord{}}
+	r := &Redactor{words: map[string]string{}}
 	for _, secret := range secrets {
 		if len(secret) <= maxShortSecretLen && wordPattern.FindString(secret) == secret {
-			r.words[secret] = secretWord{label: label(secret)}
+			r.words[secret] = label(secret)
 			continue
 		}
 		if len(secret) <= maxShortSecretLen {
-			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(wordBoundary(secret, true) + regexp.QuoteMeta(secret) + wordBoundary(secret, false)), label(secret), squeeze(secret)})
+			whole := regexp.MustCompile(wordBoundary(secret, true) + regexp.QuoteMeta(secret) + wordBoundary(secret, false))
+			r.patterns = append(r.patterns, secretPattern{whole, label(secret), squeeze(secret)})
 			continue
 		}
 		if words := strings.Fields(secret); len(words) > 1 && !strings.HasPrefix(secret, "-----BEGIN ") { // PEM blocks are matched line by line
@@ -112,6 +105,7 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 	if len(known) == 0 {
 		return r
 	}
+	known[Secret] = Secret // text may be redacted twice, and "secret" may be a secret
 	list := make([]string, 0, len(known))
 	for variant := range known {
 		list = append(list, variant)
@@ -235,6 +229,11 @@ func (r *Redactor) String(text string) string {
 	if r != nil {
 		text = r.redactWords(r.redactPatterns(text))
 	}
+	return redactLookalikes(text)
+}
+
+// redactLookalikes removes anything that looks like a secret.
+func redactLookalikes(text string) string {
 	for _, pattern := range candidatePatterns(text) {
 		text = redactFirstGroup(pattern, text)
 	}
@@ -264,16 +263,22 @@ func redactFirstGroup(pattern *regexp.Regexp, text string) string {
 
 func (r *Redactor) Bytes(text []byte) []byte { return []byte(r.String(string(text))) }
 
-// Error redacts the message and hint of an error. errors.Is, fleet.KindOf and fleet.HintOf still work on the result.
+// Error redacts the values in the message and hint of an error, and keeps our own wording (see fleet.Message).
+// errors.Is, fleet.KindOf and fleet.HintOf still work on the result.
 func (r *Redactor) Error(err error) error {
 	if err == nil {
 		return nil
 	}
-	text, hint := r.String(err.Error()), r.String(fleet.HintOf(err))
-	if text == err.Error() && hint == fleet.HintOf(err) {
+	plain := fleet.RedactError(err, r.String)
+	// The wording may be what identifies a value as a secret, as in "Bearer %s".
+	plain.Text, plain.Hint = redactLookalikes(plain.Text), redactLookalikes(plain.Hint)
+	for i, at := range plain.Locations {
+		plain.Locations[i].Reason = redactLookalikes(at.Reason)
+	}
+	if plain.Text == err.Error() && plain.Hint == fleet.HintOf(err) {
 		return err
 	}
-	return &redactedError{fleet.RedactError(err, r.String), err}
+	return &redactedError{plain, err}
 }
 
 // redactedError is an error without its secrets. It has no Unwrap, because cause still contains them.

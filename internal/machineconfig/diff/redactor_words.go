@@ -1,45 +1,21 @@
 package diff
 
 import (
+	"cmp"
 	"index/suffixarray"
 	"regexp"
 	"strings"
 	"unicode"
 )
 
-// secretWord is a secret that is replaced only as a whole word.
-type secretWord struct {
-	label          string
-	keepInSentence bool
-}
-
-var (
-	wordPattern  = regexp.MustCompile(`\w+`)
-	ordinaryWord = regexp.MustCompile(`^([A-Za-z][a-z]{0,3}|secret)$`) // a longer word may be a password
-)
+var wordPattern = regexp.MustCompile(`\w+`)
 
 // redactWords takes one pass, however many words are secret.
 func (r *Redactor) redactWords(text string) string {
 	if len(r.words) == 0 {
 		return text
 	}
-	var out strings.Builder
-	end := 0
-	for _, at := range wordPattern.FindAllStringIndex(text, -1) {
-		word, secret := r.words[text[at[0]:at[1]]]
-		if secret && !(word.keepInSentence && isOwnWord(text[:at[0]], text[at[0]:at[1]], text[at[1]:])) {
-			out.WriteString(text[end:at[0]] + word.label)
-			end = at[1]
-		}
-	}
-	return out.String() + text[end:]
-}
-
-// isOwnWord reports whether a word belongs to a sentence or to a placeholder. A value stands alone, in quotes or after a colon.
-func isOwnWord(before, word, after string) bool {
-	followsWord := len(before) > 1 && strings.HasSuffix(before, " ") && unicode.IsLetter(rune(before[len(before)-2]))
-	precedesWord := len(after) > 1 && after[0] == ' ' && unicode.IsLetter(rune(after[1]))
-	return followsWord || precedesWord || word == "secret" && strings.HasSuffix(before, "[")
+	return wordPattern.ReplaceAllStringFunc(text, func(word string) string { return cmp.Or(r.words[word], word) })
 }
 
 // redactPatterns first rules out all patterns in one pass, because each pattern needs a pass of its own.

@@ -57,7 +57,9 @@ func isSecretField(kind, path string) bool { return secretFields[kind+" "+path] 
 // matches names that only refer to a secret (tokenFile, secretName).
 var (
 	secretName      = regexp.MustCompile(`(?i)pass(word|wd|phrase)?$|password|passwd|passphrase|secret|token|credential|private[-_.]?key|pre[-_.]?shared|psk|api[-_.]?key|access[-_.]?key|auth[-_.]?key|authorization|(^|[-_.]|[a-z])key([-_.]?data)?$`)
-	nonSecretSuffix = regexp.MustCompile(`(?i)(file|path|dir|name|namespace|ref|refs|ttl|type|size|mode|version|provider|providers|algorithm|enabled|disabled|id|url|uri|image|kind|audience|audiences|expiry|expiration|duration|(public|topology|label|annotation|taint|toleration)[-_.]?key)$`)
+	nonSecretSuffix = regexp.MustCompile(`(?i)(file|path|dir|name|namespace|ref|refs|ttl|type|size|mode|version|provider|providers|` +
+		`algorithm|enabled|disabled|id|url|uri|image|kind|audience|audiences|expiry|expiration|duration|` +
+		`(public|topology|label|annotation|taint|toleration)[-_.]?key)$`)
 )
 
 // secretKeywords is a fast prefilter: every match of secretName contains one of them.

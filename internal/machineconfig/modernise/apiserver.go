@@ -144,17 +144,21 @@ func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.
 		prefix = url + "#"
 	}
 
-	mappings := yamlnode.Mapping(yamlnode.String("username"), yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("prefix"), yamlnode.String(prefix)))
+	mappings := yamlnode.Mapping(yamlnode.String("username"),
+		yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("prefix"), yamlnode.String(prefix)))
 	if groups := flags["oidc-groups-claim"]; groups != "" {
-		mergeKey(mappings, yamlnode.String("groups"), yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(groups), yamlnode.String("prefix"), yamlnode.String(flags["oidc-groups-prefix"])))
+		mergeKey(mappings, yamlnode.String("groups"), yamlnode.Mapping(
+			yamlnode.String("claim"), yamlnode.String(groups), yamlnode.String("prefix"), yamlnode.String(flags["oidc-groups-prefix"])))
 	}
 	out := yamlnode.Mapping(
-		yamlnode.String("issuer"), yamlnode.Mapping(yamlnode.String("url"), yamlnode.String(url), yamlnode.String("audiences"), yamlnode.List(yamlnode.String(flags["oidc-client-id"]))),
+		yamlnode.String("issuer"), yamlnode.Mapping(yamlnode.String("url"), yamlnode.String(url),
+			yamlnode.String("audiences"), yamlnode.List(yamlnode.String(flags["oidc-client-id"]))),
 		yamlnode.String("claimMappings"), mappings,
 	)
 
 	if claim, want, ok := strings.Cut(flags["oidc-required-claim"], "="); ok {
-		mergeKey(out, yamlnode.String("claimValidationRules"), yamlnode.List(yamlnode.Mapping(yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("requiredValue"), yamlnode.String(want))))
+		mergeKey(out, yamlnode.String("claimValidationRules"), yamlnode.List(yamlnode.Mapping(
+			yamlnode.String("claim"), yamlnode.String(claim), yamlnode.String("requiredValue"), yamlnode.String(want))))
 	}
 	if file := flags["oidc-ca-file"]; file != "" {
 		w.addNote(ByHand, f, "write the certificate of %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)

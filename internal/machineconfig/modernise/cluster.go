@@ -90,7 +90,8 @@ func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 			w.ensureDocument("KubeFlannelCNIConfig", "", controlPlanes).set(p[0], p[1], p[0].Value)
 		}
 	}
-	w.addExternalManifests(legacyField{path: f.path, key: keyOrEmpty(urlsKey), val: urls}, "custom-cni", yamlnode.Get(w.current.root, "cluster", "extraManifestHeaders"))
+	w.addExternalManifests(legacyField{path: f.path, key: keyOrEmpty(urlsKey), val: urls},
+		"custom-cni", yamlnode.Get(w.current.root, "cluster", "extraManifestHeaders"))
 }
 
 func keyOrEmpty(key *yaml.Node) *yaml.Node {

@@ -204,7 +204,8 @@ func TestNonPatchTextIsRejected(t *testing.T) {
 		{"an unknown version", "machine: {}", "1.x", "Talos version"},
 		{"a version that is too old", "machine: {}", "v1.5.0", "not supported"},
 		{"a version that is too new", "machine: {}", "v1.99.0", "not supported"},
-		{"aliases that grow", "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\nd: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]\nf: [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]\n", "v1.14.1", "aliases expand"},
+		{"aliases that grow", "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\n" +
+			"d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]\nf: [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]\n", "v1.14.1", "aliases expand"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			_, err := Rewrite(c.in, c.version, Options{})

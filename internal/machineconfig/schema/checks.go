@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -15,12 +16,13 @@ import (
 func (l *linter) reportUnavailable(n *yaml.Node, p *path, e *entry, subject, hint string) {
 	r, t := l.release, l.table
 	if last := e.releases[len(e.releases)-1].to; last < r {
-		l.addFinding(n, p, Error, Gone, fmt.Sprintf("%s is gone since Talos %s", subject, t.formatRelease(last+1)), strings.TrimSpace(e.talosHint))
+		l.addFinding(n, p, Error, Gone, fleet.Messagef("%s is gone since Talos %s", subject, t.formatRelease(last+1)),
+			fleet.Verbatim(strings.TrimSpace(e.talosHint)))
 		return
 	}
 	for _, s := range e.releases {
 		if s.from > r {
-			l.addFinding(n, p, Error, TooNew, fmt.Sprintf("%s is known since Talos %s", subject, t.formatRelease(s.from)), hint)
+			l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s is known since Talos %s", subject, t.formatRelease(s.from)), fleet.Verbatim(hint))
 			return
 		}
 	}
@@ -28,7 +30,8 @@ func (l *linter) reportUnavailable(n *yaml.Node, p *path, e *entry, subject, hin
 
 // reportUnknownField reports a field that no release has, with a suggestion.
 func (l *linter) reportUnknownField(e *entry, k *yaml.Node, fieldPath *path) {
-	l.addFinding(k, fieldPath, Error, UnknownField, fmt.Sprintf("no Talos version has %s%s", fieldPath, l.inKindSuffix()), l.suggestField(e, k.Value, fieldPath))
+	l.addFinding(k, fieldPath, Error, UnknownField, fleet.Messagef("no Talos version has %s%s", fieldPath, l.inKindSuffix()),
+		fleet.Verbatim(l.suggestField(e, k.Value, fieldPath)))
 }
 
 // suggestField returns a hint for an unknown field, or "".
@@ -143,7 +146,8 @@ func (l *linter) checkSuperseded(c *entry, k, v *yaml.Node, fieldPath *path, chi
 			return // the finding for the parent is more useful
 		}
 	}
-	l.addFinding(k, fieldPath, Warning, Deprecated, fmt.Sprintf("%s is deprecated since Talos %s", fieldPath, l.table.formatRelease(c.deprecated)), l.table.deprecationHint(c, l.release))
+	l.addFinding(k, fieldPath, Warning, Deprecated, fleet.Messagef("%s is deprecated since Talos %s", fieldPath,
+		l.table.formatRelease(c.deprecated)), fleet.Verbatim(l.table.deprecationHint(c, l.release)))
 }
 
 // allChildrenConflict reports whether every field of a map already has its own conflict finding.
@@ -189,7 +193,8 @@ func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath 
 		if !l.conflictsWith(doc, fieldPath.pattern()) {
 			continue
 		}
-		l.addFinding(k, fieldPath, Error, Conflict, fmt.Sprintf("%s and the %s in line %d cannot both be", fieldPath, kind, doc.Line), "leave it out, and write "+repl.hint)
+		l.addFinding(k, fieldPath, Error, Conflict, fleet.Messagef("%s and the %s in line %d cannot both be", fieldPath, kind, doc.Line),
+			fleet.Messagef("leave it out, and write %s", repl.hint))
 		return true
 	}
 
@@ -202,7 +207,8 @@ func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath 
 	if controlPlane {
 		subject = "control-plane configs"
 	}
-	l.addFinding(k, fieldPath, Warning, Conflict, fmt.Sprintf("the %s that Talos generates since v1.%d have %s, which refuses %s beside it", subject, minor, withArticle(kind), fieldPath), "write "+repl.hint)
+	l.addFinding(k, fieldPath, Warning, Conflict, fleet.Messagef("the %s that Talos generates since v1.%d have %s, which refuses %s beside it",
+		subject, minor, withArticle(kind), fieldPath), fleet.Messagef("write %s", repl.hint))
 	return true
 }
 
@@ -231,7 +237,8 @@ func (l *linter) conflictsWith(doc *yaml.Node, pattern string) bool {
 	switch pattern {
 	case "machine.systemDiskEncryption.state", "machine.systemDiskEncryption.ephemeral":
 		name := yamlnode.Get(doc, "name")
-		return l.table.minor(l.release) >= 11 && yamlnode.Get(doc, "encryption") != nil && name != nil && strings.HasSuffix(pattern, "."+strings.ToLower(name.Value))
+		encrypted := l.table.minor(l.release) >= 11 && yamlnode.Get(doc, "encryption") != nil
+		return encrypted && name != nil && strings.HasSuffix(pattern, "."+strings.ToLower(name.Value))
 	case "machine.features.hostDNS":
 		return yamlnode.Get(doc, "hostDNS") != nil
 	}
@@ -258,7 +265,8 @@ func (l *linter) checkHostname(doc *yaml.Node) {
 	p := (*path)(nil).field("hostname")
 	switch {
 	case auto != nil && !yamlnode.IsNull(auto):
-		l.addFinding(auto, (*path)(nil).field("auto"), Error, Conflict, "hostname and auto: "+auto.Value+" cannot be set at the same time", "write `auto: off`")
+		l.addFinding(auto, (*path)(nil).field("auto"), Error, Conflict,
+			fleet.Messagef("hostname and auto: %s cannot be set at the same time", auto.Value), "write `auto: off`")
 	case !l.isCompleteConfig && !l.deletedKinds[l.kind]:
 		l.addFinding(name, p, Warning, Conflict, "the generated HostnameConfig has `auto: stable`, which refuses hostname beside it", "write `auto: off` too")
 	}

@@ -1,6 +1,10 @@
 package schema
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
 
 // Severity indicates how a node of the version reacts to a finding.
 type Severity string
@@ -39,6 +43,24 @@ type Finding struct {
 	Problem      Problem
 	Message      string // "KubeSpanConfig is known since Talos v1.13.0"
 	Hint         string // suggested fix for this version; empty if unknown
+
+	message, hint fleet.Message // empty if the wording is not known
+}
+
+// Messages returns Message and Hint for use in an error.
+func (f Finding) Messages() (message, hint fleet.Message) {
+	if f.message.String() != f.Message || f.hint.String() != f.Hint {
+		return fleet.Verbatim(f.Message), fleet.Verbatim(f.Hint)
+	}
+	return f.message, f.hint
+}
+
+// Redact passes all but our own wording through redact to remove secrets.
+func (f Finding) Redact(redact func(string) string) Finding {
+	message, hint := f.Messages()
+	f.message, f.hint = message.MapValues(redact), hint.MapValues(redact)
+	f.Name, f.Path, f.Message, f.Hint = redact(f.Name), redact(f.Path), f.message.String(), f.hint.String()
+	return f
 }
 
 // String formats the finding on one line, like a compiler message.

@@ -2,11 +2,11 @@ package schema
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -75,7 +75,8 @@ func (l *linter) indexDocuments(docs []*yaml.Node) {
 			continue
 		}
 		l.docsByKind[kind] = append(l.docsByKind[kind], doc)
-		if kind == V1Alpha1 && yamlnode.Get(doc, "machine", "type") != nil && (yamlnode.Get(doc, "machine", "token") != nil || yamlnode.Get(doc, "machine", "ca") != nil) {
+		hasSecrets := yamlnode.Get(doc, "machine", "token") != nil || yamlnode.Get(doc, "machine", "ca") != nil
+		if kind == V1Alpha1 && yamlnode.Get(doc, "machine", "type") != nil && hasSecrets {
 			l.isCompleteConfig = true
 		}
 	}
@@ -107,7 +108,7 @@ func (l *linter) checkDocument(doc *yaml.Node) {
 		return
 	}
 	if doc.Kind != yaml.MappingNode {
-		l.addFinding(doc, nil, Error, Syntax, "a document must be a map, this is "+describeNode(doc), "")
+		l.addFinding(doc, nil, Error, Syntax, fleet.Messagef("a document must be a map, this is %s", describeNode(doc)), "")
 		return
 	}
 
@@ -153,7 +154,7 @@ func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 	if kind := yamlnode.Get(doc, "kind"); kind != nil {
 		message, hint = "the document has no apiVersion and nothing but a name, and is left out", "write `apiVersion: v1alpha1` above `kind: "+unmask(kind.Value)+"`"
 	}
-	l.addFinding(doc, nil, Warning, MissingHeader, message, hint)
+	l.addFinding(doc, nil, Warning, MissingHeader, fleet.Verbatim(message), fleet.Verbatim(hint))
 	l.droppedDocs++
 	return true
 }
@@ -161,7 +162,8 @@ func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 // checkHeader determines the document's kind by the rules of Talos' decoder, and returns its entry or nil.
 func (l *linter) checkHeader(doc *yaml.Node) *entry {
 	kind, version := yamlnode.Get(doc, "kind"), yamlnode.Get(doc, "apiVersion")
-	legacy := yamlnode.Get(doc, "machine") != nil || yamlnode.Get(doc, "cluster") != nil || yamlnode.Get(doc, "debug") != nil || yamlnode.Get(doc, "persist") != nil
+	legacy := yamlnode.Get(doc, "machine") != nil || yamlnode.Get(doc, "cluster") != nil ||
+		yamlnode.Get(doc, "debug") != nil || yamlnode.Get(doc, "persist") != nil
 	if n := yamlnode.Get(doc, "name"); n != nil {
 		l.name = unmask(n.Value)
 	}
@@ -171,14 +173,15 @@ func (l *linter) checkHeader(doc *yaml.Node) *entry {
 		l.kind, l.name = V1Alpha1, ""
 		return l.table.findKind(V1Alpha1)
 	case kind == nil || kind.Value == "":
-		l.addFinding(doc, nil, Error, MissingHeader, "the document has no kind", l.missingKindHint(doc))
+		l.addFinding(doc, nil, Error, MissingHeader, "the document has no kind", fleet.Verbatim(l.missingKindHint(doc)))
 		return nil
 	}
 
 	l.kind = unmask(kind.Value)
 	e := l.table.findKind(kind.Value)
 	if mistaken := findValueMistakenForKey(doc); mistaken != nil {
-		l.addFinding(mistaken, nil, Error, WrongValue, fmt.Sprintf("Talos takes the value %q for the key of that name", mistaken.Value), "choose another value, or write it above kind and apiVersion")
+		l.addFinding(mistaken, nil, Error, WrongValue, fleet.Messagef("Talos takes the value %q for the key of that name", mistaken.Value),
+			"choose another value, or write it above kind and apiVersion")
 		return nil
 	}
 
@@ -189,9 +192,9 @@ func (l *linter) checkHeader(doc *yaml.Node) *entry {
 		l.reportUnknownKind(doc, kind, version)
 		return nil
 	case version == nil && (!legacy || isDelete(doc)):
-		l.addFinding(kind, nil, Error, MissingHeader, "the document has no apiVersion", "write `apiVersion: v1alpha1` above `kind: "+e.name+"`")
+		l.addFinding(kind, nil, Error, MissingHeader, "the document has no apiVersion", fleet.Messagef("write `apiVersion: v1alpha1` above `kind: %s`", e.name))
 	case version != nil && version.Value != "v1alpha1" && !hasVariable(version):
-		l.addFinding(version, nil, Error, WrongValue, "there is no "+unmask(version.Value)+" of "+e.name, "write `apiVersion: v1alpha1`")
+		l.addFinding(version, nil, Error, WrongValue, fleet.Messagef("there is no %s of %s", unmask(version.Value), e.name), "write `apiVersion: v1alpha1`")
 	}
 
 	return e
@@ -263,7 +266,7 @@ func (l *linter) reportUnknownKind(doc, kind, version *yaml.Node) {
 			hint = "put Kubernetes manifests into cluster.inlineManifests"
 		}
 	}
-	l.addFinding(kind, nil, Error, UnknownKind, "no Talos version has a kind "+l.kind, hint)
+	l.addFinding(kind, nil, Error, UnknownKind, fleet.Messagef("no Talos version has a kind %s", l.kind), fleet.Verbatim(hint))
 }
 
 func (l *linter) kindNames() []string {
@@ -286,7 +289,7 @@ func (l *linter) checkDuplicateDocument(doc *yaml.Node) {
 			return
 		}
 		if n := yamlnode.Get(other, "name"); l.kind == V1Alpha1 || (n == nil && l.name == "") || (n != nil && n.Value == l.name) {
-			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, "the document "+l.kind+" "+l.name+" is there already", "")
+			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, fleet.Messagef("the document %s %s is there already", l.kind, l.name), "")
 			return
 		}
 	}
@@ -297,9 +300,10 @@ func valueOrParent(doc *yaml.Node, key string) *yaml.Node {
 	return orDefault(yamlnode.Get(doc, key), doc)
 }
 
-func (l *linter) addFinding(n *yaml.Node, p *path, s Severity, problem Problem, message, hint string) {
+func (l *linter) addFinding(n *yaml.Node, p *path, s Severity, problem Problem, message, hint fleet.Message) {
 	l.findings = append(l.findings, Finding{
 		Line: n.Line, Column: n.Column, Kind: l.kind, Name: l.name, Path: unmask(p.String()),
-		Severity: s, Problem: problem, Message: unmask(message), Hint: hint,
+		Severity: s, Problem: problem, Message: unmask(message.String()), Hint: hint.String(),
+		message: message.MapValues(unmask), hint: hint,
 	})
 }

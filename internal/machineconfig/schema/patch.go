@@ -1,13 +1,13 @@
 package schema
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -26,7 +26,8 @@ func (l *linter) reportBadDirective(k, v *yaml.Node, fieldPath *path) {
 		l.addFinding(k, fieldPath, Error, UnknownField, "$patch belongs into a patch, this is a whole config", "")
 		return
 	}
-	l.addFinding(v, fieldPath, Error, BadPatch, fmt.Sprintf("Talos knows no `$patch: %s`", unmask(v.Value)), "only `$patch: delete` is known; maps are merged and lists are appended without it")
+	l.addFinding(v, fieldPath, Error, BadPatch, fleet.Messagef("Talos knows no `$patch: %s`", unmask(v.Value)),
+		"only `$patch: delete` is known; maps are merged and lists are appended without it")
 }
 
 // checkDocumentDeletion checks `$patch: delete` on a document. Deleting a kind that this Talos lacks has no effect, and nothing
@@ -45,7 +46,8 @@ func (l *linter) checkDocumentDeletion(e *entry, doc *yaml.Node) {
 // checkFieldDeletion checks `$patch: delete` on a map field. The rules follow the library's configloader/internal/decoder/delete.go.
 func (l *linter) checkFieldDeletion(fieldPath *path, n *yaml.Node) {
 	if fieldPath.inList() {
-		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because it is inside a list", fieldPath),
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch,
+			fleet.Messagef("%s cannot be deleted, because it is inside a list", fieldPath),
 			"delete the whole element of the list, and add it again as it should be")
 	}
 }
@@ -53,7 +55,8 @@ func (l *linter) checkFieldDeletion(fieldPath *path, n *yaml.Node) {
 // checkElementDeletion checks `$patch: delete` on a list element. The first other field selects the element.
 func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, fieldPath *path) {
 	if fieldPath.parent.inList() {
-		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because its list is inside a list", fieldPath),
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch,
+			fleet.Messagef("%s cannot be deleted, because its list is inside a list", fieldPath),
 			"delete the whole element of the outer list, and add it again as it should be")
 		return
 	}
@@ -101,9 +104,10 @@ func (l *linter) checkOperation(op *yaml.Node) {
 	known := []string{"add", "remove", "replace", "move", "copy", "test"}
 	switch {
 	case name == nil:
-		l.addFinding(op, nil, Error, BadPatch, "the operation has no op", "write one of "+strings.Join(known, ", "))
+		l.addFinding(op, nil, Error, BadPatch, "the operation has no op", fleet.Messagef("write one of %s", strings.Join(known, ", ")))
 	case !slices.Contains(known, name.Value):
-		l.addFinding(name, nil, Error, BadPatch, fmt.Sprintf("RFC 6902 has no operation %q", name.Value), "write one of "+strings.Join(known, ", "))
+		l.addFinding(name, nil, Error, BadPatch, fleet.Messagef("RFC 6902 has no operation %q", name.Value),
+			fleet.Messagef("write one of %s", strings.Join(known, ", ")))
 	case (name.Value == "add" || name.Value == "replace") && value == nil:
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no value", "")
 	case (name.Value == "move" || name.Value == "copy") && yamlnode.Get(op, "from") == nil:
@@ -151,7 +155,8 @@ func (l *linter) resolvePointer(n *yaml.Node) []pointerStep {
 		return nil
 	}
 	if n.Value[0] != '/' {
-		l.addFinding(n, nil, Error, BadPatch, fmt.Sprintf("%q is not an RFC 6902 path", n.Value), "it begins with / and has / between the fields: /machine/network")
+		l.addFinding(n, nil, Error, BadPatch, fleet.Messagef("%q is not an RFC 6902 path", n.Value),
+			"it begins with / and has / between the fields: /machine/network")
 		return nil
 	}
 	here := pointerStep{l.table.findKind(V1Alpha1), nil}
@@ -173,7 +178,8 @@ func (l *linter) resolveSegment(from pointerStep, s string, n *yaml.Node) (point
 	case typeList:
 		i, err := strconv.Atoi(s)
 		if err != nil && s != "-" {
-			l.addFinding(n, from.path, Error, BadPatch, fmt.Sprintf("%s is a list, and %q is no place in it", from.path, s), "write the number of the element, from 0, or - for behind the last")
+			l.addFinding(n, from.path, Error, BadPatch, fleet.Messagef("%s is a list, and %q is no place in it", from.path, s),
+				"write the number of the element, from 0, or - for behind the last")
 			return pointerStep{}, false
 		}
 		return pointerStep{from.entry.children[0], from.path.index(i)}, true

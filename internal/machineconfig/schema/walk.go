@@ -1,13 +1,13 @@
 package schema
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
@@ -43,7 +43,7 @@ func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
 			l.checkElement(e, item, p.index(i))
 		}
 	case f.typ == typeObject || f.typ == typeMap || f.typ == typeList:
-		l.addFinding(n, p, Error, WrongType, fmt.Sprintf("%s wants %s, not %s", p, describeType(f), describeNode(n)), placeholderHint(n))
+		l.addFinding(n, p, Error, WrongType, fleet.Messagef("%s wants %s, not %s", p, describeType(f), describeNode(n)), fleet.Verbatim(placeholderHint(n)))
 	default:
 		l.checkScalarValue(e, f, n, p)
 	}
@@ -57,7 +57,7 @@ func (l *linter) checkElement(e *entry, n *yaml.Node, p *path) {
 		if l.table.minor(l.release) < 14 {
 			severity = Warning // Talos accepts it, but may crash
 		}
-		l.addFinding(n, p, severity, WrongType, p.String()+" is empty", "leave it out, or write what belongs there")
+		l.addFinding(n, p, severity, WrongType, fleet.Messagef("%s is empty", p.String()), "leave it out, or write what belongs there")
 		return
 	}
 	if isDelete(n) && !l.isCompleteConfig {
@@ -117,11 +117,11 @@ func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k := n.Content[i]
 		if yamlnode.Resolve(k).Kind != yaml.ScalarNode {
-			l.addFinding(k, p, Error, WrongType, "a key must be text, not "+describeNode(yamlnode.Resolve(k)), "")
+			l.addFinding(k, p, Error, WrongType, fleet.Messagef("a key must be text, not %s", describeNode(yamlnode.Resolve(k))), "")
 			continue
 		}
 		if first := seen[k.Value]; first != nil {
-			l.addFinding(k, p.field(k.Value), Error, DuplicateKey, fmt.Sprintf("%s is there twice, first in line %d", p.field(k.Value), first.Line), "")
+			l.addFinding(k, p.field(k.Value), Error, DuplicateKey, fleet.Messagef("%s is there twice, first in line %d", p.field(k.Value), first.Line), "")
 			continue
 		}
 		seen[k.Value] = k
@@ -132,7 +132,7 @@ func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 func (l *linter) checkDateKeys(n *yaml.Node, p *path) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if k := n.Content[i]; k.ShortTag() == "!!timestamp" {
-			l.addFinding(k, p.key(k.Value), Error, WrongType, "a key must be text: put quotes around "+k.Value, "")
+			l.addFinding(k, p.key(k.Value), Error, WrongType, fleet.Messagef("a key must be text: put quotes around %s", k.Value), "")
 		}
 	}
 }
@@ -165,16 +165,16 @@ func (l *linter) checkScalarValue(e *entry, f fieldType, n *yaml.Node, p *path) 
 		if n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode {
 			hint = renderTemplateHint // {{ .name }} parses as a map with a map as its key
 		}
-		l.addFinding(n, p, Error, problem, p.String()+": "+err.Error(), hint)
+		l.addFinding(n, p, Error, problem, fleet.Messagef("%s: %s", p, err), fleet.Verbatim(hint))
 		return
 	}
 
 	if hint := placeholderHint(n); hint != "" {
-		l.addFinding(n, p, Warning, WrongValue, p.String()+": "+n.Value+" stands for something else", hint)
+		l.addFinding(n, p, Warning, WrongValue, fleet.Messagef("%s: %s stands for something else", p.String(), n.Value), fleet.Verbatim(hint))
 		return
 	}
 	if strings.HasPrefix(f.typ, "size") && strings.HasPrefix(n.Value, "-") && l.table.minor(l.release) < 13 {
-		l.addFinding(n, p, Error, TooNew, p.String()+": sizes below zero are known since Talos v1.13", "")
+		l.addFinding(n, p, Error, TooNew, fleet.Messagef("%s: sizes below zero are known since Talos v1.13", p.String()), "")
 	}
 
 	if n.Value == "init" && l.kind == V1Alpha1 && p.pattern() == "machine.type" {
@@ -187,7 +187,7 @@ func (l *linter) checkScalarValue(e *entry, f fieldType, n *yaml.Node, p *path) 
 	}
 	allowed, severity := l.allowedValues(p.pattern())
 	if len(allowed) > 0 && n.Value != "" && !slices.Contains(allowed, n.Value) {
-		l.addFinding(n, p, severity, WrongValue, fmt.Sprintf("%s: %q is not one of %s", p, n.Value, strings.Join(allowed, ", ")), "")
+		l.addFinding(n, p, severity, WrongValue, fleet.Messagef("%s: %q is not one of %s", p, n.Value, strings.Join(allowed, ", ")), "")
 	}
 }
 
