@@ -49,6 +49,20 @@ func TestTheAuditLogIsSearchedAndExported(t *testing.T) {
 	}
 }
 
+func TestAnAuditEntrySeparatesTheRequestFromItsOperation(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	end := store.AuditEntry{Action: "operation.end", Text: "server.reboot of w-1", Operation: "op1", Outcome: "failed"}
+	must(t, l.store.AddAuditEntry(t.Context(), end))
+	newest, err := l.store.AuditEntries(t.Context(), store.AuditFilter{Action: "operation.end", Limit: 1})
+	must(t, err)
+	p := l.get(t, "/audit/"+strconv.FormatInt(newest[0].Seq, 10), http.StatusOK)
+	p.assertText(t, "Request result", "Operation outcome failed")
+	if !p.linksTo("/operations/op1") {
+		t.Error("no link to the operation")
+	}
+}
+
 // The forms name no record, so none may count as done unless it needs none.
 func TestEveryFormAboveAReaderIsAudited(t *testing.T) {
 	t.Parallel()

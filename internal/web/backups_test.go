@@ -221,7 +221,7 @@ func TestDismissingNeedsTheItemsPermissionAndCanBeUndone(t *testing.T) {
 	address, backup := l.at+"/checklist/dismiss", url.Values{"item": {string(fleet.PrecautionBackup)}}
 	anna := l.loginAs(t, "anna", l.binding(t, administrator, "prod"))
 	p := anna.get(t, l.at, http.StatusOK)
-	p.assertText(t, "prod has no backup", "administrator with secrets")
+	p.assertText(t, "prod has no backup", "administrator with secrets.", "the role administrator everywhere.")
 	if strings.Contains(p.source, "Dismiss: prod has no backup") {
 		t.Error("an administrator without secrets is offered to dismiss the backup")
 	}

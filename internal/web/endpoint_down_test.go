@@ -24,4 +24,5 @@ func TestAnEndpointOnOneControlPlaneIsShownAsARiskAndAsAnOutage(t *testing.T) {
 	p := l.get(t, "/", http.StatusOK)
 	p.assertText(t, "Endpoint down", "kubectl cannot connect, etcd")
 	p.assertNoText(t, "API answers")
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "prod runs, but kubectl cannot connect")
 }

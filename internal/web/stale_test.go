@@ -20,6 +20,9 @@ func TestPagesShowStaleStateAndSkippedSteps(t *testing.T) {
 	for _, path := range []string{"/", "/clusters", "/clusters/" + c.ID} {
 		l.get(t, path, http.StatusOK).assertText(t, "Stale")
 	}
+	overview := l.get(t, "/", http.StatusOK)
+	overview.assertText(t, "Health is unknown", "The state of 1 cluster is stale.")
+	overview.assertNoText(t, "Nothing needs you")
 	l.get(t, "/servers", http.StatusOK).assertText(t, "Ready (stale)")
 
 	done := succeeded()

@@ -50,3 +50,35 @@ func TestAMomentOfTheStripOpensWithItsEventsAndLogs(t *testing.T) {
 	l.get(t, "/servers/server-3?at="+date, http.StatusOK).assertText(t, "down for 19 min", "Logs, 09:07 to 09:36")
 	l.get(t, base+"?at=yesterday", http.StatusUnprocessableEntity).assertText(t, "is not a day")
 }
+
+func TestADayListsCausesAndTheHistoryKeepsTheirSymptoms(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 1)
+	noon := time.Now().UTC().Truncate(24 * time.Hour).Add(-12 * time.Hour)
+	fault := func(v fleet.Server, check, reason string) fleet.Fault {
+		return fleet.Fault{ServerID: v.ID, Node: v.Name, Check: check, Reason: reason, Urgent: true, Since: noon}
+	}
+	cutOff := fault(nodes[1], fleet.FaultTalos, "dial tcp")
+	cutOff.Detail.Code = fleet.CutOff
+	earlier := fault(nodes[1], fleet.FaultNode, "NotReady an hour before")
+	earlier.Since = noon.Add(-time.Hour)
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{
+		fault(nodes[0], fleet.FaultTalos, "dial tcp"),
+		fault(nodes[0], fleet.FaultNode, "NodeStatusUnknown"),
+		cutOff,
+		earlier,
+		fault(nodes[3], fleet.FaultNode, "PLEG is not healthy"),
+		fault(fleet.Server{}, fleet.FaultEtcd, "some members run"),
+		fault(fleet.Server{}, fleet.FaultEndpoint, "dial tcp"),
+		fault(fleet.Server{}, fleet.FaultAPI, "dial tcp"),
+	}, nil, nil))
+
+	p := l.get(t, "/clusters/prod?at="+noon.Format(time.DateOnly), http.StatusOK)
+	p.assertText(t, "Fault "+nodes[0].Name+": the Talos API is unreachable", "Fault The endpoint is unreachable",
+		"Kubernetes API: unavailable", "an hour before Not over", "PLEG is not healthy Not over")
+	details := []string{"dial tcp Not over", "NodeStatusUnknown Not over", "some members run Not over"}
+	p.assertNoText(t, details...)
+	l.get(t, "/clusters/prod/history", http.StatusOK).assertText(t, details...)
+}

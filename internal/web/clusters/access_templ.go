@@ -89,7 +89,7 @@ func downloadCards(d accessData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = page.AskHint("You cannot download a kubeconfig or talosconfig that lasts. "+ask).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.AskHint("You cannot download a long-lived kubeconfig or talosconfig. "+ask).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -611,7 +611,7 @@ func grantsCard(d grantList) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<h3>Files that last</h3>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 39, "<h3>Long-lived credentials</h3>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

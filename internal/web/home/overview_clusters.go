@@ -37,6 +37,7 @@ type clusterSummary struct {
 	cluster                fleet.Cluster
 	controlPlanes, workers readyCount
 	hasRun                 bool // a node is Ready, or was
+	isStale                bool
 }
 
 type readyCount struct{ ready, all int }
@@ -106,7 +107,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 		sum.Health = ""
 	}
 	if reason := status.Freshness(c.ID).StaleReason; reason != "" {
-		sum.Health = page.Capitalize(reason)
+		sum.Health, sum.isStale = page.Capitalize(reason), true
 	}
 	return sum
 }

@@ -17,16 +17,21 @@ type heading struct {
 }
 
 func newHeading(causes []condition.Cause, clusters []clusterSummary, checked time.Time) heading {
-	healthy := 0
+	healthy, stale := 0, 0
 	for _, c := range clusters {
 		if c.Status.Tone == page.Ok {
 			healthy++
 		}
+		if c.isStale {
+			stale++
+		}
 	}
 
-	h := heading{Title: headingTitle(causes, len(clusters), healthy), Checked: checked}
+	h := heading{Title: headingTitle(causes, len(clusters), healthy, stale), Checked: checked}
 	switch {
 	case len(clusters) == 0:
+	case stale > 0: // checks may still run, but their results are not what the page shows
+		h.Summary, h.Checked = "The state of "+page.FormatCount(stale, "cluster")+" is stale.", time.Time{}
 	case healthy == 0 || healthy == len(clusters):
 		h.Summary = page.FormatCount(len(clusters), "cluster") + ", " + page.FormatCount(countServers(clusters), "server") + "."
 	default:
@@ -50,7 +55,7 @@ func (s *Site) oldestCheck(clusters []clusterSummary) time.Time {
 }
 
 // headingTitle says "All is well" only if every cluster is known to be healthy.
-func headingTitle(causes []condition.Cause, clusters, healthy int) string {
+func headingTitle(causes []condition.Cause, clusters, healthy, stale int) string {
 	waiting := slices.DeleteFunc(slices.Clone(causes), func(c condition.Cause) bool { return c.Level == page.Working })
 	needy, affected := clusterNames(waiting), clusterNames(causes)
 	switch {
@@ -60,6 +65,8 @@ func headingTitle(causes []condition.Cause, clusters, healthy int) string {
 		return fmt.Sprintf("%d of %d clusters need you", len(needy), clusters)
 	case len(waiting) > 0:
 		return page.FormatCount(len(waiting), "problem") + page.Plural(len(waiting), " needs you", " need you")
+	case stale > 0:
+		return "Health is unknown"
 	case len(affected) == 1:
 		return affected[0] + " is recovering"
 	case len(affected) > 1:

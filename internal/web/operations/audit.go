@@ -153,9 +153,9 @@ func entryFacts(e client.AuditEntry) []entryFact {
 	return []entryFact{
 		{"Time", e.At.UTC().Format("2006-01-02 15:04:05 UTC"), auditFilter{}},
 		{"Action", e.Action, auditFilter{Action: e.Action}},
-		{"Result", e.Result, auditFilter{}},
+		{"Request result", e.Result, auditFilter{}},
 		{"Operation", e.Operation, auditFilter{Search: e.Operation}},
-		{"Outcome", e.Outcome, auditFilter{}},
+		{"Operation outcome", e.Outcome, auditFilter{}},
 		{"Options", audit.FormatOptions(e), auditFilter{}},
 		{"Mark", e.Mark, auditFilter{}},
 		{"Object", strings.TrimSpace(e.Kind + " " + cmp.Or(e.Object, e.ObjectID)), auditFilter{Search: e.ObjectID}},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 
@@ -184,7 +185,14 @@ func (m *memo) describe(ctx context.Context, result verdict) string {
 		need.Role = rights.Administrator
 	}
 	return remember(m, fmt.Sprint("ask ", need.Level, need.ClusterID), func() string {
-		text := "This needs the role " + need.Level.String() + "."
+		role := need.Level.String()
+		hasItInACluster := slices.ContainsFunc(rights.CallerOf(ctx).Rights, func(b rights.Binding) bool {
+			return b.Includes(need.Level)
+		})
+		if hasItInACluster && need.ClusterID == rights.Everywhere {
+			role += " everywhere"
+		}
+		text := "This needs the role " + role + "."
 		if people, err := m.site.Store.PeopleWith(ctx, need.Level, need.ClusterID); err == nil && len(people) > 0 {
 			text += " Ask " + joinAlternatives(people[:min(len(people), maxPeopleToAsk)]) + "."
 		}

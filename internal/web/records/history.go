@@ -27,6 +27,7 @@ type HistoryFilter struct {
 	ClusterID, ServerID string
 	From, Until         time.Time // the last 30 days if zero
 	WithFaults          bool
+	Summarize           bool // the faults: see summarizeFaults
 	Limit               int
 }
 
@@ -116,10 +117,15 @@ func (s *Site) loadFaultEntries(ctx context.Context, f HistoryFilter) (entries [
 		return nil, nil
 	}
 	faults, err := s.Store.Faults(ctx, f.ClusterID, f.From)
+	faults = slices.DeleteFunc(faults, func(fault fleet.Fault) bool {
+		isTooLate := !f.Until.IsZero() && !fault.Since.Before(f.Until)
+		return isTooLate || f.ServerID != "" && f.ServerID != fault.ServerID
+	})
+	if f.Summarize {
+		faults = summarizeFaults(faults)
+	}
 	for _, fault := range faults {
-		if f.ServerID == "" || f.ServerID == fault.ServerID {
-			entries = append(entries, faultEntry(fault))
-		}
+		entries = append(entries, faultEntry(fault))
 	}
 	return entries, err
 }

@@ -72,7 +72,8 @@ func (s *Site) loadDay(ctx context.Context, card stripCardData, start time.Time)
 	span, date := period{start, start.Add(day)}, start.Format(time.DateOnly)
 	d := &stripDayData{Start: start, EventsURL: "/events?" + url.Values{"from": {date}, "to": {date}}.Encode()}
 	lines, err := s.LoadHistory(ctx, HistoryFilter{
-		ClusterID: card.ClusterID, ServerID: card.ServerID, From: span.From, Until: span.Until, WithFaults: true, Limit: maxDayLines + 1,
+		ClusterID: card.ClusterID, ServerID: card.ServerID, From: span.From, Until: span.Until,
+		WithFaults: true, Summarize: true, Limit: maxDayLines + 1,
 	})
 	if err != nil {
 		return nil, err
