@@ -142,7 +142,7 @@ func (d *diagnosis) causes() []Cause {
 	d.faults = slices.DeleteFunc(d.faults, d.isTentative)
 
 	outage, isDown := d.outageCause()
-	all := slices.Concat(d.nodeCauses(), d.faultCauses(), settings)
+	all := slices.Concat(d.nodeCauses(), d.faultCauses(isDown), settings)
 	for i := range all {
 		switch {
 		case isDown:

@@ -16,8 +16,10 @@ const (
 )
 
 // faultCauses returns a cause for each group of unexplained faults that differ only in their node.
-func (d *diagnosis) faultCauses() (all []Cause) {
-	d.addHealthFaults()
+func (d *diagnosis) faultCauses(isDown bool) (all []Cause) {
+	if !isDown { // an outage explains them
+		d.addHealthFaults()
+	}
 	all = d.balancerCauses()
 	for _, faults := range groupBy(d.faults, faultGroup) {
 		all = append(all, d.withRunningRemedy(d.describeFaults(faults)))

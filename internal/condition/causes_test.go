@@ -291,3 +291,13 @@ func TestAHealthyClusterShowsItsPausedPool(t *testing.T) {
 		t.Errorf("got %+v, want a healthy cluster with the pause as its reason", got)
 	}
 }
+
+func TestAnOutageIsNotBlamedOnTheEndpoint(t *testing.T) {
+	s := newScene()
+	s.loseQuorum()
+	health := &s.Clusters[0].Health
+	health.Etcd.OK, health.Endpoint.OK = false, false
+	if got := condition.Causes(s.Snapshot); len(got) != 1 || got[0].Code != condition.NoQuorum {
+		t.Errorf("got %d causes, want only the lost quorum: %+v", len(got), got)
+	}
+}
