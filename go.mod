@@ -139,7 +139,7 @@ require (
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
-	github.com/jsimonetti/rtnetlink/v2 v2.2.1-0.20260802200809-43bafec815b3 // indirect
+	github.com/jsimonetti/rtnetlink/v2 v2.3.0 // indirect
 	github.com/json-iterator/go v1.1.12 // indirect
 	github.com/klauspost/cpuid/v2 v2.4.0 // indirect
 	github.com/klauspost/crc32 v1.3.0 // indirect
@@ -209,9 +209,9 @@ require (
 	sigs.k8s.io/randfill v1.0.0 // indirect
 )
 
+// Talos' machinery requires v1.16.3, but not every module proxy serves it or a later version. v1.16.2 has all that we use.
+// This line rules out `go install …@version`; remove it when `go mod tidy` passes without it in CI.
 replace github.com/cosi-project/runtime v1.16.3 => github.com/cosi-project/runtime v1.16.2
-
-replace github.com/jsimonetti/rtnetlink/v2 v2.2.1-0.20260802200809-43bafec815b3 => github.com/jsimonetti/rtnetlink/v2 v2.2.1-0.20260317095713-310581b9c6ac
 
 // npm rewrites this folder while other jobs of the tests list ./...
 ignore ./tools/web/node_modules
