@@ -1,32 +1,47 @@
 # Talos Manager. `make demo` and `make test` are all that is needed to begin.
 
 GO      ?= go
+PKG     ?= ./...
+RUN     ?=
+JOB     ?=
 BENCH   ?=
 FOR     ?= 30m
 DB      ?= sqlite
 STEPS   ?= 16
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 
-.PHONY: demo test soak e2e check build release bench lint generate screenshots clean
+# All targets compile with the same settings, so they share Go's build cache. With -trimpath, so do clones in other
+# directories. Only debuggers read DWARF, and the binary is stripped of it anyway.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 
-demo: ## the whole job on a simulated Hetzner, without an account
-	$(GO) run -trimpath ./cmd/talos-manager demo
+# Compilers, linters and tests need a seventh less CPU time if they collect garbage less often.
+build lint soak test test-integration: export GOGC = 400
+build lint soak test test-integration: export GOMEMLIMIT = 3GiB
+test test-integration: export TMPDIR := $(shell sh scripts/tmpdir.sh)
 
-test: ## everything CI checks: vet, lint, every test; sets up what it needs
-	bash scripts/test.sh
+.PHONY: demo test test-integration soak e2e build release bench lint generate screenshots clean
+
+demo: build ## install a cluster on a simulated Hetzner, without an account
+	bin/talos-manager demo
+
+# With more than one CPU, a test spends a third more on waking its threads.
+test: ## vet and the short tests; needs only Go. PKG and RUN select tests
+	$(GO) vet $(PKG)
+	$(GO) run ./test/run short -cpu 1 -parallel 4 $(if $(RUN),-run '$(RUN)') $(PKG)
+
+test-integration: test ## the linters and all other tests; installs their tools. JOB selects jobs of scripts/test.mk
+	$(MAKE) -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=4 $(JOB)
 
 soak: ## the lifecycle test with new seeds: FOR=30m, DB=sqlite or postgres; SEED=N replays one
-	bash -c '. scripts/quick.sh && $(GO) test -v -vet=off -timeout 0 -run "^TestLifecycle$$" ./cmd/talos-manager \
-		-lifecycle.database $(DB) -lifecycle.steps $(STEPS) $(if $(SEED),-lifecycle.seed $(SEED),-lifecycle.soak $(FOR))'
+	$(GO) test -v -vet=off -timeout 0 -run '^TestLifecycle$$' ./cmd/talos-manager \
+		-lifecycle.database $(DB) -lifecycle.steps $(STEPS) $(if $(SEED),-lifecycle.seed $(SEED),-lifecycle.soak $(FOR))
 
 e2e: ## against the real cluster that TALOS_E2E_CONFIG names, a talosconfig: it reboots nodes
 	bash scripts/e2e.sh
 
-check: ## before a commit: formats, types, lint, and the tests of what was changed and of what imports it, in a minute
-	bash scripts/check.sh
-
 build: ## a static binary in bin/
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o bin/talos-manager ./cmd/talos-manager
+	$(GO) build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/talos-manager ./cmd/talos-manager
 
 release: ## programs, packages and checksums in dist/
 	VERSION=$(VERSION) bash scripts/release.sh
@@ -34,7 +49,7 @@ release: ## programs, packages and checksums in dist/
 bench: ## figures: all, or one of them with BENCH=name
 	bash scripts/bench.sh $(BENCH)
 
-lint: ## vet, gofumpt, staticcheck, shellcheck
+lint: ## gofumpt, staticcheck, shellcheck, and whether the generated templates are current
 	bash scripts/lint.sh
 
 generate: ## templates of the web pages

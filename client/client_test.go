@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // newTestClient returns a client for a test server that uses h.
@@ -97,6 +99,7 @@ func TestAnEndedContextIsTheError(t *testing.T) {
 }
 
 func TestAStreamIsParsedAsServerSentEvents(t *testing.T) {
+	tier.Race(t)
 	calls := 0
 	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		calls++
@@ -128,6 +131,7 @@ func TestAStreamIsParsedAsServerSentEvents(t *testing.T) {
 }
 
 func TestAStreamWaitsForAManagerThatCannotAnswerYet(t *testing.T) {
+	tier.Race(t)
 	calls := 0
 	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		if calls++; calls < 3 {

@@ -9,7 +9,5 @@ TALOS_E2E_CONFIG=$(realpath "$TALOS_E2E_CONFIG")
 export TALOS_E2E_CONFIG
 cd "$(dirname "$0")/.."
 
-# shellcheck source=scripts/quick.sh
-. scripts/quick.sh
 stations=${TALOS_E2E_STATIONS:-.} # the first one is needed by all others
 exec go test -tags e2e -vet=off -count=1 -timeout 4h -v -run "^TestARealCluster\$/(it_is_taken_over|${stations// /_})" ./cmd/talos-manager

@@ -1,19 +1,14 @@
 #!/usr/bin/env bash
-# Vet, format, static analysis, shell scripts; of all packages, or of the given ones. The tools are built from modules at
-# fixed versions.
+# make lint. The tools are built from modules at fixed versions. make test runs vet, except on the e2e tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=("${@:-./...}")
 bin=$PWD/bin
 mkdir -p "$bin"
 (cd tools/lint && go build -ldflags '-s -w' -o "$bin/" tool)
 
-# shellcheck source=scripts/quick.sh
-. scripts/quick.sh
-
 echo "vet"
-go vet -tags e2e "${packages[@]}"
+go vet -tags e2e ./cmd/...
 echo "gofumpt"
 unformatted=$(git ls-files '*.go' | grep -v '_templ\.go$' | xargs "$bin/gofumpt" -l)
 if [ -n "$unformatted" ]; then
@@ -21,6 +16,15 @@ if [ -n "$unformatted" ]; then
 	exit 1
 fi
 echo "staticcheck"
-"$bin/staticcheck" -tags e2e "${packages[@]}"
+"$bin/staticcheck" -tags e2e ./...
 echo "shellcheck"
 git ls-files '*.sh' .ci/run | xargs shellcheck -x
+echo "templates"
+generated=$(mktemp -d)
+trap 'rm -rf "$generated"' EXIT
+cp -R go.mod internal/web "$generated"
+(cd tools/templ && go tool templ generate -log-level error -path "$generated/web")
+if ! diff -rq internal/web "$generated/web" >&2; then
+	echo "the generated templates are out of date: run make generate" >&2
+	exit 1
+fi

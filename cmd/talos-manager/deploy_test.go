@@ -23,15 +23,16 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // renderChart returns the objects of the Helm chart.
 func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, error) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	const helm = "../../bin/helm/helm"
 	if _, err := os.Stat(helm); err != nil {
-		skip.UnlessCI(t, "tools/helm/build.sh was not run: %v", err)
+		tier.Missing(t, "tools/helm/build.sh was not run: %v", err)
 	}
 	var stderr bytes.Buffer
 	c := exec.CommandContext(t.Context(), helm, append([]string{"../../deploy/helm/talos-manager"}, set...)...)
@@ -157,9 +158,10 @@ func TestTheChartSaysWhatIsMissing(t *testing.T) {
 
 // systemd finds no error in the unit, and the unit leaves the program few privileges.
 func TestTheUnitIsHardened(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		skip.UnlessCI(t, "%v", err)
+		tier.Missing(t, "%v", err)
 	}
 	unit, err := os.ReadFile("../../deploy/systemd/talos-manager.service")
 	if err != nil {

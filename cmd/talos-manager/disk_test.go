@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // The disk under SQLite fills up during an install. Writes are rejected with the database's name and a hint, and reads still
@@ -90,9 +90,10 @@ type tmpfs struct{ dir string }
 
 func mountSmallDisk(t *testing.T) fillableDisk {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=12m,mode=700"); err != nil {
-		skip.UnlessCI(t, "mounting a small disk: %v: run as root", err)
+		tier.Missing(t, "mounting a small disk: %v: run as root", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // placeholderUUID is shared by many boards of one vendor.
@@ -33,6 +34,7 @@ const placeholderUUID = "03000200-0400-0500-0006-000700080009"
 // starts the boot loader, the kernel gets the config URL, META holds the one-time code, and the config is served once. Variants
 // start the kernel from the rescue system or push the config.
 func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
+	tier.Integration(t, tier.QEMU)
 	emulated.Require(t)
 	image.Require(t)
 	parts, err := image.LoadParts(emulated.PartsDir())

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 var (
@@ -56,6 +58,7 @@ var actions = []action{
 }
 
 func TestLifecycle(t *testing.T) {
+	tier.Integration(t, tier.Lifecycle)
 	t.Parallel()
 	seeds := []uint64{1, 2, 3}
 	switch {

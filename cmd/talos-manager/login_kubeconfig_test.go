@@ -22,9 +22,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/simulator"
-	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // laptop is the computer of one person, with our program and the real kubectl and talosctl.
@@ -36,9 +36,10 @@ type laptop struct {
 
 func newLaptop(t *testing.T, managerURL, token string) *laptop {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	clients, err := filepath.Abs("../../bin/clients")
 	if _, missing := os.Stat(clients); err != nil || missing != nil {
-		skip.UnlessCI(t, "no real kubectl and talosctl: run scripts/clients.sh")
+		tier.Missing(t, "no real kubectl and talosctl: run scripts/clients.sh")
 	}
 	l := &laptop{T: t, home: t.TempDir(), managerURL: managerURL}
 	l.env = []string{"HOME=" + l.home, "PATH=" + clients + ":" + filepath.Dir(binaryPath(t)), "TALOS_MANAGER_URL=" + managerURL, "TALOS_MANAGER_TOKEN=" + token}

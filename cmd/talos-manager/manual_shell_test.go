@@ -17,7 +17,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // readerPrograms lists the programs that a page may call besides talos-manager. scripts/setup.sh installs the uncommon ones.
@@ -139,7 +139,7 @@ func (sh *shell) run(c pageCommand) string {
 	}
 	for _, name := range readerPrograms {
 		if _, missing := exec.LookPath(name); missing != nil && strings.Contains(screen, name+": command not found") {
-			skip.UnlessCI(sh.t, "%v: run scripts/setup.sh", missing)
+			tier.Missing(sh.t, "%v: run scripts/setup.sh", missing)
 		}
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // serverSetup runs OpenSSH's sshd on overlays of this machine's folders, so that a move changes nothing outside of the test.
@@ -83,9 +83,10 @@ type moveRig struct {
 // newMoveRig starts the server, and prepares a manager with these settings.
 func newMoveRig(t *testing.T, settings ...string) *moveRig {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	ssh, err := exec.LookPath("ssh")
 	if _, statErr := os.Stat("/usr/sbin/sshd"); err != nil || statErr != nil || exec.Command("unshare", "-mpf", "true").Run() != nil {
-		skip.UnlessCI(t, "a move needs root with namespaces, openssh-client and openssh-server")
+		tier.Missing(t, "a move needs root with namespaces, openssh-client and openssh-server")
 	}
 	r := &moveRig{t: t, dir: t.TempDir(), listen: freeport.Address(t)}
 	r.dataDir = filepath.Join(r.dir, "it's here")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/freeport"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 const password = "correct horse battery"
@@ -50,6 +51,7 @@ func TestMain(m *testing.M) {
 
 func binaryPath(t *testing.T) string {
 	t.Helper()
+	tier.Integration(t, tier.Slow)
 	path, err := buildOnce()
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +59,7 @@ func binaryPath(t *testing.T) string {
 	return path
 }
 
-// gcSetting passes GOGC of scripts/test.sh on to programs that get a minimal environment.
+// gcSetting passes GOGC of the Makefile on to programs that get a minimal environment.
 func gcSetting() string { return "GOGC=" + os.Getenv("GOGC") }
 
 // managerProcess is talos-manager running as a separate process.

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // requireAllNodesUp skips the test unless all nodes respond, as a roll-out requires.
 func (c *realCluster) requireAllNodesUp(t *testing.T) {
 	t.Helper()
 	if len(c.unreachable) > 0 {
-		skip.UnlessCI(t, "a roll-out needs all nodes: switch %s on", strings.Join(c.unreachable, ", "))
+		tier.Missing(t, "a roll-out needs all nodes: switch %s on", strings.Join(c.unreachable, ", "))
 	}
 }
 
@@ -63,7 +63,7 @@ func (c *realCluster) testUpgradeAll(t *testing.T) {
 	image := requireEnv(t, installerEnv)
 	c.requireAllNodesUp(t)
 	if resp, err := c.testNode.client.Version(t.Context()); err == nil && resp.GetMessages()[0].GetPlatform().GetName() == "container" {
-		skip.UnlessCI(t, "nodes in containers do not say which image of the factory they run")
+		tier.Missing(t, "nodes in containers do not say which image of the factory they run")
 	}
 	want := image[strings.LastIndex(image, ":")+1:]
 	c.runExpectingCode(t, 0, c.rolloutArgs("cluster", "upgrade", realClusterName, "--talos", want)...)

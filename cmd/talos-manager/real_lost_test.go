@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // requireThreeControlPlanes skips the test unless there are three running control planes and a worker.
@@ -24,7 +24,7 @@ func (c *realCluster) requireThreeControlPlanes(t *testing.T) (planes []*realNod
 	t.Helper()
 	worker = c.requireWipeableWorker(t)
 	if planes = c.controlPlanes(); len(planes) != 3 || len(c.unreachable) > 0 {
-		skip.UnlessCI(t, "it takes a cluster of three control planes, all of them on")
+		tier.Missing(t, "it takes a cluster of three control planes, all of them on")
 	}
 	return planes, worker
 }

@@ -15,7 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Anything more invasive than a reboot must be enabled by a variable; docs/how-to-add/release.md has the table.
@@ -29,7 +29,7 @@ func requireEnv(t *testing.T, name string) string {
 	t.Helper()
 	value := os.Getenv(name)
 	if value == "" {
-		skip.UnlessCI(t, "set %s for it", name)
+		tier.Missing(t, "set %s for it", name)
 	}
 	return value
 }
@@ -60,7 +60,7 @@ func (c *realCluster) requireWipeableWorker(t *testing.T) *realNode {
 	t.Helper()
 	requireEnv(t, machinesEnv)
 	if c.testNode.controlPlane {
-		skip.UnlessCI(t, "the cluster has no worker")
+		tier.Missing(t, "the cluster has no worker")
 	}
 	return c.testNode
 }

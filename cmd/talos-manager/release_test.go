@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // mustRun runs a program in dir and returns its combined output.
@@ -31,9 +31,10 @@ func mustRun(t *testing.T, dir string, env []string, name string, args ...string
 }
 
 func TestAReleaseIsComplete(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	if _, err := exec.LookPath("dpkg-deb"); err != nil || runtime.GOOS != "linux" {
-		skip.UnlessCI(t, "a package for Debian is made on Debian: %v", err)
+		tier.Missing(t, "a package for Debian is made on Debian: %v", err)
 	}
 	dist := filepath.Join(t.TempDir(), "dist")
 	// The same flags as in other tests let Go reuse its build cache. The best compression would take most of the time.
@@ -62,9 +63,10 @@ func TestAReleaseIsComplete(t *testing.T) {
 
 // Installing the next package must count as an upgrade.
 func TestAPackageIsNewerThanThoseBeforeIt(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	if _, err := exec.LookPath("dpkg"); err != nil {
-		skip.UnlessCI(t, "%v", err)
+		tier.Missing(t, "%v", err)
 	}
 	number := func(version string) string {
 		return strings.TrimSpace(mustRun(t, "../..", nil, "bash", "scripts/debian-version.sh", version))
@@ -93,10 +95,11 @@ RUN ["/bin/busybox", "--install", "-s", "/bin"]
 `
 
 func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	for _, program := range []string{"buildah", "podman", "busybox"} {
 		if _, err := exec.LookPath(program); err != nil || os.Getuid() != 0 {
-			skip.UnlessCI(t, "an image is built as root, with %s: %v", program, err)
+			tier.Missing(t, "an image is built as root, with %s: %v", program, err)
 		}
 	}
 	// The test uses its own image storage. Test machines may not allow raising limits.

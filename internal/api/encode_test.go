@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestAStreamedServerListEqualsAMarshalledOne(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	for accounts, want := range []int{0, 4} {
 		if accounts > 0 {

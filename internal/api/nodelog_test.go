@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // A follower gets the last lines, then each new one, even after a lost connection.
 func TestLogsOfNodesAreFollowed(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)

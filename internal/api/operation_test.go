@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -295,6 +296,7 @@ func (r *streamRecorder) hasLine(text string) func() bool {
 }
 
 func TestAStreamSendsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
@@ -334,6 +336,7 @@ func TestAStreamSendsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
 }
 
 func TestAStreamSurvivesBrokenConnections(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	target, err := url.Parse(l.server.URL)
@@ -368,6 +371,7 @@ func TestAStreamSurvivesBrokenConnections(t *testing.T) {
 }
 
 func TestAStreamIsRefusedAtOnce(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	err := l.Follow(t.Context(), "nonsense", 0, func(e client.Event) { t.Errorf("told %+v", e) })
 	l.assertError(err, client.NotFound, 404, "nonsense", "")
@@ -382,6 +386,7 @@ func TestAStreamIsRefusedAtOnce(t *testing.T) {
 }
 
 func TestAStreamEndsWithItsContext(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
@@ -395,6 +400,7 @@ func TestAStreamEndsWithItsContext(t *testing.T) {
 
 // This is the wire format that curl and a browser's EventSource see.
 func TestAStreamIsServerSentEvents(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")

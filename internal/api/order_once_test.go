@@ -9,9 +9,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestReplicasHonourOneIdempotencyKey(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	ctx, l := t.Context(), newLab(t)
 	settings := l.app.Settings

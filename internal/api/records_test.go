@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestAccountsAreVerifiedBeforeTheyAreStored(t *testing.T) {
@@ -394,6 +395,7 @@ func TestTheSSHKeyAndTheVSwitchesAreShown(t *testing.T) {
 
 // Streams depend on the table names in store.Change.
 func TestOperationsPublishTheirChanges(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	changes := l.app.Store.Changes(t.Context())

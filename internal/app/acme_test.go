@@ -25,7 +25,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/httpd"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -188,9 +188,10 @@ func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // binding.
 func startPebble(t *testing.T, target net.Addr, keys map[string]string) (directory string, client *http.Client, roots *x509.CertPool) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	dir, bin := t.TempDir(), "../../bin/pebble/"
 	if _, err := os.Stat(bin); err != nil {
-		skip.UnlessCI(t, "tools/pebble/build.sh was not run: %v", err)
+		tier.Missing(t, "tools/pebble/build.sh was not run: %v", err)
 	}
 	cert, key, client := writeLocalhostCert(t, dir)
 	listen, admin, dns := freeport.Address(t), freeport.Address(t), freeport.Address(t)

@@ -7,13 +7,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Root restores the backup, but the manager runs as the owner of the data directory.
 func TestARestoreByRootKeepsTheDirectoryOwner(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	if os.Geteuid() != 0 {
-		skip.UnlessCI(t, "only root can give files away")
+		tier.Missing(t, "only root can give files away")
 	}
 	s := nowhere(t, released(t, "testdata/released/39d8bdb"))
 	file := filepath.Join(t.TempDir(), "backup.db")

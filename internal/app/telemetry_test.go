@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // finishedOperation returns a failed operation with two steps.
@@ -126,8 +126,9 @@ func TestMetricsOmitExpectedStates(t *testing.T) {
 
 func runPromtool(t *testing.T, in string, args ...string) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	if _, err := exec.LookPath("promtool"); err != nil {
-		skip.UnlessCI(t, "%v", err)
+		tier.Missing(t, "%v", err)
 	}
 	c := exec.CommandContext(t.Context(), "promtool", args...)
 	c.Stdin = strings.NewReader(in)

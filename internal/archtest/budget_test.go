@@ -110,16 +110,16 @@ func countNonBlank(lines []string) (n int) {
 	return n
 }
 
-// A test with a missing prerequisite must call skip.UnlessCI. It has to fail in CI, where skips go unnoticed.
+// A test with a missing prerequisite must call tier.Missing. It has to fail in CI, where skips go unnoticed.
 func TestNothingIsSkippedInCI(t *testing.T) {
 	server := filepath.Join("internal", "rescue", "bench_test.go") // a benchmark's helper process, not a test
 	forEachGoFile(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
-		if strings.HasPrefix(path, filepath.Join("internal", "skip")) || path == server {
+		if strings.HasPrefix(path, filepath.Join("internal", "tier")) || path == server {
 			return
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, s.Sel.Name) {
-				t.Errorf("%s: %s skips in CI, too: use skip.UnlessCI", files.Position(s.Pos()), s.Sel.Name)
+				t.Errorf("%s: %s skips in CI, too: use tier.Missing", files.Position(s.Pos()), s.Sel.Name)
 			}
 			return true
 		})

@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // What a script of a user did with a release it does today: with the same exit codes, JSON and files. These are the scripts that tested the
 // release. The file "corrected" beside them, if there is one, names lines whose result was wrong: why, the line, and how it is today. A script that
 // has not changed since then runs with today's.
 func TestReleasedScriptsStillWork(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	files, err := filepath.Glob("testdata/released/*/*.txtar")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no release is known: %v", err)

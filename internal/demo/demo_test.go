@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 var discardLog = slog.New(slog.DiscardHandler)
@@ -67,6 +68,8 @@ func TestAllServersAreUpBeforeTheDemoStartsOperations(t *testing.T) {
 }
 
 func TestTheDemoSurvivesInjectedFaults(t *testing.T) {
+	tier.Race(t)
+	tier.Integration(t, tier.Slow)
 	var out bytes.Buffer
 	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, FaultSeed: 7, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil {
@@ -96,6 +99,8 @@ func TestADemoRejectsADirectoryItDidNotCreate(t *testing.T) {
 }
 
 func TestAServiceAnswersWhileEachNodeIsUpgraded(t *testing.T) {
+	tier.Race(t)
+	tier.Integration(t, tier.Slow)
 	var out bytes.Buffer
 	err := Run(t.Context(), Options{Once: true, Story: "upgrade", Dir: filepath.Join(t.TempDir(), "demo"), Speed: 40 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil || !strings.Contains(out.String(), "all 5 nodes run Talos") || !strings.Contains(out.String(), "the service answered all") {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // The rescue systems use curl and wget. Both must be able to resume a partial download, whether our copy is complete or not.
@@ -64,8 +64,9 @@ func TestCurlAndWgetCanResume(t *testing.T) {
 
 func requireTool(t *testing.T, tool string) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	if _, err := exec.LookPath(tool); err != nil {
-		skip.UnlessCI(t, "%v: install %s", err, tool)
+		tier.Missing(t, "%v: install %s", err, tool)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestTheLeastRecentlyUsedImageIsEvicted(t *testing.T) {
@@ -92,6 +92,7 @@ func newPausedOrigin(t *testing.T, size int) (o *origin, open func()) {
 
 // A running download counts with its full size.
 func TestImagesThatAreFetchedAtOnceFitTogether(t *testing.T) {
+	tier.Race(t)
 	o, open := newPausedOrigin(t, 1_000_000)
 	c := startCache(t, t.TempDir(), func(c *Cache) {
 		c.timings.trimInterval = time.Hour // otherwise unused images would be evicted
@@ -193,9 +194,10 @@ func TestAFolderThatNoCacheUsesIsCleared(t *testing.T) {
 
 // Other writers may fill the disk during a download.
 func TestAFullDisk(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"); err != nil {
-		skip.UnlessCI(t, "mounting a small disk: %v: run as root", err)
+		tier.Missing(t, "mounting a small disk: %v: run as root", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
 	o := newOrigin(t, 1_200_000)

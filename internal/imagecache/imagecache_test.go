@@ -16,11 +16,13 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func sha256Hex(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
 
 func TestAHundredMachinesAreOneDownload(t *testing.T) {
+	tier.Race(t)
 	o := newOrigin(t, 3_000_000)
 	c := startCache(t, t.TempDir())
 	var all sync.WaitGroup
@@ -39,6 +41,7 @@ func TestAHundredMachinesAreOneDownload(t *testing.T) {
 }
 
 func TestAnImageIsServedWhileItIsStillFetched(t *testing.T) {
+	tier.Race(t)
 	o := newOrigin(t, 1_000_000)
 	o.gate = make(chan struct{})
 	c := startCache(t, t.TempDir())
@@ -201,6 +204,7 @@ func TestAWrongChecksumIsReported(t *testing.T) {
 }
 
 func TestADownloadResumesAfterARestart(t *testing.T) {
+	tier.Race(t)
 	o := newOrigin(t, 2_000_000)
 	o.gate = make(chan struct{}, 100)
 	for range 10 {

@@ -34,6 +34,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 const (
@@ -43,6 +44,7 @@ const (
 
 // Real boot loaders start what the builder wrote, and a real kernel unpacks the archives and mounts the extensions.
 func TestAnEmulatedMachineBootsWithAnOwnExtension(t *testing.T) {
+	tier.Integration(t, tier.QEMU)
 	emulated.Require(t)
 	image.Require(t)
 	parts, err := image.LoadParts(emulated.PartsDir())

@@ -31,7 +31,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 const (
@@ -73,8 +73,9 @@ func noise(seed byte, n int) []byte {
 // run returns the output of a program.
 func run(t testing.TB, stdin []byte, program string, args ...string) []byte {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	if _, err := exec.LookPath(program); err != nil {
-		skip.UnlessCI(t, "%s is missing", program)
+		tier.Missing(t, "%s is missing", program)
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, args...)

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestAnImageServesOnlyItsOwnParts(t *testing.T) {
@@ -46,8 +46,9 @@ func TestAnImageServesOnlyItsOwnParts(t *testing.T) {
 
 // startContainerd starts a containerd with a folder and socket of its own, and returns a function that runs ctr for it.
 func startContainerd(t *testing.T) (dir string, ctr func(stdin []byte, args ...string) string) {
+	tier.Integration(t, tier.Tools)
 	if _, err := exec.LookPath("containerd"); err != nil || os.Getuid() != 0 {
-		skip.UnlessCI(t, "containerd needs root, and has to be installed: %v", err)
+		tier.Missing(t, "containerd needs root, and has to be installed: %v", err)
 	}
 	dir = must(os.MkdirTemp("/tmp", "cd")) // containerd rejects long socket paths
 	t.Cleanup(func() { os.RemoveAll(dir) })

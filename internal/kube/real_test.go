@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // sharedServer is shared by one round of tests. With go test -count, each round starts with an empty cluster.
@@ -18,6 +19,7 @@ var sharedServer struct {
 }
 
 func TestMain(m *testing.M) {
+	tier.RaceAll()
 	code := m.Run()
 	if sharedServer.server != nil {
 		sharedServer.server.Stop()

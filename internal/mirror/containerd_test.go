@@ -8,14 +8,15 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Nodes pull with containerd. It reads its mirrors from one file per registry, which Talos writes from the machine config.
 func TestContainerdPullsFromSeveralRegistriesOnOnePort(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	if _, err := exec.LookPath("containerd"); err != nil || os.Getuid() != 0 {
-		skip.UnlessCI(t, "containerd needs root, and has to be installed: %v", err)
+		tier.Missing(t, "containerd needs root, and has to be installed: %v", err)
 	}
 	hub, other := newUpstream(t), newUpstream(t)
 	images := map[string]string{

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestLaterLayersWinAndFiltersApply(t *testing.T) {
@@ -203,6 +204,7 @@ func TestAServerThatIsBrokenAlreadyDoesNotKeepOthersFromBeingChanged(t *testing.
 }
 
 func TestADraftIsInEffectNowhereUntilItIsPublished(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -297,6 +299,7 @@ func TestASaveOnAnOldRevisionIsAConflict(t *testing.T) {
 }
 
 func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -326,6 +329,7 @@ func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 
 // Each change works alone, but together they would break a server, so one is rejected.
 func TestTwoChangesThatDoNotGoTogetherAreNotBothSaved(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
@@ -388,6 +389,7 @@ func TestAClusterBehindAFirewallIsHealthy(t *testing.T) {
 
 // Dead nodes use up the time of a check. A node that was not queried has no fault, and control planes are queried first.
 func TestManyDeadNodesCauseNoFaultsOnOtherNodes(t *testing.T) {
+	tier.Race(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)

@@ -13,9 +13,11 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestANewAccountsServersAreThereAtOnceAndStay(t *testing.T) {
+	tier.Race(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
@@ -342,6 +344,7 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 const maxRounds = 4
 
 func TestTheFirstRoundsComeAtOnceAndEndWithTheProgram(t *testing.T) {
+	tier.Race(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")

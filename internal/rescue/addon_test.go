@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 const addonText = "talos.config=https://manager.example/config?uuid=${uuid}&code=${code}"
@@ -56,13 +56,14 @@ func checkSectionBounds(t *testing.T, f *pe.File, raw []byte) {
 // The reference is systemd's addon stub with a command line added as its manual describes. Ours must look the same to the
 // firmware and the stub.
 func TestAnAddonIsLikeTheOneMadeOfSystemdsStub(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	stub := filepath.Join("..", "..", "bin", "emulated", "systemd-boot", "addonx64.efi.stub")
 	if dir := os.Getenv("TALOS_MANAGER_EMULATED"); dir != "" {
 		stub = filepath.Join(dir, "systemd-boot", "addonx64.efi.stub")
 	}
 	objcopy, err := exec.LookPath("objcopy")
 	if _, statErr := os.Stat(stub); err != nil || statErr != nil {
-		skip.UnlessCI(t, "the addon was not compared with systemd's: run scripts/emulated-systemd-boot.sh (%v) and install binutils (%v)", statErr, err)
+		tier.Missing(t, "the addon was not compared with systemd's: run scripts/emulated-systemd-boot.sh (%v) and install binutils (%v)", statErr, err)
 	}
 
 	dir := t.TempDir()

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rescue"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
@@ -59,6 +60,7 @@ func diskBySerial(t *testing.T, f fleet.Facts, serial string) fleet.Disk {
 
 // On a UEFI machine, the leftovers of earlier owners are detected, classified, released and kept from booting.
 func TestLeftoversOnRealDisksAreSeenAndClearedAway(t *testing.T) {
+	tier.Integration(t, tier.QEMU)
 	m, s := bootEmulatedRescue(t, emulated.Options{
 		Firmware: emulated.UEFI, MemoryMB: 1536, RTCBase: "2020-01-31T00:00:00",
 		Disks: []emulated.Disk{

@@ -20,11 +20,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/rescue"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // A mirror left by Hetzner's installimage holds two disks, and one is the install disk. With a real kernel, real arrays and a
 // real sshd: the disk is released, it gets the exact image, the other disks are unchanged, and the machine boots from it.
 func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
+	tier.Integration(t, tier.QEMU)
 	m := emulated.New(t, emulated.Options{Disks: []emulated.Disk{
 		{Bus: emulated.NVMe, Serial: "S675NX1T364492", WWN: "002538b321c5527c", Size: 11 << 30},
 		{Bus: emulated.NVMe, Serial: "S675NX1T364493", WWN: "002538b321c5527d", Size: 11 << 30},

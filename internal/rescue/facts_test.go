@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // The script must run on the local machine, with whatever tools it has.
 func TestFactsOfThisVeryMachineAreRead(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	text, err := Scripts.ReadFile("scripts/facts.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +28,7 @@ func TestFactsOfThisVeryMachineAreRead(t *testing.T) {
 
 	sections := splitSections(string(out))
 	if sections["lsblk"] == "" || sections["addresses"] == "" {
-		skip.UnlessCI(t, "this machine has no lsblk or ip: apt-get install util-linux iproute2")
+		tier.Missing(t, "this machine has no lsblk or ip: apt-get install util-linux iproute2")
 	}
 	f, err := parseFacts(sections, before, time.Now())
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/freeport"
 	"github.com/talos-manager/talos-manager/internal/rescue"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -81,6 +81,7 @@ func newLocalHost(t testing.TB, commands map[string]string) *localHost {
 // requireLoopDevices skips the test, with a message, if this machine cannot run it. CI runs everything.
 func requireLoopDevices(t testing.TB) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	missing := ""
 	for program, from := range map[string]string{
 		"/usr/sbin/sshd": "openssh-server", "losetup": "mount", "unshare": "util-linux", "fallocate": "util-linux", "zstd": "zstd", "xz": "xz-utils",
@@ -96,7 +97,7 @@ func requireLoopDevices(t testing.TB) {
 		missing += fmt.Sprintf(" loop devices (%s)", bytes.TrimSpace(out))
 	}
 	if missing != "" {
-		skip.UnlessCI(t, "writing real disks needs:%s", missing)
+		tier.Missing(t, "writing real disks needs:%s", missing)
 	}
 }
 

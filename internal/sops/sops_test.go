@@ -20,7 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // user has an age key and an SSH key.
@@ -78,12 +78,13 @@ func writeFile(t *testing.T, path string, text []byte) string {
 // runSOPS runs the real program on a file with the given name and text. env is all that it gets of the environment.
 func runSOPS(t *testing.T, env, name, text string, args ...string) string {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	program, err := exec.LookPath("sops")
 	if err != nil {
 		program, _ = filepath.Abs("../../bin/sops/sops")
 	}
 	if _, err := os.Stat(program); err != nil {
-		skip.UnlessCI(t, "sops is missing: install it, or run scripts/sops.sh")
+		tier.Missing(t, "sops is missing: install it, or run scripts/sops.sh")
 	}
 
 	var stderr bytes.Buffer

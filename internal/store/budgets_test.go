@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestBudgetComesBackAtTheEndOfTheWindow(t *testing.T) {
@@ -95,6 +96,7 @@ func checkNextCall(t *testing.T, at time.Duration, next time.Time, want time.Dur
 }
 
 func TestBudgetIsSharedByReplicas(t *testing.T) {
+	tier.Race(t)
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		const calls = 25
 		replicas := []*store.Store{d.Open(t), d.Open(t)}

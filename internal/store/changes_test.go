@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // nextChange returns the next change, or fails the test after a timeout.
@@ -31,6 +32,7 @@ func waitForChange(t testing.TB, changes <-chan store.Change, wanted store.Chang
 }
 
 func TestChangesArePublished(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changes := s.Changes(ctx)
@@ -77,6 +79,7 @@ func TestSlowReaderLearnsThatItMissedSomething(t *testing.T) {
 }
 
 func TestReplicasHearOfEachOthersChanges(t *testing.T) {
+	tier.Race(t)
 	d := storetest.Postgres(t)
 	one, two := d.Open(t), d.Open(t)
 	here, there := one.Changes(t.Context()), two.Changes(t.Context())

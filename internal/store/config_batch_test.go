@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -82,6 +83,7 @@ func TestHandOversThatWaitShareATransaction(t *testing.T) {
 }
 
 func TestNobodyIsServedWhenABatchPanics(t *testing.T) {
+	tier.Race(t)
 	var q serveBatcher
 	var all sync.WaitGroup
 	for i := range 20 {

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // createPendingFetches creates n servers with a config code each.
@@ -148,6 +149,7 @@ func TestAConfigMadeBeforeAChangeIsNotHandedOver(t *testing.T) {
 }
 
 func TestAReplicaHandsOverNothingThatAnotherChanged(t *testing.T) {
+	tier.Race(t)
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		here, there := d.Open(t), d.Open(t)
 		all := createPendingFetches(t, here, 2)
@@ -159,6 +161,7 @@ func TestAReplicaHandsOverNothingThatAnotherChanged(t *testing.T) {
 }
 
 func TestOfManyConcurrentFetchesEachCodeServesOne(t *testing.T) {
+	tier.Race(t)
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		here, there := d.Open(t), d.Open(t)
 		all := createPendingFetches(t, here, 100)

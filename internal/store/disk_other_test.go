@@ -5,11 +5,12 @@ package store_test
 import (
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func smallDisk(t *testing.T, _ int) string {
 	t.Helper()
-	skip.UnlessCI(t, "a small disk is mounted on Linux only")
+	tier.Integration(t, tier.Tools)
+	tier.Missing(t, "a small disk is mounted on Linux only")
 	return ""
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -223,6 +224,7 @@ func TestAnUnusedExtensionIsDeletedAfterAWeek(t *testing.T) {
 
 // Either call may win, but a setting never refers to a deleted extension.
 func TestAnExtensionIsSetWhileOthersPruneIt(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx, c := t.Context(), mustCluster(t, s, "prod")
 		for i := range 10 {

@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -232,6 +233,7 @@ func TestLeasesHaveOneClock(t *testing.T) {
 }
 
 func TestOneOfManyClaimsWins(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for range 5 {
 			op := mustCreate(t, s, newOperation("", "", "test"))
@@ -396,6 +398,7 @@ func TestOperationsAreListed(t *testing.T) {
 }
 
 func TestConcurrentWritesLoseNothing(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		const operations, writes = 8, 10
 		var wg sync.WaitGroup

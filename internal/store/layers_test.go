@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // saveClusterLayer saves contents in the layer of cluster "c".
@@ -239,6 +240,7 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 
 // Several processes read, check and write at once. No change is lost, and none waits forever.
 func TestEditsAtOnceLoseNothing(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, c := mustAccount(t, s, "a"), mustCluster(t, s, "prod")

@@ -8,10 +8,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Exactly one of several replicas sends a new notice, a worse one, and its end.
 func TestOnlyOneReplicaSendsANotice(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
 		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second), Alarms: map[string]int64{"disk": 0}}

@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -107,6 +108,7 @@ func TestCheckWritableRarelyWrites(t *testing.T) {
 const freshWrite = 30 * time.Second
 
 func TestPostgresRestartedUnderLoad(t *testing.T) {
+	tier.Race(t)
 	server := storetest.DedicatedServer(t)
 	s := storetest.PostgresOn(t, server).Open(t)
 	heard := changesExceptTable(s.Changes(t.Context()), "operations")

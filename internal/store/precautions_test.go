@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestPrecautionsHaveTheLatestRecords(t *testing.T) {
@@ -41,6 +42,7 @@ func TestPrecautionsHaveTheLatestRecords(t *testing.T) {
 }
 
 func TestConcurrentUpdatesOfABackupPlanAreNotLost(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		c := mustCluster(t, s, "prod")
 		var writers sync.WaitGroup

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func wantRuleNames(t *testing.T, s *store.Store, clusterID, want string) {
@@ -63,6 +64,7 @@ func TestDerivedRuleNamesDoNotShift(t *testing.T) {
 }
 
 func TestRulesCreatedAtOnceGetDifferentNames(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		const n = 8
 		var wg sync.WaitGroup

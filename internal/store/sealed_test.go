@@ -18,6 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -214,6 +215,7 @@ func allRows(t testing.TB, s *store.Store, table string) (all [][]any) {
 
 // A key rotation takes linear time in the number of values. Others write meanwhile, and their deletions cause no error.
 func TestManyValuesAreResealedWhileOthersWrite(t *testing.T) {
+	tier.Race(t)
 	const values = 5_000
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		s := d.Open(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -270,6 +271,7 @@ func TestAssignmentsDoNotCollide(t *testing.T) {
 }
 
 func TestOneOfTwoAssignmentsAtOnceWins(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		all := mustSync(t, s, mustAccount(t, s, "a").ID, "one", "two", "three", "four").Added
 		c := mustCluster(t, s, "prod")

@@ -11,9 +11,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestOpenTwiceAtOnce(t *testing.T) {
+	tier.Race(t)
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		stores := make([]*store.Store, 4)
 		var wg sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 var readerRole = rights.Set{{Level: rights.Level{Role: rights.Reader}}}
@@ -123,6 +124,7 @@ func TestOnlyOneOfTokensAndPeopleGetsAName(t *testing.T) {
 }
 
 func TestOnlyOneReplicaTakesACommandLogin(t *testing.T) {
+	tier.Race(t)
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		must(0, s.AddCommandLogin(t.Context(), store.CommandLogin{Hash: "h", PersonID: "anna", ExpiresAt: noon.Add(time.Minute)}, noon))(t)
 		var wg sync.WaitGroup

@@ -13,7 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
@@ -140,10 +140,11 @@ func TestAPatchIsWrittenWithoutJavaScript(t *testing.T) {
 
 // The committed editor bundle matches a build from its sources and the lock file.
 func TestTheEditorIsBuiltFromItsSources(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	tools := filepath.Join("..", "..", "tools", "web")
 	if _, err := os.Stat(filepath.Join(tools, "node_modules", "esbuild")); err != nil {
-		skip.UnlessCI(t, "esbuild is not installed: run npm ci in tools/web")
+		tier.Missing(t, "esbuild is not installed: run npm ci in tools/web")
 	}
 
 	built := filepath.Join(t.TempDir(), "editor.min.js")

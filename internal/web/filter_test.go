@@ -3,6 +3,7 @@ package web_test
 import (
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
@@ -57,6 +58,7 @@ func TestFilteringAfterLogoutLeadsToTheLogin(t *testing.T) {
 
 // A filter request that gets no response is retried when the server is back.
 func TestAFilterOutlivesARestartOfTheProgram(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -77,6 +78,7 @@ func TestAFocusedLinkIsUpdatedAndKeepsFocus(t *testing.T) {
 
 // After any number of disconnects and filter changes, a page has exactly one stream, for its current content.
 func TestAPageHasOneStream(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -125,6 +127,7 @@ func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 
 // Missing heartbeats reveal a connection that dropped without an error.
 func TestASilentStreamIsReconnected(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
@@ -167,6 +170,7 @@ func TestALogKeepsItsScrollPosition(t *testing.T) {
 
 // A reconnected stream resumes where the previous one ended.
 func TestAStreamThatComesBackSendsWhatChangedSince(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/html/atom"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -103,6 +104,7 @@ func rootID(t *testing.T, e streamEvent) string {
 }
 
 func TestAChangeReachesTheTableOfServers(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -127,6 +129,7 @@ func TestAChangeReachesTheTableOfServers(t *testing.T) {
 }
 
 func TestALogIsFollowedWithoutGapsOrRepeats(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -166,6 +169,7 @@ func TestALogIsFollowedWithoutGapsOrRepeats(t *testing.T) {
 }
 
 func TestManyChangesAreSentAtMostAFewTimesASecond(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -186,6 +190,7 @@ func TestManyChangesAreSentAtMostAFewTimesASecond(t *testing.T) {
 
 // When a new operation starts, an open server page switches to it and shows its log from the start.
 func TestAServerPageSwitchesToItsNewOperation(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -203,6 +208,7 @@ func TestAServerPageSwitchesToItsNewOperation(t *testing.T) {
 }
 
 func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -223,6 +229,7 @@ func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
 }
 
 func TestDeletingARecordReloadsItsPage(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

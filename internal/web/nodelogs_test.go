@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
@@ -115,6 +116,7 @@ const holdNextFetchJS = `(() => {
 
 // Jumping to the end works regardless of earlier requests in flight.
 func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	send := l.startLogReceiver(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -32,6 +33,7 @@ func visibleLogLines(b *webtest.Tab) []string {
 
 // Two users watch one operation. Both get steps and lines live, and a reload shows all of them.
 func TestTwoBrowsersSeeOneOperation(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-3*time.Minute), 5)
@@ -90,6 +92,7 @@ func (l *lab) restart(t testing.TB, whileDown func()) {
 
 // When the program restarts, an open page says so, reconnects by itself and shows each log line once.
 func TestALogOutlivesARestartOfTheProgram(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-time.Minute), 2)
@@ -175,6 +178,7 @@ func TestADiskIsChosenInTheBrowser(t *testing.T) {
 
 // The log is filtered while typing, applies the filter to new lines, and follows the end unless it is scrolled up.
 func TestALogIsSearchedAndFollowed(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-5*time.Minute), 7)

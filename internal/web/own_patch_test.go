@@ -4,11 +4,14 @@ import (
 	"net/http"
 	"net/url"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Two users open a server that has no patches yet. The second save is rejected as a conflict, even after an earlier rejection
 // for another reason.
 func TestConcurrentFirstPatchesOfAServerConflict(t *testing.T) {
+	tier.Race(t)
 	l := newLab(t)
 	l.addAccounts(t)
 	l.rentServers(t, "worker-1")

@@ -19,16 +19,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/drill/drilltest"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/restoretest"
-	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/snapshot"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // addRealBackup stores a backup whose machine config names images in the registry at host. It returns the key and the file.
 func (l *backupLab) addRealBackup(t *testing.T, host string) (secret, path string) {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	if err := restoretest.CheckPlatform(); err != nil {
-		skip.UnlessCI(t, "%v", err)
+		tier.Missing(t, "%v", err)
 	}
 	secret, recipient, err := backup.GenerateKey()
 	must(t, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web"
 )
 
@@ -197,6 +198,7 @@ func (l *lab) seedRecordsOfOneCluster(t testing.TB) map[string]string {
 }
 
 func TestAnOperatorWritesDraftsAndAnAdministratorPublishes(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	f := l.newConfigFixture(t, "fabric")

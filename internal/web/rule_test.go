@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
@@ -41,6 +42,7 @@ func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
 }
 
 func TestTheServersOfARuleAreShownAsTheyChange(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -202,6 +203,7 @@ func TestAServersHistoryIsPaginated(t *testing.T) {
 }
 
 func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -98,6 +99,7 @@ func TestARowOffersTheCommonActionsOfItsServer(t *testing.T) {
 }
 
 func TestManyServersAreAssignedAtOnce(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

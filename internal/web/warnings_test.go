@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -37,6 +38,7 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 }
 
 func TestTheWarningsOfManyServersArriveByTheStreamOrOnRequest(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	const warning = "a worker may not give itself the label"
 	l := newLab(t)

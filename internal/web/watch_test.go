@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // Two hundred users watch one install. Each gets every line once, and the records are read no more often than for one user.
 func TestAnOperationIsStreamedToMany(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	const people, lines = 200, 40
 	l := newLab(t)
@@ -89,6 +91,7 @@ func readLogStream(client *http.Client, address string, lines int, onFirstEvent 
 
 // The last stream to end stops the page's watch. The next stream starts a new one.
 func TestAWatchEndsWithItsLastStream(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now(), 5)

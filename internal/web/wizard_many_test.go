@@ -11,10 +11,12 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
 func TestManyServersAreChosenAtOnce(t *testing.T) {
+	tier.Race(t)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -30,7 +30,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 //go:embed kubernetes.db.gz
@@ -74,6 +74,7 @@ func StartRegistry(t *testing.T) (s *httptest.Server, host string) {
 // PushRealImages pushes the real etcd and kube-apiserver to a registry. If they are not built, it skips the test, or fails it in CI.
 func PushRealImages(t *testing.T, host string) (etcd, api string) {
 	t.Helper()
+	tier.Integration(t, tier.KubeAPIServer)
 	dir := filepath.Join("..", "..", "bin", "kube-apiserver")
 	if path := os.Getenv("TALOS_MANAGER_KUBE_APISERVER"); path != "" {
 		dir = filepath.Dir(path)
@@ -82,7 +83,7 @@ func PushRealImages(t *testing.T, host string) (etcd, api string) {
 	for _, name := range []string{"etcd", "etcdutl", "kube-apiserver"} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil || runtime.GOOS != "linux" {
-			skip.UnlessCI(t, "no real %s: run tools/kube-apiserver/build.sh (minutes, once)", name)
+			tier.Missing(t, "no real %s: run tools/kube-apiserver/build.sh (minutes, once)", name)
 		}
 		programs[name] = data
 	}

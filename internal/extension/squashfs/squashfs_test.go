@@ -15,7 +15,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 const service = "usr/local/lib/containers/hello/"
@@ -52,8 +52,9 @@ func mustPack(t testing.TB, files []File) string {
 
 func run(t testing.TB, program string, args ...string) string {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	if _, err := exec.LookPath(program); err != nil {
-		skip.UnlessCI(t, "%s is missing: install squashfs-tools", program)
+		tier.Missing(t, "%s is missing: install squashfs-tools", program)
 	}
 	out, err := exec.Command(program, args...).CombinedOutput()
 	if err != nil {

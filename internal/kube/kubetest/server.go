@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -39,9 +39,10 @@ type Server struct {
 // RequireStarted starts the server if necessary and waits until it is ready. If the binary is missing, it skips the test, or fails it in CI.
 func (s *Server) RequireStarted(t *testing.T) {
 	t.Helper()
+	tier.Integration(t, tier.KubeAPIServer)
 	s.once.Do(func() { s.start(t) })
 	if s.skipReason != "" {
-		skip.UnlessCI(t, "%s", s.skipReason)
+		tier.Missing(t, "%s", s.skipReason)
 	}
 	api := s.Admin(t).Discovery().RESTClient()
 	if err := wait.Until(t.Context(), "the real Kubernetes API to be ready", 50*time.Millisecond, func(ctx context.Context) (bool, error) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // luksFile is a file encrypted with cryptsetup, whose keys are updated as Talos does at each boot.
@@ -67,9 +67,10 @@ func (l luksFile) boot(keys []string) {
 
 // A disk encrypted with cryptsetup opens at every boot of a key change, and finally only with the new keys.
 func TestARealDiskOpensWhileItsKeysChange(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	t.Parallel()
 	if _, err := exec.LookPath("cryptsetup"); err != nil {
-		skip.UnlessCI(t, "no cryptsetup")
+		tier.Missing(t, "no cryptsetup")
 	}
 	for _, c := range []struct{ have, want []string }{
 		{[]string{"0:old"}, []string{"0:new"}},

@@ -17,9 +17,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/snapshot"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -179,9 +179,10 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 
 // If a backup does not fit into the manager's temporary folder, the error says so and does not blame etcd.
 func TestAFullTempDirIsNotBlamedOnEtcd(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	small := t.TempDir()
 	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=16k"); err != nil {
-		skip.UnlessCI(t, "mounting a small disk: %v: run as root", err)
+		tier.Missing(t, "mounting a small disk: %v: run as root", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(small, syscall.MNT_DETACH) })
 	who, err := age.GenerateX25519Identity()

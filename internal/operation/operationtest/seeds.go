@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
@@ -35,6 +36,9 @@ func EachSeed(t *testing.T, n uint64, test func(t *testing.T, seed uint64)) {
 	name := t.Name()
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed > first {
+				tier.Integration(t, tier.Slow)
+			}
 			t.Parallel()
 			t.Cleanup(func() {
 				if t.Failed() {

@@ -39,7 +39,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Firmware is the kind of firmware that starts the boot loader.
@@ -153,7 +153,8 @@ func MissingParts() string {
 // Require skips the test if the host cannot emulate a machine. In CI it fails the test instead.
 func Require(t testing.TB) {
 	t.Helper()
+	tier.Integration(t, tier.QEMU)
 	if missing := MissingParts(); missing != "" {
-		skip.UnlessCI(t, "this test needs an emulated machine; missing: %s", missing)
+		tier.Missing(t, "this test needs an emulated machine; missing: %s", missing)
 	}
 }

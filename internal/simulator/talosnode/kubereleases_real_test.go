@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // realMinor is the Kubernetes minor that tools/kube-apiserver builds.
@@ -21,9 +21,10 @@ const realMinor = 36
 // exits after checking its arguments.
 func realAPIServer(t *testing.T) func(args ...string) string {
 	t.Helper()
+	tier.Integration(t, tier.KubeAPIServer)
 	path := cmp.Or(os.Getenv("TALOS_MANAGER_KUBE_APISERVER"), filepath.Join("..", "..", "..", "bin", "kube-apiserver", "kube-apiserver"))
 	if _, err := os.Stat(path); err != nil {
-		skip.UnlessCI(t, "no real kube-apiserver: run tools/kube-apiserver/build.sh (minutes, once)")
+		tier.Missing(t, "no real kube-apiserver: run tools/kube-apiserver/build.sh (minutes, once)")
 	}
 	own := []string{"--secure-port=-1", "--advertise-address=192.0.2.1", "--cert-dir=" + t.TempDir()}
 	return func(args ...string) string {

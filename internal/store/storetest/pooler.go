@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
@@ -22,12 +22,13 @@ import (
 // It returns the URL of a new database.
 func StartPooler(t testing.TB, server *Server, poolSize int) string {
 	t.Helper()
+	tier.Integration(t, tier.Postgres)
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		program = "/usr/sbin/pgbouncer"
 	}
 	if _, err := os.Stat(program); err != nil {
-		skip.UnlessCI(t, "no PgBouncer: install it (apt-get install pgbouncer)")
+		tier.Missing(t, "no PgBouncer: install it (apt-get install pgbouncer)")
 	}
 	port := netip.MustParseAddrPort(freeport.Address(t)).Port()
 

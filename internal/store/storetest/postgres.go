@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/skip"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // DatabaseURLEnv names a Postgres to use instead of a private one: postgres://…, with a user who may create databases.
@@ -36,6 +36,7 @@ var sharedPool = sync.OnceValues(func() (*databasePool, error) {
 // ms. Without any Postgres, the test is skipped, or fails in CI.
 func Postgres(t testing.TB) Database {
 	t.Helper()
+	tier.Integration(t, tier.Postgres)
 	if address := os.Getenv(DatabaseURLEnv); address != "" {
 		return createDatabase(t, address)
 	}
@@ -49,6 +50,7 @@ func Postgres(t testing.TB) Database {
 // UnmigratedPostgres is like Postgres, but the database has no tables yet, and is dropped when the test ends.
 func UnmigratedPostgres(t testing.TB) Database {
 	t.Helper()
+	tier.Integration(t, tier.Postgres)
 	if address := os.Getenv(DatabaseURLEnv); address != "" {
 		return createDatabase(t, address)
 	}
@@ -63,6 +65,7 @@ func UnmigratedPostgres(t testing.TB) Database {
 // installed, the test is skipped, or fails in CI.
 func DedicatedServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
+	tier.Integration(t, tier.Postgres)
 	server, err := StartServer(settings...)
 	if err != nil {
 		skipWithoutPostgres(t, err)
@@ -84,7 +87,7 @@ func PostgresOn(t testing.TB, server *Server) Database {
 // skipWithoutPostgres skips the test, or fails it in CI.
 func skipWithoutPostgres(t testing.TB, err error) {
 	t.Helper()
-	skip.UnlessCI(t, "no Postgres to test on: %v\ninstall it (apt-get install postgresql), or set %s", err, DatabaseURLEnv)
+	tier.Missing(t, "no Postgres to test on: %v\ninstall it (apt-get install postgresql), or set %s", err, DatabaseURLEnv)
 }
 
 func createDatabase(t testing.TB, address string) Database {

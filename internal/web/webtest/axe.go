@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // readAxeScript reads axe-core from tools/web, where npm installs it. It searches upwards from the test's directory.
@@ -81,7 +81,7 @@ func (b *Tab) runAxe(rules []string) {
 	b.t.Helper()
 	script, err := readAxeScript()
 	if err != nil {
-		skip.UnlessCI(b.t, "axe-core is not installed: run npm ci in tools/web")
+		tier.Missing(b.t, "axe-core is not installed: run npm ci in tools/web")
 	}
 	if !Eval[bool](b, "!!window.axe") {
 		Eval[bool](b, string(script)+";true")

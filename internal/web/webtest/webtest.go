@@ -23,7 +23,7 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // pageTimeout limits each wait for a page. It allows for a busy machine.
@@ -80,8 +80,9 @@ var sharedBrowser = sync.OnceValues(func() (context.Context, error) {
 // Open opens an empty tab for origin, e.g. http://127.0.0.1:8080.
 func Open(t testing.TB, origin string, o Options) *Tab {
 	t.Helper()
+	tier.Integration(t, tier.Browser)
 	if _, err := findBrowser(); err != nil {
-		skip.UnlessCI(t, "chromium is not installed: scripts/setup.sh does it")
+		tier.Missing(t, "chromium is not installed: scripts/setup.sh does it")
 	}
 	browser, err := sharedBrowser()
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/talos-manager/talos-manager/internal/skip"
+	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Parts holds the paths of an image's inputs, unpacked from Debian packages.
@@ -73,6 +73,7 @@ type Image struct {
 // Require skips the test if the host cannot build images. In CI it fails the test instead.
 func Require(t testing.TB) {
 	t.Helper()
+	tier.Integration(t, tier.QEMU)
 	var missing []string
 	for _, need := range [][2]string{{"mkfs.vfat", "dosfstools"}, {"mcopy", "mtools"}, {"mkfs.xfs", "xfsprogs"}, {"grub-mkimage", "grub-common"}, {"mksquashfs", "squashfs-tools"}, {"go", "golang"}} {
 		if _, err := exec.LookPath(need[0]); err != nil {
@@ -85,7 +86,7 @@ func Require(t testing.TB) {
 		missing = append(missing, grubModuleDir+" (apt-get install grub-pc-bin)")
 	}
 	if len(missing) > 0 {
-		skip.UnlessCI(t, "this test needs a disk image; missing: %s", strings.Join(missing, ", "))
+		tier.Missing(t, "this test needs a disk image; missing: %s", strings.Join(missing, ", "))
 	}
 }
 

@@ -1,7 +1,8 @@
-package skip
+package tier
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -29,8 +30,16 @@ func TestWhatIsMissingFailsCI(t *testing.T) {
 	} {
 		t.Setenv("CI", tc.ci)
 		e := &endRecorder{TB: t}
-		if UnlessCI(e, "no %s", "zstd"); e.result != tc.want {
+		if missing(e, false, "no zstd"); e.result != tc.want {
 			t.Errorf("CI=%q: it %s", tc.ci, e.result)
 		}
+	}
+}
+
+func TestAShortTestMustNotNeedATool(t *testing.T) {
+	t.Setenv("CI", "")
+	e := &endRecorder{TB: t}
+	if missing(e, true, "no zstd"); !strings.HasPrefix(e.result, "failed: short tests need only Go") {
+		t.Errorf("it %s, want a failure", e.result)
 	}
 }

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const sample = "github.com/talos-manager/talos-manager/test/run/testdata/sample"
+
+func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
+	var out strings.Builder
+	short, err := goTest(&out, []string{"-short", sample})
+	if err != nil {
+		t.Fatal(err, out.String())
+	}
+	p := newPlan(short.needs)
+	want := plan{
+		general:      {sample: {"TestDatabases/postgres_(a|b)", "TestInBubble"}},
+		raceTests:    {sample: {"TestRaced", "TestRaced/browser"}},
+		qemu:         {sample: {"TestRenamed/true"}},
+		lifecycle:    {sample: {"TestFailing"}},
+		racePackages: {},
+	}
+	if diff := cmp.Diff(want, p); diff != "" {
+		t.Fatalf("plan (-want +got):\n%s", diff)
+	}
+
+	run := func(j job) (*report, error) { return runPlanned(&out, nil, sample, p[j][sample]) }
+	r, err := run(general)
+	repeated := r.ended[testID{sample, "TestShort"}] || r.ended[testID{sample, "TestDatabases/sqlite"}]
+	if err != nil || repeated {
+		t.Errorf("ran %v, want only the planned tests; error: %v", r.ended, err)
+	}
+	if _, err := run(qemu); err == nil || !strings.Contains(err.Error(), "did not run: TestRenamed/true") {
+		t.Errorf("got %v, want an error about the test that did not run", err)
+	}
+	if _, err := run(lifecycle); err == nil || !strings.Contains(out.String(), "the cause") {
+		t.Errorf("got %v, want a failure with its cause in:\n%s", err, out.String())
+	}
+}
