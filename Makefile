@@ -53,11 +53,11 @@ lint: ## gofumpt, staticcheck, shellcheck, and whether the generated templates a
 	bash scripts/lint.sh
 
 generate: ## templates of the web pages
-	cd tools/templ && $(GO) tool templ generate -path ../../internal/web
+	cd tools/templ && $(GO) tool templ generate -path ../../internal/serve/web
 
 screenshots: ## pictures of every page, light, dark and on a phone, in docs/screenshots/pages; the manual's are copied from there
 	rm -rf docs/screenshots/pages
-	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet' ./internal/web
+	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet' ./internal/serve/web
 	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run TestAClusterIsMadeByClicks ./cmd/talos-manager
 	cd docs/screenshots/pages && cp guide-light.webp guide-dark.webp plan-light.webp plan-dark.webp ..
 

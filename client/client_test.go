@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // newTestClient returns a client for a test server that uses h.

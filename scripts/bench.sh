@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=(./internal/demo ./internal/logs ./internal/store ./internal/workflow ./internal/web ./internal/machineconfig ./internal/bootconfig ./internal/patches ./internal/manage ./internal/rescue ./internal/operation/rollout ./internal/installer)
+packages=(./internal/cli/demo ./internal/serve/logs ./internal/store ./internal/workflow ./internal/serve/web ./internal/machineconfig ./internal/serve/bootconfig ./internal/manage/patches ./internal/manage ./internal/remote/rescue ./internal/operation/rollout ./internal/image/installer)
 name=${1:-}
 case $name in
 '') pattern=. ;;

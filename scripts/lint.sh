@@ -22,9 +22,9 @@ git ls-files '*.sh' .ci/run | xargs shellcheck -x
 echo "templates"
 generated=$(mktemp -d)
 trap 'rm -rf "$generated"' EXIT
-cp -R go.mod internal/web "$generated"
+cp -R go.mod internal/serve/web "$generated"
 (cd tools/templ && go tool templ generate -log-level error -path "$generated/web")
-if ! diff -rq internal/web "$generated/web" >&2; then
+if ! diff -rq internal/serve/web "$generated/web" >&2; then
 	echo "the generated templates are out of date: run make generate" >&2
 	exit 1
 fi

@@ -35,7 +35,7 @@ packages:
 
 # Unlike go test -c, this links no programs.
 compile-race: packages
-	export CGO_ENABLED=1; time go list -export -test $(race_flags) ./internal/tier $(raced) >/dev/null
+	export CGO_ENABLED=1; time go list -export -test $(race_flags) ./internal/base/tier $(raced) >/dev/null
 
 machine-parts: packages
 	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }

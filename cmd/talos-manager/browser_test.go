@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
 // The test goes by clicks alone from the link that a manager without HOST and password prints to five Ready nodes on a simulated

@@ -22,8 +22,8 @@ import (
 	"k8s.io/client-go/restmapper"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/remote/kube/kubetest"
 )
 
 // renderChart returns the objects of the Helm chart.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // The disk under SQLite fills up during an install. Writes are rejected with the database's name and a hint, and reads still

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"

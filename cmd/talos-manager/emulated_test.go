@@ -21,10 +21,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image"
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // placeholderUUID is shared by many boards of one vendor.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // slowFor is longer than the manager waits for one answer, and shorter than its retries.

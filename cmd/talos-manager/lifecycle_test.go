@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 var (

@@ -16,15 +16,15 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/app"
-	"github.com/talos-manager/talos-manager/internal/kube"
-	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // laptop is the computer of one person, with our program and the real kubectl and talosctl.

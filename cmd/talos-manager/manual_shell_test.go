@@ -17,7 +17,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // readerPrograms lists the programs that a page may call besides talos-manager. scripts/setup.sh installs the uncommon ones.

@@ -19,8 +19,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // serverSetup runs OpenSSH's sshd on overlays of this machine's folders, so that a move changes nothing outside of the test.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 const password = "correct horse battery"

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // mustRun runs a program in dir and returns its combined output.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/web/webtest"
+	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
 )
 
 // rebootByClicks reboots all nodes through the web pages. It pauses and resumes the roll-out, and answers the question about a

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/web/webtest"
+	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
 )
 
 // changeSettingsByClicks saves a patch and applies it to all nodes that lack it. It then removes the patch and accepts the

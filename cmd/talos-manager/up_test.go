@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/app"
-	"github.com/talos-manager/talos-manager/internal/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 

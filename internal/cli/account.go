@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 func (p *program) accountCommand() *cobra.Command {

@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/snapshot"
+	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
 )
 
 func (p *program) clusterBackup() *cobra.Command {

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/drill"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/restoretest"
+	"github.com/talos-manager/talos-manager/internal/operation/drill"
+	"github.com/talos-manager/talos-manager/internal/operation/restoretest"
 )
 
 func (p *program) backupDrill() *cobra.Command {

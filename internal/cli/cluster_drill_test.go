@@ -16,14 +16,14 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/talos-manager/talos-manager/internal/app"
-	"github.com/talos-manager/talos-manager/internal/backup"
-	"github.com/talos-manager/talos-manager/internal/drill/drilltest"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/operation/drill/drilltest"
+	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
-	"github.com/talos-manager/talos-manager/internal/snapshot"
 )
 
 // drillFixture is a manager with a cluster that is backed up to a directory, and the key that decrypts the backups.
@@ -143,7 +143,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	t.Parallel()
 	d := newDrillFixture(t)
 	data, config := drilltest.Snapshot(t), drilltest.ControlPlaneConfig(t, "127.0.0.1:1/etcd:v3.6.8", "127.0.0.1:1/kube-apiserver:v1.36.3", drilltest.EncryptionKey())
-	packed, err := os.Open("../snapshot/testdata/etcd-3.4.db.gz")
+	packed, err := os.Open("../operation/snapshot/testdata/etcd-3.4.db.gz")
 	if err != nil {
 		t.Fatal(err)
 	}

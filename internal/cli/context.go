@@ -19,10 +19,10 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/filelock"
+	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/wait"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // contextConfig is the content of the context file: the known managers and the current one.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/talos-manager/talos-manager/internal/demo"
+	"github.com/talos-manager/talos-manager/internal/cli/demo"
 )
 
 func (p *program) demoCommand() *cobra.Command {

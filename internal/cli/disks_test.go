@@ -6,7 +6,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 // cmdServeKMS serves the manager's KMS until the script ends, and sets KMS to its address.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/image/extension"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 

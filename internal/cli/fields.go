@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 // addStructFlags declares a flag for each field of the struct request. It skips flags that cmd already has.

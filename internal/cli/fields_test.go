@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 func TestEveryFieldHasAFlag(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
 func (p *program) exportCommand() *cobra.Command {

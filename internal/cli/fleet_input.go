@@ -16,8 +16,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/sops"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
 )
 
 // maxFleetFiles allows a file for each of 10,000 servers, and as many others.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
 // The text of a plan is cut at these limits. -o json and -o yaml print all of it.

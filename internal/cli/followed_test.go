@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // hintFollower runs the commands that the program suggests, in one simulated world for all hints. A table (testdata/hints/*.txt)

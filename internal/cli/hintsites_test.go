@@ -23,7 +23,7 @@ type hintSite struct {
 func findHintSites(t *testing.T, root *cobra.Command) (all []hintSite) {
 	t.Helper()
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if path == filepath.Join("..", "condition") {
+		if path == filepath.Join("..", "fleet", "condition") {
 			return fs.SkipDir // remedies of causes need running nodes; package reconcile tests them
 		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_templ.go") {

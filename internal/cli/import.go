@@ -11,9 +11,9 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
-	"github.com/talos-manager/talos-manager/internal/sops"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile/foreign"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
 )
 
 type converter func(path string, o foreign.Options) (foreign.Result, error)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rails"
+	"github.com/talos-manager/talos-manager/internal/operation/rails"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 func (p *program) importRailsCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 // cmdWriteRailsFile implements "railsdb FILE [SQL]". It writes the Rails application's database, with servers on loopback addresses.
 func cmdWriteRailsFile(ts *testscript.TestScript, _ bool, args []string) {
-	text, err := os.ReadFile("../rails/testdata/production.sqlite3")
+	text, err := os.ReadFile("../operation/rails/testdata/production.sqlite3")
 	ts.Check(err)
 	path := ts.MkAbs(args[0])
 	ts.Check(os.MkdirAll(filepath.Dir(path), 0o700))

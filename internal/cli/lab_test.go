@@ -18,20 +18,20 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/httpd"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

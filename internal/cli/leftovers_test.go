@@ -6,8 +6,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/talos-manager/talos-manager/internal/app"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )

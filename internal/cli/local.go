@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 // serveDataDir is the default data directory of serve.

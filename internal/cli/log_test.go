@@ -8,9 +8,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
-	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 // cmdSendNodeLogs implements "nodelogs FILE". It sends a file's lines as a node would, and waits until the manager has them.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/cli/move"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/move"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 type moveFlags struct {

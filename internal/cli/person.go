@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 func (p *program) personCommand() *cobra.Command {

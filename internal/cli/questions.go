@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // An operation needs a person if it asks a question or is paused. A command that waits for it, or for an operation that depends on

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 // testHookDial keeps the managers of test scripts away from the addresses in their fixtures. It is nil in the binary.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 // greet prints where a manager is and how to log in. The link comes last, where the eye lands.

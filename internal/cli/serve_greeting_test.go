@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 func TestTheLoginLinkStaysOutOfTheLogsOfALastingManager(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // Before a command runs, withClient has the user choose among the servers of each ambiguous name on its command line. A command

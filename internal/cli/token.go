@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
 
 func (p *program) tokenCommand() *cobra.Command {

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/filelock"
+	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
 const defaultClusterName = "first"

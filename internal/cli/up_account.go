@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 // givenAccount returns the account that flags and variables describe, without secrets from stdin. Provider is "" if they

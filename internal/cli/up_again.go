@@ -6,7 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // findDestruction returns the cluster's newest destruction in one of these states, or the zero value.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 const (

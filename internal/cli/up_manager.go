@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 // localManager is a manager on this computer, with its context. A new one has only DataDir.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 const orderPollInterval = time.Second

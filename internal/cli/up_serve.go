@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // originComparer carries the origins of values from one state of a config to the state after the next patch.

@@ -17,9 +17,9 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // DefaultCredentialTTL is the default lifetime of a talosconfig or kubeconfig, as in talosctl.

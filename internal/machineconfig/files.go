@@ -17,9 +17,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/validation"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // This file works on plain files and produces the same results as talosctl gen config, machineconfig patch, validate and gen

@@ -5,7 +5,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"sigs.k8s.io/yaml"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // A copyBudget bounds the copy and move operations on one config. Each copy can double its size, and each move its depth.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Lint calls LintWithKubernetes with the default Kubernetes version of talosVersion.

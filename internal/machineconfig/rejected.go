@@ -7,11 +7,11 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // diagnoseRejectedText replaces the library's error for a config or patch with an error that has a position and a hint. The

@@ -12,9 +12,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // NewSecrets generates the secrets bundle of a new cluster, in the format of `talosctl gen secrets`.

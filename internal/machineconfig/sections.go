@@ -7,9 +7,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Since Talos 1.14 each Kubernetes component has its own document. Settings that exist only in the v1alpha1 section, such as the

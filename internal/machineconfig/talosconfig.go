@@ -12,9 +12,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client/config"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // TalosContext describes one context of a talosconfig.

@@ -9,9 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // A template is a parsed patch whose ${name} references are located but not yet substituted. Substitution changes only scalar

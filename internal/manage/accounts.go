@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // AddAccount verifies the credentials with the provider, stores the account and syncs its servers. If the sync fails, the

@@ -6,8 +6,8 @@ import (
 	"maps"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"reflect"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

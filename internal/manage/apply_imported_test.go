@@ -14,8 +14,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile/foreign"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 )
 
@@ -84,7 +84,7 @@ func (c foreignCluster) files(t *testing.T) map[string]string {
 	const endpoint, kubernetes = "https://k8s.example.org:6443", "v1.34.1"
 	encode := func(v any) string { return string(ok(json.Marshal(v))(t)) }
 	bundle := string(ok(managetest.Secrets())(t))
-	stateSecrets := json.RawMessage(ok(os.ReadFile("../fleetfile/foreign/testdata/terraform/machine_secrets.json"))(t))
+	stateSecrets := json.RawMessage(ok(os.ReadFile("../machineconfig/fleetfile/foreign/testdata/terraform/machine_secrets.json"))(t))
 	texts := map[string]string{"talsecret.yaml": bundle, "secrets.yaml": bundle}
 
 	var talhelper, topf, omniPatches, resources []m

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/redact"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/redact"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

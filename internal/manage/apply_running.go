@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
 // A manager that got its records from files does not know yet which servers run. So it asks them before it generates or forgets

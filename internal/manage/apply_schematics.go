@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func (a *applier) stageServers(ctx context.Context, docs []fleetfile.Server) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // errNeedsApproval marks the refusal of a change that needs a second person's yes.

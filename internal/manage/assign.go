@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // Assign changes a server's assignment. It fails while the server is being installed. A running node gets the change by an

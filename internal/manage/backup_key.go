@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
 )
 
 // CreateBackupPlan is like SetBackupPlan for a cluster without a plan, and generates the key. The returned secret is its only copy;

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/agekey"
-	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
 )
 
 // destinationTimeout limits the test write to a backup destination.

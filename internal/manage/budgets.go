@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // Budget is an account's use of the rate limit for one group of provider endpoints.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (

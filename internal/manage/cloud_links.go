@@ -10,8 +10,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // LinkCloud sets the load balancer and the network of c. A nil reference changes nothing, and "" means none. It asks the provider

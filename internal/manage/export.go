@@ -8,9 +8,9 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/rights"
-	"github.com/talos-manager/talos-manager/internal/sops"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
 )
 
 // Export returns the fleet as files. With recipients it adds the secrets, encrypted to them, and audits that.

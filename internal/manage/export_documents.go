@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
 // The kinds of documents.

@@ -7,9 +7,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/expression"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/expression"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 // SetGate stores a gate for a cluster's roll-outs, replacing any gate of the same name.

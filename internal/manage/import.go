@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleetfile"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/fleetfile/foreign"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile/foreign"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // measureCost returns the CPU time of do, and by how many MB it raised the peak memory of the process.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // Some patch changes also need system extensions or kernel arguments in the image. A schematic is then updated together with the layer.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // SetPolicy sets a cluster's automatic upgrade policy. It resets the policy's progress, including any failure that had stopped it.

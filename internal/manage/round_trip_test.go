@@ -19,9 +19,9 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/simulator/bucket"
-	"github.com/talos-manager/talos-manager/internal/sops"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 )
 
 func TestASchematicKeepsWhatItHasWhenARecipeAddsToIt(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func extensions(names ...string) *fleet.Customization { return &fleet.Customization{Extensions: names} }

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

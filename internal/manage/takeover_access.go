@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // AdoptionTalosconfig returns an admin talosconfig for an external cluster, and the addresses at which its nodes may answer. The

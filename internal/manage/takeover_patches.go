@@ -6,7 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // derivePatches finds the patches that reproduce each node's running config. A setting goes into the widest layer whose nodes

@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // externalCluster is a cluster created by another tool, with one control plane and one worker.

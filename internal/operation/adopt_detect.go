@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // DetectUnadoptedNode checks whether a server already runs as a node of its assigned cluster although the records say otherwise,

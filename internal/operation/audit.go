@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // credentials matches the password in a URL or an image reference, but not the tag before a digest.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // update reads the load balancer, changes its targets, and stores the outcome.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // BootInfo queries the node for its current boot.

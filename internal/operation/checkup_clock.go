@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // clockWarning leaves some of fleet.MaxClockSkew, beyond which new certificates are refused.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // shutdownDetectionDelay is how long it may take after a shutdown until the server is recorded as down.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // checkNotDestroyedSince refuses to retry an operation from before its cluster was destroyed. It was confirmed for that

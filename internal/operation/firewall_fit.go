@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 )
 
 // keepRulesOnOldTalos leaves the ports of optional features closed if opening them would cost a node all its rules,

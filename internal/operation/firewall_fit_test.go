@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 )
 
 func TestAFeaturesPortDoesNotCostAnOldTalosItsFirewall(t *testing.T) {

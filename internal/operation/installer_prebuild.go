@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/installer"
+	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

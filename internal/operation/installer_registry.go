@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/installer"
+	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 

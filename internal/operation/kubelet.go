@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // KubeletFailureSuffix explains why the server's kubelet does not start, as a clause to append to a wait message. It returns "" if the

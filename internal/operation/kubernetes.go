@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // FetchKubeconfig fetches an admin kubeconfig from the first control plane that answers.

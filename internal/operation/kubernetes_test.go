@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/remote/kube/kubetest"
 )
 
 // A real Kubernetes API identifies a kubeconfig's user by name and groups, and rejects the kubeconfig once it has expired.

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // measureInterval is how often a replica asks a node of each cluster for the address that it sees.

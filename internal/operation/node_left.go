@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
 // Restoring an etcd snapshot brings back the nodes that have left since it was taken. So the time at which a node left is

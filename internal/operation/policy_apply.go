@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // A policy rolls out each state of the settings once, so a node that keeps differing causes no loop.

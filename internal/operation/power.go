@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // ResetServer sends a reset through the provider, and records the power state if the reset switches the server on or off.

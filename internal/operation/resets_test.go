@@ -3,7 +3,7 @@ package operation
 import (
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 func TestTheFirstRestartIsAForcedReset(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 // RetryOptions holds the settings to change when an operation is retried.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // Steps run without a caller, so rights are checked when a person starts an operation or lets it go on. Every operator may stop one.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // RecordConfigDrift records in how many fields the node's running config differs from the settings, and which changes wait for

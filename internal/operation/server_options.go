@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // A name can come to mean another server while an operation runs, so the options that name servers are resolved before it starts.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // Only the last steps may be skipped. They wait for and label a machine that already runs as the intended node, and package

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/panics"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

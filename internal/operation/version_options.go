@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // resolveVersions returns the options of req with the newest release in place of each minor version. They are stored so, because

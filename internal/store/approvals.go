@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // AloneVerb is the verb of the event of a person who went on without a second one.

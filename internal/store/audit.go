@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // AuditEntry is an entry of the audit log. Unlike events, entries are never changed or deleted. Names are those of that time.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // A request often acts first and writes its event afterwards. So that a crash or a full disk in between hides nothing, pending

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // AuditFilter selects audit entries. Zero fields match everything.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // CertificateHolder is a user or token that was issued a certificate.

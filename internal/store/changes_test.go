@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // nextChange returns the next change, or fails the test after a timeout.

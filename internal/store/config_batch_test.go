@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // Calls that arrive while a batch is being written share the next transaction, except for those whose callers have left.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // smallDisk mounts a file system of size bytes, which needs root.

@@ -5,7 +5,7 @@ package store_test
 import (
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 func smallDisk(t *testing.T, _ int) string {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/seal"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )

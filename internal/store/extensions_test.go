@@ -16,11 +16,11 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

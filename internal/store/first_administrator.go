@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // Generation is the state of the first administrator's login. Its sessions are signed cookies, which name the generation that

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // Group is a group at the provider of single sign-on, with the roles that it gives here.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

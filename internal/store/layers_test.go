@@ -8,10 +8,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	_ "modernc.org/sqlite"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // saveClusterLayer saves contents in the layer of cluster "c".

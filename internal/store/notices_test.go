@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // Exactly one of several replicas sends a new notice, a worse one, and its end.

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

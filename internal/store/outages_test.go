@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
-	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // Person is a user who logs in by their own name.

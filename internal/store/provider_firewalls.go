@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 // ProviderFirewall records what the manager has done to a server's firewall at its provider.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/seal"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 )
 
 // sealedColumn is a column of sealed values. key lists the primary key's columns. A value is bound to its table, column and key.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // offPattern is the stored pattern of a rule that is off; see migration 0051. It matches no server in any release, because no

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 func wantRuleNames(t *testing.T, s *store.Store, clusterID, want string) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // A read shows only the rows of its context's rights.Scope. For a limited scope, each query gets a WITH clause that shadows its

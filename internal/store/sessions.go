@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // Session is a person's login in one browser. Only the hash of its cookie is stored.

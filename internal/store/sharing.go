@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // ClustersOfConfig returns the IDs of all clusters that use a config, whatever the scope of ctx.

@@ -22,7 +22,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/seal"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

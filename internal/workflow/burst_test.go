@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
-	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/riverqueue/river/riverdriver"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // Kind defines a type of operation.

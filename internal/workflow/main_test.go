@@ -3,7 +3,7 @@ package workflow_test
 import (
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 func TestMain(m *testing.M) {

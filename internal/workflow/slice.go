@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/panics"
 )
 
 // waitingForCleanup is the WaitingFor text of an operation between its last step and the cancelled or failed state.

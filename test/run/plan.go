@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // job is a set of integration tests that run with the same flags.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // testID names a test or subtest, or a whole package if Test is empty.

@@ -1,4 +1,4 @@
-// Builds the editor of the pages into internal/web/page/assets/editor.min.js, which is committed: `npm ci && npm run build`.
+// Builds the editor of the pages into internal/serve/web/page/assets/editor.min.js, which is committed: `npm ci && npm run build`.
 // With --out FILE it is written there instead; a test compares the two.
 import { build } from "esbuild";
 import { readFileSync } from "node:fs";
@@ -11,7 +11,7 @@ const licence = readFileSync(join(here, "node_modules/@codemirror/view/LICENSE")
 
 await build({
   entryPoints: [join(here, "editor/editor.js")],
-  outfile: at < 0 ? join(here, "../../internal/web/page/assets/editor.min.js") : process.argv[at + 1],
+  outfile: at < 0 ? join(here, "../../internal/serve/web/page/assets/editor.min.js") : process.argv[at + 1],
   absWorkingDir: here,
   bundle: true,
   minify: true,

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/tier"
 )
 
 // luksFile is a file encrypted with cryptsetup, whose keys are updated as Talos does at each boot.

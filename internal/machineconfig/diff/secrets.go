@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // MayContainSecrets reports whether a config or patch contains secrets or cannot be parsed.

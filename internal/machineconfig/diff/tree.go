@@ -5,8 +5,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Limits on input size. A full config has about 2,000 values and 12 levels, but YAML aliases can expand one page into more

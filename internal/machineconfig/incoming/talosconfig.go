@@ -7,8 +7,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // ExtractTalosconfig returns the talosconfig in raw: the text itself, or a talosconfig embedded in Terraform or Pulumi state or

@@ -17,8 +17,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Normalize converts raw to UTF-8 with LF line endings and plain spaces, and blanks the prompts and fences that a terminal or

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // embeddedConfig is a machine config or patch found inside another file.

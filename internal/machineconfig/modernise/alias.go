@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // ensureLinkAlias returns the name of a LinkAliasConfig for a device selector, and creates the document if necessary.

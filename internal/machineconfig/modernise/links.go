@@ -11,8 +11,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // moveInterfaces converts machine.network.interfaces to link documents. The meaning of both forms comes from Talos' network

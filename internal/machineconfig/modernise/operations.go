@@ -6,8 +6,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // convertJSONPatch converts RFC 6902 operations to a strategic merge patch, because they cannot patch a multi-document config.

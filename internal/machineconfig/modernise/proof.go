@@ -8,10 +8,10 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Verdict is the result of a proof.

@@ -14,7 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"k8s.io/utils/lru"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // Most configs have 10 to 50 kB. Larger ones than maxCachedSize are decoded each time, which bounds the cache's memory.

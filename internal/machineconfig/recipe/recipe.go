@@ -12,8 +12,8 @@ import (
 	"sync"
 	"text/template"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Recipe is a parameterized patch for one need, in the form of each Talos version.

@@ -6,8 +6,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // Lint checks a patch (strategic merge or RFC 6902, in YAML or JSON) or a complete config against a Talos version such as

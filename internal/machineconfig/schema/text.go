@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // Inside [ ] and { }, YAML would parse a ${variable} as the start of a map, so these characters replace its delimiters during

@@ -4,9 +4,9 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/yamlnode"
 )
 
 // A manager generates some documents from its records. In a patch, they would keep the addresses and disks of the past.

@@ -9,15 +9,15 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"github.com/talos-manager/talos-manager/internal/app/core"
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagecache"
-	"github.com/talos-manager/talos-manager/internal/imagefactory"
-	"github.com/talos-manager/talos-manager/internal/installer"
+	"github.com/talos-manager/talos-manager/internal/image/imagecache"
+	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/notify"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/remote/notify"
+	"github.com/talos-manager/talos-manager/internal/serve/app/core"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/extension"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/image/extension"
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 

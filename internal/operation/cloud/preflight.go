@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 

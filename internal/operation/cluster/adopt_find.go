@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // nodeFinder discovers the nodes of an unmanaged cluster.

@@ -15,15 +15,15 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
-	"github.com/talos-manager/talos-manager/internal/snapshot"
+	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

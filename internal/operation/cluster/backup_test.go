@@ -14,13 +14,13 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/talos-manager/talos-manager/internal/backup"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/snapshot"
+	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
+	"github.com/talos-manager/talos-manager/internal/remote/backup"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/tier"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

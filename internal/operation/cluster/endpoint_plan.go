@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // DryRunEndpoint reports what SetEndpoint would do now. The result has a question only if nodes are running.

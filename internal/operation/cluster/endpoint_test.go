@@ -14,8 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

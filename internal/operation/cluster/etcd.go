@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // etcdReport is the state of one control plane's etcd service, or the error from querying it.

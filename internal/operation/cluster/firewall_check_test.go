@@ -18,15 +18,15 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/firewall"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 

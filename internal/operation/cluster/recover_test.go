@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -109,7 +109,7 @@ func wantDaemonsRestarted(t *testing.T, l *operationtest.Lab, k *kube.Cluster, n
 // checkBadSnapshotsAreRefused uploads files that the cluster cannot be recovered from.
 func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz")
+	packed, err := os.Open("../snapshot/testdata/etcd-3.4.db.gz")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // CheckNotMember returns an error if s is a member of the cluster's etcd, or if no other control plane can rule that out.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/verdict"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verdict"
+	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verdict"
+	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 )
 
 // DiskChoice describes what installing on a disk would mean under each disk policy, based on the machine's last facts.

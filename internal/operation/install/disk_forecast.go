@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verdict"
+	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 )
 
 // DiskForecast predicts what an install would do to a server's disks, from the last facts and the current policies. It is zero

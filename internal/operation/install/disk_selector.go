@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
 // checkDiskSelector refuses an install unless its machine config selects exactly the chosen disk. Talos rejects a config that

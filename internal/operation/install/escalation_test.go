@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 )
 
 func TestRestartsEscalate(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // ForecastInstallEnds predicts when each active install ends, by server ID. It omits installs that are asking a person or

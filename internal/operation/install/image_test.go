@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/imagecache"
+	"github.com/talos-manager/talos-manager/internal/image/imagecache"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"

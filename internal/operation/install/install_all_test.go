@@ -9,8 +9,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/provider/robot"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/provider/robot"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/workflow"

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/rescue"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
+	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

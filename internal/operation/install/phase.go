@@ -1,6 +1,6 @@
 package install
 
-import "github.com/talos-manager/talos-manager/internal/verb"
+import "github.com/talos-manager/talos-manager/internal/fleet/verb"
 
 // Phases returns the names of an install's phases, in order.
 func Phases() []string {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/rescue"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 )
 
 // Preview describes what an install would do to a server, based on the records and its last facts.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rescue"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/rescue"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // Found identifies what answers at a server's address.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/rights"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
 // checkMayOverwrite leaves an install to administrators if it may overwrite more than the stored disk policy allows: by its

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // The nodes of a cluster get their machine configs one after the other, each in an apply operation of its own. Workers come

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 func TestTalosBefore110GetsNoTrial(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func (o *Operations) destroyClusterQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func (o *Operations) encryptClusterDefinition() operation.Definition {

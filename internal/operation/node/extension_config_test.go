@@ -4,9 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func TestAnExtensionIsRefusedUntilTheNodeWouldBootWithItsServiceConfig(t *testing.T) {

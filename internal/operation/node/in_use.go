@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/rights"
 )
 
 // checkNotInUse refuses to destroy a server that may be in use although the records say otherwise.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
 // upgradeKubernetesQuestion describes the plan: what is upgraded in which order, what restarts, how long it takes, and what

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

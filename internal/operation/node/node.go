@@ -9,9 +9,9 @@ package node
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

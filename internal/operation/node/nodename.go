@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // checkNodeName refuses to drain a node whose Kubernetes name differs from the records. The drain would empty a stale node

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // replaceQuestion describes the order in which the servers join and leave, etcd's votes at each stage, and what the new server

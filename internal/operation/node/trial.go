@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

@@ -3,9 +3,9 @@ package node
 import (
 	"context"
 
-	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

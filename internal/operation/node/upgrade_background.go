@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // bindNodeCall returns a function that connects to the server's node and calls do.

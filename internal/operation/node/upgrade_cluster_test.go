@@ -18,10 +18,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube/answers"
-	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/remote/kube/answers"
+	"github.com/talos-manager/talos-manager/internal/remote/kube/kubetest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 

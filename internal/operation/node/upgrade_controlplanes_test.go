@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // Upgrades of three control planes start at once and run one at a time. Each can roll back until the last has finished. After

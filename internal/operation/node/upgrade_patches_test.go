@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // hardeningPatch works on Talos 1.13. On 1.14 the API server does not start with it, and every boot stops at the file.

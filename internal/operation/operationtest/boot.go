@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // BootNodes turns assigned servers into a running cluster, with the records that their installs would leave. It skips the rescue

@@ -15,9 +15,9 @@ import (
 	policy "k8s.io/client-go/kubernetes/typed/policy/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
-	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // WithNode calls do with the Talos API of a node, and ends the test if do fails.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // Server returns the server of this name, also if the node of another server has it.

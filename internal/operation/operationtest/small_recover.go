@@ -19,7 +19,7 @@ import (
 
 // etcdDatabase returns a database written by a real etcd. Every member serves it as its data.
 var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
-	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz") // relative to a subpackage of operation
+	packed, err := os.Open("../snapshot/testdata/etcd-3.4.db.gz") // relative to a subpackage of operation
 	if err != nil {
 		return nil, err
 	}

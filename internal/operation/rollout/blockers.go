@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // Blocker is an operation that cannot go on without a person: it asks a question, or is a paused roll-out with no node in progress.

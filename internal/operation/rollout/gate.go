@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/talos-manager/talos-manager/internal/expression"
+	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/kube"
-	"github.com/talos-manager/talos-manager/internal/panics"
+	"github.com/talos-manager/talos-manager/internal/fleet/expression"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 )
 
 // GateResult is the result of checking a gate once.

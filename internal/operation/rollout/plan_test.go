@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // BenchmarkRolloutPlan plans a roll-out over 1,000 nodes. It queries each node's running state, and asks Kubernetes which pods

@@ -39,7 +39,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // Firmware is the kind of firmware that starts the boot loader.
@@ -115,16 +115,7 @@ func PartsDir() string {
 	if dir := os.Getenv("TALOS_MANAGER_EMULATED"); dir != "" {
 		return dir
 	}
-	dir, err := os.Getwd()
-	if err != nil {
-		return filepath.Join("bin", "emulated")
-	}
-	for parent := dir; parent != filepath.Dir(parent); parent = filepath.Dir(parent) {
-		if _, err := os.Stat(filepath.Join(parent, "go.mod")); err == nil {
-			return filepath.Join(parent, "bin", "emulated")
-		}
-	}
-	return filepath.Join(dir, "bin", "emulated")
+	return tier.Path("bin/emulated")
 }
 
 // Paths of OVMF on Debian 12 and 13.

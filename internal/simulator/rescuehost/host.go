@@ -3,7 +3,7 @@
 // them on a file system that lives in memory for one boot, and the tools are written in Go on top of the world's sparse
 // disks. No tool reads or writes a file of the real machine, and no real program runs.
 //
-// It is not a general Linux. It has the tools, options and shell features that internal/rescue uses, and the commands that the
+// It is not a general Linux. It has the tools, options and shell features that internal/remote/rescue uses, and the commands that the
 // docs and hints tell people to type. Anything else fails with an error and is never ignored.
 //
 //	Run: DHCP, sshd --------> sessions, jobs ------> reboot | kexec | power cut

@@ -117,7 +117,7 @@ func run(t *testing.T, c *ssh.Client, command string, stdin io.Reader) (string, 
 	return out.String(), eout.String(), -1
 }
 
-// script runs a script as internal/rescue does, and returns its output. The script must succeed.
+// script runs a script as internal/remote/rescue does, and returns its output. The script must succeed.
 func script(t *testing.T, c *ssh.Client, text string) string {
 	t.Helper()
 	out, eout, status := run(t, c, "bash -s --", strings.NewReader(text))

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/tier"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // realMinor is the Kubernetes minor that tools/kube-apiserver builds.

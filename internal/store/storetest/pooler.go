@@ -13,9 +13,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/talos-manager/talos-manager/internal/freeport"
-	"github.com/talos-manager/talos-manager/internal/tier"
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // StartPooler starts PgBouncer in transaction mode in front of a server, as hosted databases do, with a pool of the given size.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // Server is a private Postgres whose data, socket and lifetime belong to this process.

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/seal"
 )
 
 // EachStore runs the test on SQLite and on Postgres, each time with a fresh store.

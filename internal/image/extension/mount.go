@@ -1,0 +1,154 @@
+package extension
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// checkMount checks an OCI runtime mount as Talos reads it. Talos' YAML decoder ignores JSON tags, so uidmappings and
+// gidmappings are all lowercase.
+func (d *document) checkMount(n *yaml.Node, fieldPath string) {
+	mapping := d.listCheck(d.checkIDMapping)
+	fields := d.checkMapping(
+		n, fieldPath,
+		field{"source", d.stringCheck(acceptAnyString)},
+		field{"destination", d.checkAbsolutePath},
+		field{"type", d.stringCheck(d.checkMountType)},
+		field{"options", d.listCheck(d.stringCheck(d.checkMountOption))},
+		field{"uidmappings", mapping},
+		field{"gidmappings", mapping},
+	)
+	if fields == nil {
+		return
+	}
+	d.requireField(n, fields, fieldPath, "destination", "write its path in the container: destination: /PATH")
+	d.requireField(n, fields, fieldPath, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
+	d.checkMountSource(fields["source"], fieldPath)
+	d.checkBindOption(n, fields, fieldPath)
+	destination := fields["destination"]
+	if destination == nil {
+		return
+	}
+	if dir := yamlnode.Resolve(destination).Value; dir != "" && strings.Trim(dir, "/") == "" {
+		d.addError(destination, joinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
+	}
+}
+
+func (d *document) checkIDMapping(n *yaml.Node, fieldPath string) {
+	number := func(n *yaml.Node, fieldPath string) {
+		var v uint32
+		if n = yamlnode.Resolve(n); n.Decode(&v) != nil {
+			d.addError(n, fieldPath, "write a number from 0", "%s is not a number of a user or group", describeValue(n))
+		}
+	}
+	d.checkMapping(n, fieldPath, field{"containerid", number}, field{"hostid", number}, field{"size", number})
+}
+
+func (d *document) checkMountType(n *yaml.Node, fieldPath, text string) {
+	known := []string{"bind", "tmpfs", "proc", "sysfs", "devpts", "mqueue", "cgroup", "cgroup2", "overlay", "none"}
+	if text == "" || slices.Contains(known, text) {
+		return
+	}
+	hint := "types are " + strings.Join(known, ", ")
+	if similar := fleet.SimilarWords(text, known); len(similar) > 0 {
+		hint = "write " + similar[0]
+	}
+	d.addWarning(n, fieldPath, hint, "%q is a type of mount that containers rarely have", text)
+}
+
+// mountOptions returns the options that runc knows (libcontainer/specconv). runc passes others to the file system, which usually
+// rejects them.
+func mountOptions() []string {
+	all := []string{
+		"async", "atime", "bind", "defaults", "dev", "diratime", "dirsync", "exec", "iversion", "lazytime", "loud", "mand",
+		"noatime", "nodev", "nodiratime", "noexec", "noiversion", "nolazytime", "nomand", "norelatime", "nostrictatime",
+		"nosuid", "nosymfollow", "private", "rbind", "relatime", "remount", "ro", "rw", "shared", "silent", "slave",
+		"strictatime", "suid", "symfollow", "sync", "unbindable", "tmpcopyup", "idmap", "ridmap",
+	}
+	for _, recursive := range []string{
+		"private", "shared", "slave", "unbindable", "ro", "rw", "suid", "nosuid", "dev", "nodev", "exec", "noexec", "atime",
+		"noatime", "diratime", "nodiratime", "relatime", "norelatime", "strictatime", "nostrictatime", "symfollow", "nosymfollow",
+	} {
+		all = append(all, "r"+recursive)
+	}
+	return all
+}
+
+func (d *document) checkMountOption(n *yaml.Node, fieldPath, text string) {
+	if strings.Contains(text, ",") {
+		d.addError(n, fieldPath, "write each option as an item of its own: ["+strings.Join(strings.Split(text, ","), ", ")+"]", "%q are several options in one", text)
+		return
+	}
+	if slices.Contains(mountOptions(), text) || strings.Contains(text, "=") {
+		return
+	}
+	hint := "usual ones are bind, rbind, ro, rw, rshared, rslave"
+	if similar := fleet.SimilarWords(text, mountOptions()); len(similar) > 0 {
+		hint = "write " + strings.Join(similar, " or ")
+	}
+	d.addWarning(n, fieldPath, hint, "no mount option is called %q", text)
+}
+
+// checkMountSource checks the source of a mount. Talos creates a missing source as a directory, whatever the mount type, and
+// does not start the service if that fails.
+func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
+	if n == nil || yamlnode.Resolve(n).Kind != yaml.ScalarNode || yamlnode.Resolve(n).Value == "" {
+		return
+	}
+	n, fieldPath = yamlnode.Resolve(n), joinFieldPath(fieldPath, "source")
+	if !strings.HasPrefix(n.Value, "/") {
+		d.addError(n, fieldPath, "write a path on the host that begins with a slash; for a tmpfs, /run",
+			"%q is not an absolute path, and Talos makes a folder of it on the host, whatever the type of the mount", n.Value)
+		return
+	}
+	top, _, _ := strings.Cut(strings.TrimPrefix(n.Value, "/"), "/")
+	if !slices.Contains([]string{"bin", "boot", "dev", "etc", "lib", "lib64", "opt", "proc", "root", "run", "sbin", "sys", "system", "tmp", "usr", "var", ""}, top) {
+		d.addWarning(n, fieldPath, "use a path below /var, which is kept, or /run, which is not: "+strconv.Quote("/var"+n.Value),
+			"Talos has no /%s and cannot make one, because its root file system is read-only", top)
+	}
+}
+
+// checkBindOption checks that a bind mount has the option bind or rbind. The type alone is not enough, because runc only looks
+// at the options.
+func (d *document) checkBindOption(n *yaml.Node, fields map[string]*yaml.Node, fieldPath string) {
+	var kind string
+	if t := fields["type"]; t != nil {
+		kind = yamlnode.Resolve(t).Value
+	}
+	bound := false
+	if o := fields["options"]; o != nil {
+		for _, option := range yamlnode.Resolve(o).Content {
+			bound = bound || slices.Contains([]string{"bind", "rbind"}, yamlnode.Resolve(option).Value)
+		}
+	}
+	if kind == "bind" && !bound {
+		d.addError(n, joinFieldPath(fieldPath, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
+	}
+	if kind == "" && !bound {
+		d.addError(n, joinFieldPath(fieldPath, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
+	}
+}
+
+// checkDuration checks for a positive duration. Talos rejects a number without a unit.
+func (d *document) checkDuration(n *yaml.Node, fieldPath string) {
+	d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
+		t, err := time.ParseDuration(text)
+		switch {
+		case err != nil:
+			hint := "write it like 30s or 2m"
+			if _, err := strconv.Atoi(text); err == nil {
+				hint = "write " + text + "s"
+			}
+			d.addError(n, fieldPath, hint, "%q is not a length of time with its unit", text)
+		case t <= 0:
+			d.addError(n, fieldPath, "write it like 30s or 2m", "%s is no time at all", text)
+		}
+	})(n, fieldPath)
+}

@@ -1,0 +1,34 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
+)
+
+// staleReadyWindow is how long Kubernetes may still report a dead node as Ready, and would schedule pods on it.
+const staleReadyWindow = time.Minute
+
+// releaseStaleCordons uncordons nodes whose operation ended without doing so, because the Kubernetes API or this program was down.
+func (r *Reconciler) releaseStaleCordons(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node) error {
+	var errs []error
+	for _, n := range nodes {
+		if n.CordonedByOperation == "" {
+			continue
+		}
+		op, err := r.Store.Operation(ctx, n.CordonedByOperation)
+		if err == nil && (!op.State.IsFinal() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(staleReadyWindow)) {
+			continue
+		}
+		if err == nil || fleet.KindOf(err) == fleet.NotFound {
+			if err = k.UncordonFor(ctx, n.Name, n.CordonedByOperation); err == nil {
+				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.CordonedByOperation+" had cordoned it, and is over")
+			}
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}

@@ -1,8 +1,0 @@
-package hcloud
-
-import "github.com/talos-manager/talos-manager/internal/provider"
-
-// CallGroups implements provider.CallGroupLister. A project has one limit for all calls.
-func (d *Driver) CallGroups() []provider.CallGroup {
-	return []provider.CallGroup{{Group: budgetGroup, Description: "All calls of the project", Limit: budgetLimit(), ReadsPower: true}}
-}

@@ -1,0 +1,61 @@
+package api
+
+import (
+	"context"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+)
+
+// adoptRoutes registers the routes that show a cluster and take over an existing one.
+func (a *api) adoptRoutes(h huma.API) {
+	addRoute(a, h, "adopt-nodes", "POST /clusters/{ref}/adopt", "Take over an existing cluster, or its nodes", a.adoptNodes)
+	addRoute(a, h, "show-cluster", "GET /clusters/{ref}", "Show a cluster", a.showCluster)
+}
+
+func (a *api) adoptNodes(ctx context.Context, in *struct {
+	ByRef
+	Body client.Adopt
+},
+) (*body[client.Adoption], error) {
+	b := in.Body
+	wholeCluster := b.Talosconfig+b.Secrets != ""
+	nodes, err := a.store.ServerAddresses(ctx, "", b.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	if !wholeCluster && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
+		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes are for a cluster that is not here yet").WithHint("give its talosconfig, too")
+	}
+	if wholeCluster && (b.LeaveSettings || len(b.Servers) > 0) {
+		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings are for nodes of a cluster that is here already").
+			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
+	}
+	var result cluster.AdoptResult
+	if wholeCluster {
+		result, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
+			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: nodes, DryRun: b.DryRun, Confirmed: b.Yes,
+		})
+	} else {
+		result, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: result.Unanswered, TakenOver: result.Imported, NotTakenOver: result.Skipped, DryRun: b.DryRun}
+	for _, n := range result.Nodes {
+		v := client.AdoptedNode{Server: client.Ref{ID: n.Server.ID, Name: n.Server.Name}, TalosVersion: n.Talos, Adopted: n.Err == nil && !b.DryRun, Added: n.Added}
+		if n.Talos != "" {
+			v.Hostname, v.Role = n.Hostname, string(n.Role)
+		}
+		if n.Err != nil {
+			v.Problem, v.Hint, v.Kind = n.Err.Error(), fleet.HintOf(n.Err), client.Kind(fleet.KindOf(n.Err))
+		}
+		out.Nodes = append(out.Nodes, v)
+	}
+	return respond(out, nil)
+}

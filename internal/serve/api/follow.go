@@ -1,0 +1,185 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+const (
+	pollInterval      = time.Second      // catches changes that sent no notification
+	heartbeatInterval = 15 * time.Second // keeps proxies and clients from closing the stream
+	writeTimeout      = 10 * time.Second // for a client that does not read
+)
+
+// operationStreamResponse documents the response of followOperation.
+func operationStreamResponse(h huma.API) func(*huma.Operation) {
+	schemas := h.OpenAPI().Components.Schemas
+	data := func(name string, t reflect.Type) *huma.Schema {
+		return &huma.Schema{Type: "object", Title: "Event " + name, Required: []string{"event", "data"}, Properties: map[string]*huma.Schema{
+			"event": {Type: "string", Enum: []any{name}},
+			"id":    {Type: "integer", Description: "number of the last line of the log that was sent: Last-Event-ID resumes after it"},
+			"data":  schemas.Schema(t, true, ""),
+		}}
+	}
+	return func(o *huma.Operation) {
+		o.Description = "Server-sent events: log for each line of the log, state for each change of the operation. The last one is a final state."
+		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"text/event-stream": {Schema: &huma.Schema{
+			Type: "array", Items: &huma.Schema{OneOf: []*huma.Schema{data("log", reflect.TypeFor[client.LogLine]()), data("state", reflect.TypeFor[client.Operation]())}},
+		}}}}
+	}
+}
+
+func (a *api) followOperation(ctx context.Context, in *struct {
+	ByID
+	After  int64 `query:"after" minimum:"0" doc:"return only lines after this sequence number"`
+	Resume int64 `header:"Last-Event-ID" minimum:"0" doc:"the same as after, as browsers send it; takes precedence"`
+},
+) (*huma.StreamResponse, error) {
+	o, err := a.store.Operation(ctx, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	n, err := a.loadOperationNames(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+
+	after := in.After
+	if in.Resume > 0 {
+		after = in.Resume
+	}
+	return &huma.StreamResponse{Body: func(c huma.Context) {
+		_, w := humago.Unwrap(c)
+		w.Header().Set("Content-Type", "text/event-stream")
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
+		convert := func(o fleet.Operation) (client.Operation, error) { return a.toOperationDetails(c.Context(), o, n) }
+		s := &stream{store: a.store, id: o.ID, convert: convert, lastSeq: after, w: w, control: http.NewResponseController(w)}
+		if err := s.run(c.Context()); err != nil && c.Context().Err() == nil {
+			a.Log.Debug("event stream", "operation", o.ID, "error", err)
+		}
+	}}, nil
+}
+
+// stream writes server-sent events to one client. Its run method follows an operation; log streams use only write.
+type stream struct {
+	store     *store.Store
+	id        string
+	convert   func(fleet.Operation) (client.Operation, error)
+	lastSeq   int64  // of the last log line sent
+	lastState []byte // JSON of the operation as last sent
+	w         http.ResponseWriter
+	control   *http.ResponseController
+}
+
+// run sends events until the operation finishes, ctx is done or the client disconnects.
+func (s *stream) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changes := s.store.Changes(ctx)
+	poll, heartbeat := time.NewTicker(pollInterval), time.NewTicker(heartbeatInterval)
+	defer poll.Stop()
+	defer heartbeat.Stop()
+
+	for {
+		if err := access.Reauthenticate(ctx); err != nil {
+			return err
+		}
+		finished, err := s.sendUpdates(ctx)
+		if finished || err != nil {
+			return err
+		}
+		for relevant := false; !relevant; {
+			select {
+			case change, open := <-changes:
+				if !open {
+					return ctx.Err()
+				}
+				relevant = change == store.Change{} || change.Table == "operations" && change.ID == s.id
+			case <-poll.C:
+				relevant = true
+			case <-heartbeat.C:
+				if err := s.write([]byte(": still here\n\n")); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
+
+// sendUpdates sends new log lines and state changes. It reads the operation before its log, so that no line is missing once the
+// operation has finished.
+func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
+	o, err := s.store.Operation(ctx, s.id)
+	if err != nil {
+		return false, err
+	}
+	lines, err := s.store.OperationLog(ctx, s.id, s.lastSeq, 0)
+	if err != nil {
+		return false, err
+	}
+
+	var out bytes.Buffer
+	for _, l := range lines {
+		s.lastSeq = l.Seq
+		if err := s.appendEvent(&out, "log", toLogLine(l)); err != nil {
+			return false, err
+		}
+	}
+
+	current, err := s.convert(o)
+	if err != nil {
+		return false, err
+	}
+	if changed, err := s.updateLastState(current); err != nil {
+		return false, err
+	} else if changed {
+		if err := s.appendEvent(&out, "state", current); err != nil {
+			return false, err
+		}
+	}
+
+	if out.Len() > 0 {
+		err = s.write(out.Bytes())
+	}
+	return o.State.IsFinal(), err
+}
+
+// updateLastState remembers o and reports whether it differs from the state sent last. It ignores UpdatedAt, which every log line changes.
+func (s *stream) updateLastState(o client.Operation) (bool, error) {
+	o.UpdatedAt = time.Time{}
+	state, err := json.Marshal(o)
+	if err != nil || bytes.Equal(state, s.lastState) {
+		return false, err
+	}
+	s.lastState = state
+	return true, nil
+}
+
+func (s *stream) appendEvent(out *bytes.Buffer, name string, v any) error {
+	data, err := json.Marshal(v)
+	fmt.Fprintf(out, "id: %d\nevent: %s\ndata: %s\n\n", s.lastSeq, name, data)
+	return err
+}
+
+func (s *stream) write(text []byte) error {
+	// Not every ResponseWriter supports deadlines; those of net/http do.
+	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	if _, err := s.w.Write(text); err != nil {
+		return err
+	}
+	return s.control.Flush()
+}

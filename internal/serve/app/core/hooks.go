@@ -1,0 +1,34 @@
+package core
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/cloud"
+	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
+	"github.com/talos-manager/talos-manager/internal/remote/notify"
+)
+
+// hooks implements manage.Hooks. The embedded operations provide most methods.
+type hooks struct {
+	*cloud.Operations
+	reconciler *reconcile.Reconciler
+	sender     *notify.Sender
+}
+
+func (h hooks) SyncAccount(ctx context.Context, accountID string) error {
+	_, err := h.reconciler.Sync(ctx, accountID)
+	return err
+}
+
+func (h hooks) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Server {
+	return h.reconciler.ProbeNewlyAssigned(ctx, s)
+}
+
+func (h hooks) RunsConfiguredTalos(ctx context.Context, s fleet.Server) bool {
+	return h.ProbeTalos(ctx, s).Configured
+}
+
+func (h hooks) SendTestMessage(ctx context.Context, n fleet.Notifier) error {
+	return h.sender.Send(ctx, n, notify.Message{Test: true})
+}

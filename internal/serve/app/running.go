@@ -1,0 +1,98 @@
+package app
+
+import (
+	"encoding/json"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// runningFile, in the data directory, tells commands on this computer where the manager runs. It counts only while it is locked,
+// so it needs no cleanup after a crash. It does not keep a second manager out: the store does that.
+const runningFile = "running.json"
+
+// Running describes a manager that runs on this computer.
+type Running struct {
+	PID int    `json:"pid"`
+	URL string `json:"url"` // where programs on this computer reach it
+	// Namespace is the PID namespace, on Linux. The PID of a manager in a container means another process outside of it.
+	Namespace string `json:"namespace,omitempty"`
+}
+
+// SharesPIDs reports whether r.PID names the manager for this process, too.
+func (r Running) SharesPIDs() bool { return r.Namespace == pidNamespace() }
+
+func pidNamespace() string {
+	name, _ := os.Readlink("/proc/self/ns/pid") // other systems have no namespaces
+	return name
+}
+
+// FindRunning returns the manager that runs on the SQLite database in dataDir. It finds a manager from the end of its start until
+// its database is closed. It does not find releases that write no such file.
+func FindRunning(dataDir string) (r Running, ok bool) {
+	f, err := os.Open(filepath.Join(dataDir, runningFile))
+	if err != nil {
+		return Running{}, false
+	}
+	defer f.Close()
+
+	if !filelock.IsLocked(f) || json.NewDecoder(f).Decode(&r) != nil {
+		return Running{}, false
+	}
+	return r, true
+}
+
+// markRunning lets FindRunning find this manager until Close. Replicas on Postgres may share a directory, so they write nothing.
+// A failure, such as a full disk, must not keep the manager from running.
+func (a *App) markRunning(l net.Listener) {
+	if a.Settings.DatabaseURL != "" {
+		return
+	}
+	f, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l), Namespace: pidNamespace()})
+	if err != nil {
+		a.log.Warn("commands on this computer will not find the manager by its data folder", "error", err)
+		return
+	}
+	a.runningLock.Store(f)
+}
+
+// writeRunning locks and fills the file before it gets its name, so that a reader never sees the contents of an earlier run.
+func writeRunning(dataDir string, r Running) (*os.File, error) {
+	file := filepath.Join(dataDir, runningFile)
+	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	store.ChownToDirOwner(f.Name())
+
+	if !filelock.TryLock(f) {
+		return nil, errors.Join(errors.New("cannot lock "+f.Name()), f.Close())
+	}
+	if err := json.NewEncoder(f).Encode(r); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	if err := os.Rename(f.Name(), file); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// localURL returns the URL of l for programs on this computer. A certificate is valid only for the public name.
+func (a *App) localURL(l net.Listener) string {
+	if a.tls != nil && a.Settings.URL != "" {
+		return a.Settings.URL
+	}
+
+	address := l.Addr().String()
+	if host, port, err := net.SplitHostPort(address); err == nil && net.ParseIP(host).IsUnspecified() {
+		address = net.JoinHostPort("127.0.0.1", port)
+	}
+	if a.tls != nil {
+		return "https://" + address
+	}
+	return "http://" + address
+}

@@ -1,0 +1,91 @@
+package web_test
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// The jobs share one cluster and one browser, which take longer to start than the jobs do.
+func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
+	t.Parallel()
+	l := newLabWithNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+	b := l.openTab(t, webtest.Options{}, "/")
+
+	b.Navigate("/clusters/prod/upgrade")
+	b.WaitForText("nothing is in the way", "Talos v1.13.9 becomes v1.14.1", "Upgrade 4 nodes")
+	saveScreenshots(b, "action-upgrade")
+	b.Click("#tick-" + l.serverNamed(t, "worker-1").ID)
+	b.WaitForText("Left out: it is not ticked", "Upgrade 3 nodes")
+
+	for _, job := range []struct {
+		verb               verb.Verb
+		link, read, button string
+	}{
+		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Checked just now", "Upgrade Kubernetes of prod"},
+		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Checked just now", "Upgrade 4 nodes"},
+		{verb.Reboot, `a.square[title^="worker-1"]`, "Reboot worker-1", "Reboot worker-1"},
+	} {
+		b.Navigate("/")
+		before := b.Clicks()
+		b.Click(job.link)
+		b.WaitForText(job.read) // the dry run moves the button, and a click on its old place would untick a node
+		b.ClickText(job.button)
+		b.WaitUntil("it lands on the run", `location.pathname.startsWith("/operations/")`)
+		if clicks := b.Clicks() - before; clicks != 2 || l.startedOptions(t, job.verb)["yes"] != true {
+			t.Errorf("%s took %d clicks, and has the options %v", job.button, clicks, l.startedOptions(t, job.verb))
+		}
+		l.updateOperation(t, path.Base(b.Path()), workflow.Change{State: fleet.Cancelled, Finished: new(time.Now()), Release: true}) // or it hides the next offer
+	}
+
+	clickThroughFirewall(t, l, b)
+	clickThroughOrder(t, l, b)
+}
+
+// clickThroughFirewall visits the pages of a firewall that only a form leads to, and switches it on.
+func clickThroughFirewall(t *testing.T, l *lab, b *webtest.Tab) {
+	t.Helper()
+	b.Emulate(webtest.Options{Phone: true})
+	b.Navigate(l.showFaultyCheck(t, l.nodes.ClusterRecord(t)))
+	b.WaitForText("1 fault", "Change the cluster…", "Set the firewall…", "disagrees with the rules", "1400 bytes", "1350 between pods", "derived")
+	assertFitsScreen(b, t, true)
+	b.CheckAccessibility()
+
+	b.ClickText("Switch on…")
+	b.Click(`input[value^="web:"]`)
+	b.ClickText("Show what changes")
+	b.WaitForText("tcp 80,443", "SSH and all else")
+	assertFitsScreen(b, t, true)
+	b.CheckAccessibility()
+	b.ClickText("Switch on the firewall")
+	b.WaitForText("Update the firewall of prod")
+	l.assertFirewall(t, "prod", fleet.FirewallSettings{On: true, Ports: []string{"web: tcp 80,443"}})
+}
+
+// clickThroughOrder visits the previews that only a form leads to, on a phone, and orders a worker.
+func clickThroughOrder(t *testing.T, l *lab, b *webtest.Tab) {
+	t.Helper()
+	look := func(name string, texts ...string) {
+		t.Helper()
+		b.WaitForText(texts...)
+		assertFitsScreen(b, t, true)
+		b.CheckAccessibility()
+		saveScreenshots(b, name)
+	}
+	b.Navigate("/clusters/prod/workers")
+	b.Click(`input[value="cpx32"]`)
+	b.ClickText("Show what changes")
+	look("group-preview", "Keep 3 workers for up to 107.97")
+
+	b.Navigate("/servers/create?cluster=prod")
+	b.Click(`input[value="cpx32"]`)
+	b.ClickText("Show the price")
+	look("order-preview", "prod-worker-1")
+	b.ClickText("Order 1 server for 35.99 EUR a month")
+	look("order-run", "Create servers", "Ordering cpx32 in fsn1")
+}

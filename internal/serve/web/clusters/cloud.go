@@ -1,0 +1,113 @@
+package clusters
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+)
+
+// cloudData is what a cluster has in the Cloud beside its nodes.
+type cloudData struct {
+	ClusterID  string
+	Unfinished []string // the names of the orders that are not nodes yet
+	Groups     []groupRow
+
+	Balancer, Network         fleet.CloudLink
+	BalancerName, NetworkName string
+	Targets                   page.Status
+}
+
+type groupRow struct {
+	client.WorkerGroup
+	Advice fleet.Advice // what helps if the group is held
+}
+
+func (s *Site) loadCloudPart(ctx context.Context, f frame) (page.Part, error) {
+	c := f.Cluster
+	d := cloudData{
+		ClusterID: c.ID, Balancer: c.Cloud.Balancer, BalancerName: c.LoadBalancer, Targets: balancerStatus(c), Network: c.Cloud.Network, NetworkName: c.CloudNetwork,
+	}
+	for _, order := range f.orders {
+		if order.State.IsUnfinished() && order.GroupID == "" {
+			d.Unfinished = append(d.Unfinished, order.Name)
+		}
+	}
+	var err error
+	d.Groups, err = s.loadGroupRows(ctx, c)
+	return page.NewPart("cluster-cloud", d, cloudCards), err
+}
+
+func (s *Site) loadGroupRows(ctx context.Context, c fleet.Cluster) (rows []groupRow, err error) {
+	stored, err := s.Store.WorkerGroups(ctx, c.ID)
+	if err != nil || len(stored) == 0 {
+		return nil, err
+	}
+	advice := map[string]fleet.Advice{}
+	for _, g := range stored {
+		advice[g.Name] = g.Hold.Hint
+	}
+	groups, err := s.Manager.WorkerGroups(ctx, c.ID)
+	for _, g := range groups {
+		rows = append(rows, groupRow{g, advice[g.Name]})
+	}
+	return rows, err
+}
+
+func balancerStatus(c fleet.Cluster) page.Status {
+	status, state := page.Status{Tone: page.Ok, Label: c.BalancerSummary()}, c.BalancerStatus()
+	switch {
+	case state.Health.Failing():
+		status.Tone = page.Broken
+	case !state.Health.Known():
+		status.Tone = ""
+	case len(state.Targets) == 0 || slices.ContainsFunc(state.Targets, func(t fleet.BalancerTarget) bool { return t.Health != fleet.TargetHealthy }):
+		status.Tone = page.Attention
+	}
+	return status
+}
+
+func (g groupRow) status() page.Status {
+	status := page.Status{Tone: page.Attention, Label: g.Summary}
+	switch {
+	case g.NeedsPerson:
+		status.Tone = page.Broken
+	case g.Operation != "":
+		status.Tone = page.Working
+	case g.Ready == g.Count && len(g.Members) == g.Count:
+		status.Tone = page.Ok
+	}
+	return status
+}
+
+// hint returns the advice with the labels of its buttons in place of their commands.
+func (g groupRow) hint() []page.HintPiece {
+	return page.SplitHint(fleet.Operation{Hint: g.Advice.Text, Cause: fleet.Cause{Remedies: g.Advice.Remedies}})
+}
+
+// listedMembers returns all members of a small group, and those of a large one that are not ready.
+func (g groupRow) listedMembers() (all []client.GroupMember) {
+	for _, m := range g.Members {
+		if len(all) < page.MaxNodeRows && (len(g.Members) <= page.MaxNodeRows || m.State != client.MemberReady) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+func groupMemberStatus(m client.GroupMember) page.Status {
+	tones := map[string]page.Tone{
+		client.MemberReady: page.Ok, client.MemberOrdered: page.Working, client.MemberJoining: page.Working, client.MemberLeaving: page.Working,
+		client.MemberNotReady: page.Attention, client.MemberFailed: page.Broken,
+	}
+	return page.Status{Tone: tones[m.State], Label: page.Capitalize(m.State)}
+}
+
+func describeReplacement(g client.WorkerGroup) string {
+	if g.ReplaceAfter == "never" {
+		return "A dead node is never replaced."
+	}
+	return "A dead node is replaced after " + g.ReplaceAfter + "."
+}

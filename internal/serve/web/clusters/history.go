@@ -1,0 +1,29 @@
+package clusters
+
+import (
+	"net/http"
+
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"github.com/talos-manager/talos-manager/internal/serve/web/records"
+)
+
+const maxHistoryEntries = 100
+
+// LoadHistoryPage loads the tab that lists a cluster's operations, changes and faults.
+func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
+	f, err := s.loadFrame(r)
+	if err != nil {
+		return page.View{}, err
+	}
+	entries, err := s.LoadHistory(r.Context(), records.HistoryFilter{ClusterID: f.Cluster.ID, WithFaults: true, Limit: maxHistoryEntries})
+	if err != nil {
+		return page.View{}, err
+	}
+
+	card := historyCard(f.Cluster.ID, entries)
+	v := f.view("/history", card, page.Part{ID: "cluster-history", Key: page.HashKey(entries), Component: card})
+	v.ReloadOn = reloadOn("events")
+	name := f.Cluster.Name
+	v.Commands = []page.Command{{Label: "List its past faults", CLI: "cluster health " + name + " --since 24h", API: "GET /api/v1/clusters/" + name + "/troubles?since=TIME"}}
+	return v, nil
+}

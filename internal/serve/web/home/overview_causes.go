@@ -1,0 +1,107 @@
+package home
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// The causes in this file and in overview_configs.go concern future work, and harm no running cluster.
+// Only the first page shows them.
+
+// maxNamedServers is the most servers that a sentence names.
+const maxNamedServers = 2
+
+// loadBudgetCauses returns a cause for each budget of provider calls that is used up. It ends by itself.
+func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (causes []condition.Cause, err error) {
+	for _, a := range accounts {
+		if a.Provider == fleet.Manual || a.Problem != "" {
+			continue
+		}
+		budgets, err := s.Manager.Budgets(ctx, a.ID)
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range budgets {
+			if b.Remaining() > 0 {
+				continue
+			}
+			used := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
+			if !b.RefilledAt.IsZero() {
+				used += ", and are back in " + fleet.FormatDuration(max(time.Until(b.RefilledAt).Round(time.Minute), time.Minute))
+			}
+			causes = append(causes, condition.Cause{
+				ID: "budget " + a.ID + " " + b.Group, Level: page.Working, Fact: "Account " + a.Name + " has used up a budget",
+				Meaning: used + ". Work that needs them waits, and continues by itself.",
+			})
+		}
+	}
+	return causes, nil
+}
+
+// loadInstallObstacles returns a cause for servers with unusable UUIDs, and one for servers whose assignment is a draft.
+func (s *Site) loadInstallObstacles(ctx context.Context) ([]condition.Cause, error) {
+	return s.obstacles.Get(ctx, s.Store, serverScanMaxAge, s.findInstallObstacles)
+}
+
+func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cause, err error) {
+	for _, kind := range []struct {
+		filter                store.ServerFilter
+		one, several, meaning string
+	}{
+		{
+			store.ServerFilter{Problem: fleet.ProblemUUID, States: []fleet.State{fleet.Known, fleet.Broken}},
+			"%s has no UUID of its own", "%s have no UUID of their own",
+			"The UUID is missing, a placeholder or a duplicate. An install needs a unique one: the server's page can set it.",
+		},
+		{
+			store.ServerFilter{Problem: fleet.ProblemDraft},
+			"The assignment of %s is a draft", "The assignments of %s are drafts", "Publish a draft before you install.",
+		},
+	} {
+		names, count, err := s.listServerNames(ctx, kind.filter)
+		if err != nil {
+			return nil, err
+		}
+		if count == 0 {
+			continue
+		}
+		remedy := condition.Remedy{Remedy: fleet.Command("server show", names[0]), Label: "Open " + names[0]}
+		if count > 1 {
+			remedy = condition.Remedy{Remedy: fleet.Command("server list", "", "--problem", string(kind.filter.Problem)), Label: "Show the servers"}
+		}
+		causes = append(causes, condition.Cause{
+			ID: string(kind.filter.Problem), Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},
+			Fact: fmt.Sprintf(page.Plural(count, kind.one, kind.several), describeServers(names, count)),
+		})
+	}
+	return causes, nil
+}
+
+// listServerNames returns the first few names of the servers that match filter, and the number of all.
+func (s *Site) listServerNames(ctx context.Context, filter store.ServerFilter) (names []string, count int, err error) {
+	filter.Limit, filter.WithoutFacts = maxNamedServers+1, true
+	servers, err := s.Store.Servers(ctx, filter)
+	for _, v := range servers {
+		names = append(names, v.Ref())
+	}
+	if len(names) < filter.Limit {
+		return names, len(names), err
+	}
+	count, err = s.Store.CountServers(ctx, filter)
+	return names, count, err
+}
+
+// describeServers names a few servers, or counts many.
+func describeServers(names []string, count int) string {
+	if count > maxNamedServers {
+		return page.FormatCount(count, "server")
+	}
+	return strings.Join(names, " and ")
+}

@@ -1,0 +1,109 @@
+package home
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+)
+
+// pageHits returns the pages that belong to no record.
+func pageHits() (all []hit) {
+	keywords := map[string]string{
+		"/": "home dashboard", "/servers": "nodes machines", "/configs": "patches variables yaml", "/operations": "runs jobs",
+	}
+	for _, s := range page.Sections() {
+		all = append(all, hit{Icon: s.Icon, Title: s.Name, Href: s.Href, Keywords: keywords[s.Href]})
+	}
+	return append(all, []hit{
+		{Icon: "server", Title: "Free servers", Detail: "Without a cluster", Href: "/servers?cluster=none"},
+		{Icon: "server", Title: "Servers whose install stopped", Href: "/servers?state=broken", Keywords: "broken failed"},
+		{Icon: "server", Title: "Servers that are not Ready", Href: "/servers?state=unhealthy", Keywords: "unhealthy down"},
+		{Icon: "attention", Title: "Questions", Detail: "Operations that wait for an answer", Href: "/operations?state=asking", Keywords: "approvals"},
+		{Icon: "operation", Title: "Failed operations", Href: "/operations?state=failed"},
+		{Icon: "operation", Title: "Installs", Detail: "The progress of many at once", Href: "/installs"},
+		{Icon: "server", Title: "Orders", Detail: "Cloud servers that are not nodes yet", Href: page.OrdersPath},
+		{Icon: "config", Title: "Recipes", Detail: "Patches for common needs", Href: "/recipes"},
+		{Icon: "schematic", Title: "Schematics", Detail: "System extensions and kernel arguments", Href: "/schematics"},
+		{Icon: "cluster", Title: "Rules", Detail: "Labels and taints of nodes", Href: "/rules"},
+		{Icon: "config", Title: "Update old patches", Detail: "Rewrite them for a newer Talos version", Href: "/modernise"},
+		{Icon: "account", Title: "Accounts", Detail: "At Hetzner: credentials, budgets", Href: "/accounts", Keywords: "robot cloud ssh key leftovers cost"},
+		{Icon: "person", Title: "People", Detail: "Who may log in, and their roles", Href: "/people", Keywords: "users invite rights"},
+		{Icon: "person", Title: "Your login", Detail: "Password, second factor, sessions", Href: "/profile", Keywords: "profile totp 2fa"},
+		{Icon: "event", Title: "Logs", Detail: "Of services and kernels, of all nodes", Href: "/logs"},
+		{Icon: "event", Title: "Alert channels", Detail: "Chat, e-mail, ntfy and webhooks", Href: "/notifiers", Keywords: "notifiers notifications slack mail"},
+		{Icon: "settings", Title: "API tokens", Detail: "For programs, and logins of the command line", Href: "/tokens"},
+		{Icon: "settings", Title: "Single sign-on", Detail: "Groups and their roles", Href: "/single-sign-on", Keywords: "sso oidc openid provider identities"},
+		{Icon: "event", Title: "Registry cache", Detail: "Container images that nodes pull from here", Href: "/mirror", Keywords: "mirror"},
+		{Icon: "event", Title: "Events", Detail: "What happened, also by itself", Href: "/events"},
+		{Icon: "event", Title: "Audit log", Detail: "Who changed what, and who read a secret", Href: "/audit"},
+	}...)
+}
+
+// taskHits returns the actions that need no record.
+func taskHits() []hit {
+	return []hit{
+		{Icon: "do", Title: "Sync all accounts", Detail: "Read the servers of all accounts now", Post: "/servers/sync", Keywords: "refresh"},
+		{Icon: "do", Title: "Install Talos on servers", Href: "/install", Keywords: "wizard new"},
+		{Icon: "do", Title: "Create Cloud servers", Href: page.CreateServersPath, Keywords: "order buy new add hetzner types prices"},
+		{Icon: "do", Title: "Create a cluster of new Cloud servers", Href: page.CreateServersPath + "?new=true", Keywords: "order buy hetzner"},
+		{Icon: "do", Title: "Boot the rescue system of servers", Href: "/rescue"},
+		{Icon: "do", Title: "Add a server by its address", Href: "/servers/add", Keywords: "other provider manual new"},
+		{Icon: "do", Title: "Create a cluster", Href: "/clusters#new-cluster", Needs: "create-cluster", Keywords: "new add"},
+		{Icon: "do", Title: "Take over a running cluster", Href: "/clusters/adopt", Keywords: "adopt import"},
+		{Icon: "do", Title: "Create a config", Href: "/configs#new-config", Needs: "create-config", Keywords: "new add"},
+		{Icon: "do", Title: "Create a schematic", Href: "/schematics/new", Keywords: "new add extension"},
+		{Icon: "do", Title: "Create an API token", Href: "/tokens#new-token", Keywords: "new add"},
+		{Icon: "do", Title: "Add an account", Href: "/accounts#new-account", Needs: "add-account", Keywords: "new create"},
+		{Icon: "do", Title: "Create a rule", Href: "/rules#new-rule", Needs: "create-rule", Keywords: "new add label taint"},
+		{Icon: "do", Title: "Dark colours", Post: "/theme", Key: "theme", Value: "dark", Keywords: "theme mode colors"},
+		{Icon: "do", Title: "Light colours", Post: "/theme", Key: "theme", Value: "light", Keywords: "theme mode colors"},
+		{Icon: "do", Title: "Colours of the system", Post: "/theme", Key: "theme", Value: "system", Keywords: "theme mode colors"},
+		{Icon: "do", Title: "Log out", Post: "/logout", Keywords: "logout sign"},
+	}
+}
+
+// matchTasks returns the tasks that q finds. A synonym does not start a sync, but opens the page with its button.
+func matchTasks(ctx context.Context, q query) []hit {
+	tasks := q.filter(allowedHits(ctx, taskHits()))
+	for i, h := range tasks {
+		if h.Post == "/servers/sync" && q.needsSynonym(h) {
+			tasks[i].Href, tasks[i].Post = "/servers", ""
+		}
+	}
+	return tasks
+}
+
+// allowedHits removes the hits that the viewer may not use. It is for hits that name no record.
+func allowedHits(ctx context.Context, all []hit) []hit {
+	return slices.DeleteFunc(all, func(h hit) bool {
+		return !page.MayOpen(ctx, h.Href) || !page.MayPost(ctx, h.Post) || h.Needs != "" && !page.MayAnywhere(ctx, h.Needs)
+	})
+}
+
+// clusterPageHits returns the pages of a cluster, and the settings that people look for by name.
+func clusterPageHits(c fleet.Cluster) []hit {
+	base := "/clusters/" + c.ID
+	return []hit{
+		{Icon: "cluster", Title: "History of " + c.Name, Href: base + "/history", Keywords: "roll-outs rollouts outages changes"},
+		{Icon: "cluster", Title: "Backups of " + c.Name, Href: base + "/backups", Keywords: "snapshots etcd s3 bucket"},
+		{Icon: "cluster", Title: "Firewall of " + c.Name, Href: base + "/firewall", Keywords: "ports open closed check reach mtu"},
+		{Icon: "cluster", Title: "Access to " + c.Name, Href: base + "/access", Keywords: "talosconfig secrets certificates credentials"},
+		{Icon: "settings", Title: "Settings of " + c.Name, Href: base + "/settings", Keywords: "mtu vswitch schematic versions"},
+		{Icon: "settings", Title: "Automatic upgrades of " + c.Name, Href: base + "/settings#cluster-policy", Keywords: "policy maintenance window"},
+		{Icon: "settings", Title: "Gates of " + c.Name, Href: base + "/settings#cluster-gates", Keywords: "health checks"},
+		{Icon: "cluster", Title: "etcd members of " + c.Name, Href: base + "/settings#cluster-etcd", Keywords: "leader quorum alarms"},
+		{Icon: "config", Title: "Patches of " + c.Name, Href: "/layers/cluster/" + c.ID, Keywords: "machine config variables edit"},
+	}
+}
+
+func serverPageHits(v fleet.Server) []hit {
+	base := "/servers/" + v.ID
+	return []hit{
+		{Icon: "config", Title: "Machine config of " + v.Name, Href: base + "/config", Keywords: "patches variables yaml"},
+		{Icon: "server", Title: "Disks of " + v.Name, Href: base + "/disks", Keywords: "partitions volumes storage"},
+		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers pods processes network cpu memory metrics"},
+		{Icon: "server", Title: "History of " + v.Name, Href: base + "/history", Keywords: "operations events"},
+	}
+}

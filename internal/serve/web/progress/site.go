@@ -1,0 +1,20 @@
+// Package progress renders operations on any page: as table rows, as steps and log, as one bar for many installs, or as a box
+// with recovery buttons when they wait for a person.
+package progress
+
+import (
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+)
+
+// Site loads the data that pages show about operations.
+type Site struct {
+	*page.Site
+	Operations *install.Operations
+	rates      *rateTracker
+	ends       *endTimeCache
+}
+
+func New(p *page.Site, ops *install.Operations) *Site {
+	return &Site{Site: p, Operations: ops, rates: &rateTracker{}, ends: &endTimeCache{}}
+}

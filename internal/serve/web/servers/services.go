@@ -1,0 +1,290 @@
+package servers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/a-h/templ"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/remote/talos"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+)
+
+const (
+	servicesRefreshInterval = 3 * time.Second // while the page is open
+	nodeQueryTimeout        = 4 * time.Second
+	logTailLines            = 200
+	cpuHistoryLength        = 60
+	maxProcessRows          = 25
+	kernelLog               = "kernel" // the name of a section and of a log source
+)
+
+// servicesData is a node's live state, for the services tab.
+type servicesData struct {
+	serverHeaderData
+	Section    string
+	LogSource  string
+	Queried    bool // the node was asked; the fields below are set
+	Details    talos.Details
+	Lines      []string
+	Table      detailsTable
+	QueryError page.Notice // zero if the node responded
+	CPUPoints  string      // SVG points of the CPU chart
+}
+
+// detailsTable is a read-only section of the services tab.
+type detailsTable struct {
+	Columns []string
+	Rows    [][]string
+}
+
+func nodeSections() []page.Option {
+	return []page.Option{
+		{Value: string(talos.PartServices), Name: "Services"},
+		{Value: string(talos.PartProcesses), Name: "Programs"},
+		{Value: string(talos.PartDisks), Name: "Volumes"},
+		{Value: string(talos.PartNetwork), Name: "Network"},
+		{Value: string(talos.PartContainers), Name: "Containers"},
+		{Value: string(talos.PartSystem), Name: "System"},
+		{Value: string(talos.PartEvents), Name: "Events"},
+		{Value: kernelLog, Name: "Kernel log"},
+	}
+}
+
+func (d servicesData) sectionURL(section string) string { return d.href("/services?show=" + section) }
+
+func (d servicesData) logURL(source string) string {
+	return d.href("/services?log=" + url.QueryEscape(source))
+}
+
+func (d servicesData) pageURL() string {
+	if d.LogSource != "" && d.LogSource != kernelLog {
+		return d.logURL(d.LogSource)
+	}
+	return d.sectionURL(d.Section)
+}
+
+// LoadServicesPage loads a node's load and the selected section or log. The page itself does not wait for the node: its stream
+// asks, or a link for browsers without JavaScript.
+func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
+	ctx, q := r.Context(), r.URL.Query()
+	header, err := s.loadServerHeader(r, servicesTab)
+	if err != nil {
+		return page.View{}, err
+	}
+	d := servicesData{serverHeaderData: header, Section: q.Get("show"), LogSource: q.Get("log")}
+	if !slices.ContainsFunc(nodeSections(), func(o page.Option) bool { return o.Value == d.Section }) {
+		d.Section = string(talos.PartServices)
+	}
+	if d.Section == kernelLog {
+		d.LogSource = kernelLog
+	}
+
+	if d.Queried = d.Server.IsNode() && (page.IsStream(r) || page.WantsFreshQuery(r)); d.Queried {
+		if err := s.queryNode(ctx, &d); err != nil {
+			d.QueryError = queryErrorNotice(d.Server, err)
+		}
+	}
+
+	v := d.newView()
+	v.Address, v.Commands = d.pageURL(), servicesCommands(d)
+	v.Body = func([]fleet.LogLine) templ.Component { return templ.Join(serverHeader(header), nodeDetails(d)) }
+	v.Parts, v.RefreshInterval = append(v.Parts, page.NewPart("node-details", d, nodeDetails)), servicesRefreshInterval
+	return v, ctx.Err()
+}
+
+func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
+	defer cancel()
+	parts := []talos.Part{talos.PartLoad}
+	if d.LogSource != kernelLog { // a service's log comes with its state
+		parts = append(parts, talos.Part(d.Section))
+	}
+	if d.Details, err = s.Operations.NodeDetails(ctx, d.Server, parts...); err != nil {
+		return err
+	}
+	d.CPUPoints = s.cpu.recordSample(d.Server.ID, d.Details.Load.Busy)
+	if d.LogSource == "" {
+		d.Table = newDetailsTable(talos.Part(d.Section), d.Details)
+		return nil
+	}
+
+	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service talos.ServiceDetails) bool { return service.ID != d.LogSource })
+	err = s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
+		d.Lines = append(d.Lines, line)
+		return nil
+	})
+	if len(d.configNotices()) > 0 { // it has not started, so Talos may have no log of it
+		return nil
+	}
+	return err
+}
+
+func queryErrorNotice(v fleet.Server, err error) page.Notice {
+	if !talos.IsTransportError(err) && !errors.Is(err, context.DeadlineExceeded) {
+		return page.ErrorNotice(err)
+	}
+	return page.Notice{Tone: page.Attention, Text: v.Name + " does not answer.", Hint: "It may be rebooting. The reason given: " + talos.ErrorText(talos.UnwrapCallError(err))}
+}
+
+// configNotices returns a notice for each service that waits for its ExtensionServiceConfig.
+func (d servicesData) configNotices() (all []page.Notice) {
+	for _, service := range d.Details.Services {
+		if !fleet.WaitsForServiceConfig(service.State, service.Message) {
+			continue
+		}
+		name := strings.TrimPrefix(service.ID, "ext-")
+		all = append(all, page.Notice{
+			Tone: page.Attention, Text: service.ID + " waits for an ExtensionServiceConfig named " + name + ".",
+			Hint:     "Add it with the recipe, and then apply the settings to the node. It needs no reboot.",
+			Remedies: []fleet.Remedy{fleet.ServiceConfigCommand(d.Row.Cluster, name), fleet.Command("server apply", d.Server.Ref())},
+		})
+	}
+	return all
+}
+
+func servicesCommands(d servicesData) []page.Command {
+	name, id := page.ShellQuote(d.Server.Ref()), d.Server.ID
+	if d.LogSource != "" {
+		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.LogSource) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + url.QueryEscape(d.LogSource)}}
+	}
+	command := d.Section
+	if d.Section == string(talos.PartProcesses) {
+		command = "top"
+	}
+	return []page.Command{{Label: "Show the same", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Section}}
+}
+
+// ControlService starts, stops or restarts a service on the node.
+func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
+	ctx, id, action := r.Context(), r.FormValue("service"), r.FormValue("do") // the button of a cause has them in its address
+	v, err := s.Store.Server(ctx, r.PathValue("ref"))
+	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, action) {
+		err = fleet.Errorf(fleet.Invalid, "a service has no action %s", action)
+	}
+	if err == nil {
+		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, action)
+	}
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadServicesPage, err)
+	}
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/services", fmt.Sprintf("Talos was told to %s %s", action, id))
+}
+
+// cpuHistories holds the recent CPU usage of the nodes whose pages are open.
+type cpuHistories struct {
+	mu  sync.Mutex
+	all map[string]*cpuHistory
+}
+
+type cpuHistory struct {
+	last   time.Time
+	values []float64
+}
+
+// recordSample records a sample and returns the chart's SVG points for a 60 by 100 box.
+func (c *cpuHistories) recordSample(id string, value float64) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.all == nil {
+		c.all = map[string]*cpuHistory{}
+	}
+	for other, history := range c.all { // evict nodes whose pages were closed
+		if now.Sub(history.last) > 10*servicesRefreshInterval {
+			delete(c.all, other)
+		}
+	}
+	history := c.all[id]
+	if history == nil {
+		history = &cpuHistory{}
+		c.all[id] = history
+	}
+	if now.Sub(history.last) > servicesRefreshInterval/2 {
+		history.values, history.last = append(history.values, value), now
+		history.values = history.values[max(0, len(history.values)-cpuHistoryLength):]
+	}
+	var points []string
+	for i, v := range history.values {
+		points = append(points, fmt.Sprintf("%d,%.1f", cpuHistoryLength-len(history.values)+i+1, 100-min(v, 100)))
+	}
+	return strings.Join(points, " ")
+}
+
+// newDetailsTable formats the queried section. Services have their own table.
+func newDetailsTable(section talos.Part, details talos.Details) (t detailsTable) {
+	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
+	switch section {
+	case talos.PartProcesses:
+		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
+		for _, p := range details.Processes[:min(maxProcessRows, len(details.Processes))] {
+			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), page.FormatMemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
+		}
+	case talos.PartDisks:
+		t.Columns = []string{"Volume", "Where", "Size", "Used", "State"}
+		for _, v := range details.Volumes {
+			used, state := "", cmp.Or(v.Problem, v.Phase)
+			if v.Used > 0 && v.Size > 0 {
+				used = fmt.Sprintf("%d %%", v.Used*100/v.Size)
+			}
+			if v.Encrypted {
+				state += ", encrypted"
+			}
+			add(v.Name, strings.TrimSpace(v.At+" "+v.Mounted), page.FormatDiskSize(int64(v.Size)), used, state) //nolint:gosec // bytes of a disk
+		}
+		for _, d := range details.Disks {
+			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, page.FormatDiskSize(int64(d.Size)), "", strings.TrimSpace(d.Transport+" "+d.Serial)) //nolint:gosec // bytes of a disk
+		}
+	case talos.PartNetwork:
+		t.Columns = []string{"Link", "State", "Addresses", "MAC", "MTU"}
+		for _, l := range details.Links {
+			state := "down"
+			if l.Up {
+				state = "up"
+			}
+			if l.Megabits > 0 {
+				state += fmt.Sprintf(", %d Mbit/s", l.Megabits)
+			}
+			add(l.Name, state, strings.Join(l.Addresses, ", "), l.MAC, fmt.Sprint(l.MTU))
+		}
+		for _, p := range details.Peers {
+			add("KubeSpan to "+p.Name, p.State, p.Endpoint, "", "")
+		}
+	case talos.PartContainers:
+		t.Columns = []string{"Container", "Pod", "State", "Image"}
+		for _, c := range details.Containers {
+			pod := c.Pod
+			if c.System {
+				pod = "none: a service of Talos"
+			}
+			add(c.Name, pod, c.State, c.Image)
+		}
+	case talos.PartSystem:
+		t.Columns = []string{"Name", "Kind", "Version"}
+		for _, e := range details.Extensions {
+			add(e.Name, "extension", e.Version)
+		}
+		for _, a := range details.KernelArgs {
+			add(a, "kernel argument", "")
+		}
+		for _, m := range details.Modules {
+			add(m, "kernel module", "")
+		}
+	case talos.PartEvents:
+		t.Columns = []string{"Event", "About"}
+		for _, e := range slices.Backward(details.Events) {
+			add(e.Text, e.Kind)
+		}
+	}
+	return t
+}

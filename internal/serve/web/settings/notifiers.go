@@ -1,0 +1,127 @@
+package settings
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/a-h/templ"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+)
+
+type notifiersData struct {
+	All   []fleet.Notifier
+	Files page.FileParts
+}
+
+func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
+	all, err := s.Store.Notifiers(r.Context())
+	if err != nil {
+		return page.View{}, err
+	}
+	d := notifiersData{All: all}
+	d.Files, err = s.Store.FilePartsOfKind(r.Context(), "Notifier")
+	return page.View{
+		Title: "Alert channels", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
+		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(d) },
+		Parts: []page.Part{page.NewPart("notifiers", d, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
+		Sheet: func() (page.Sheet, error) {
+			out := page.Sheet{Name: "notifiers", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
+			for _, n := range all {
+				out.Rows = append(out.Rows, []string{n.Name, string(n.Kind), n.RedactedAddress(), strings.Join(n.QuietHours, ", "), n.TimeZone, n.Problem})
+			}
+			return out, nil
+		},
+		Commands: []page.Command{
+			{Label: "List the alert channels", CLI: "notifier list", API: "GET /api/v1/notifiers"},
+			{Label: "Add an alert channel", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
+			{Label: "Change an alert channel", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
+			{Label: "Send a test message", CLI: "notifier test NAME", API: "POST /api/v1/notifiers/NAME/test"},
+			{Label: "Forget an alert channel", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
+		},
+	}, err
+}
+
+func notifierKindOptions() []page.Option {
+	return []page.Option{
+		{Value: string(fleet.Slack), Name: "Slack, Mattermost, Rocket.Chat, Discord"},
+		{Value: string(fleet.Email), Name: "E-mail"},
+		{Value: string(fleet.Ntfy), Name: "ntfy"},
+		{Value: string(fleet.Webhook), Name: "Webhook with JSON"},
+	}
+}
+
+func notifierKindLabel(kind fleet.NotifierKind) string {
+	return map[fleet.NotifierKind]string{fleet.Slack: "Slack, or alike", fleet.Email: "E-mail", fleet.Ntfy: "ntfy", fleet.Webhook: "Webhook"}[kind]
+}
+
+// describeSchedule describes which messages a notifier gets and when.
+func describeSchedule(n fleet.Notifier) string {
+	zone := n.TimeZone
+	if zone == "" {
+		zone = "UTC"
+	}
+	switch {
+	case n.UrgentOnly:
+		return "Only what is urgent"
+	case len(n.QuietHours) > 0:
+		return "Everything; " + strings.Join(n.QuietHours, ", ") + " (" + zone + ") only what is urgent"
+	}
+	return "Everything, at any time"
+}
+
+// AddNotifier sends a test message and stores the notifier if it is accepted.
+func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
+	n := parseNotifierForm(r)
+	n.Kind = fleet.NotifierKind(r.PostFormValue("kind"))
+	n, err := s.Manager.AddNotifier(r.Context(), access.Actor(r.Context()), n)
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and gets alerts from now on")
+}
+
+func parseNotifierForm(r *http.Request) fleet.Notifier {
+	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+	n := fleet.Notifier{Name: value("name"), Address: value("address"), TimeZone: value("zone"), UrgentOnly: value("urgent") == "true"}
+	for text := range strings.SplitSeq(value("quiet"), ",") {
+		if text = strings.TrimSpace(text); text != "" {
+			n.QuietHours = append(n.QuietHours, text)
+		}
+	}
+	return n
+}
+
+// UpdateNotifier updates a notifier. An empty address field keeps the current address.
+func (s *Site) UpdateNotifier(w http.ResponseWriter, r *http.Request) error {
+	n := parseNotifierForm(r)
+	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.QuietHours, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
+	if n.Address != "" {
+		change.Address = &n.Address
+	}
+	n, err := s.Manager.ChangeNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" is changed")
+}
+
+// TestNotifier sends a test message.
+func (s *Site) TestNotifier(w http.ResponseWriter, r *http.Request) error {
+	n, err := s.Manager.TestNotifier(r.Context(), r.PathValue("ref"))
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" accepted a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
+}
+
+func (s *Site) RemoveNotifier(w http.ResponseWriter, r *http.Request) error {
+	if err := s.Manager.RemoveNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref")); err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	return s.RedirectDone(w, r, "/notifiers", "Removed")
+}
