@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -55,6 +56,7 @@ func (f followedHint) matches(s hintSite) bool {
 
 // Every hint works: its command runs as printed, and then the failed command succeeds.
 func TestHintsAreFollowedAsWritten(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	hints, elsewhere := findHintSites(t, (&program{in: strings.NewReader("")}).root()), untestableHints(t)
 	tables, err := filepath.Glob("testdata/hints/*.txt")
 	if err != nil {

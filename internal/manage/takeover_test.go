@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -88,6 +89,7 @@ func TestClustersOfOtherToolsAreTakenOverAsTheyRun(t *testing.T) {
 
 // The cluster is created from its control plane's config, and its nodes are taken over afterwards, in either way.
 func TestNodesOfAnImportedClusterAreTakenOverAsTheyRun(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for _, e := range toolsClusters {
 		t.Run(e.tool, func(t *testing.T) {
@@ -197,6 +199,7 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 
 // If the program crashes at any write, no part of the cluster is recorded.
 func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	e := toolsClusters[slices.IndexFunc(toolsClusters, func(e externalCluster) bool { return e.tool == "the Rails application" })]
 	l := newLab(t)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -58,6 +59,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 }
 
 func TestWhatNodesRunIsAcceptedIntoTheSettings(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		checkAccept(t, operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))

@@ -55,12 +55,7 @@ func TestABurstOfOperationsLosesNone(t *testing.T) {
 
 func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 	t.Parallel()
-	server, err := storetest.StartServer()
-	if err != nil {
-		t.Fatalf("this test needs a Postgres of its own: %v", err)
-	}
-
-	t.Cleanup(func() { _ = server.Remove() })
+	server := storetest.DedicatedServer(t)
 	l := newStoreLab(storetest.PostgresOn(t, server).Open(t))
 	var calls, late atomic.Int64
 	// The lease is the default. A quarter of it limits each write, and with fastOptions a busy machine completes few.

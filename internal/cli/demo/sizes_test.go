@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 func TestDemosOfEverySizeAndFaultSeedBecomeHealthy(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	for _, c := range []struct {
 		why     string
 		servers int

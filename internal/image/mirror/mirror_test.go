@@ -27,6 +27,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/image/imagecache"
 	"github.com/talos-manager/talos-manager/internal/image/mirror"
 )
@@ -199,6 +200,7 @@ func TestAHundredNodesAreOneDownloadOfAnImage(t *testing.T) {
 }
 
 func TestImagesAreServedWhileTheirRegistryIsDown(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	u, dir := newUpstream(t), t.TempDir()
 	want := u.push(t, "owner/app:v1", 1)

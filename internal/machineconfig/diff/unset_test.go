@@ -18,6 +18,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	blockresource "github.com/siderolabs/talos/pkg/machinery/resources/block"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // readAccessors calls all parameterless methods of a document, recursively, and records the results. Talos reads a config
@@ -299,6 +301,7 @@ func findUnsetEquivalents(typ reflect.Type, s optionalField) []string {
 }
 
 func TestUnsetValuesMatchTheLibrary(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	left := maps.Clone(unsetValues)
 	count := 0
 	for kind, typ := range documentTypes() {

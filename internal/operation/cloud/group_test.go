@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -196,6 +197,7 @@ func TestAMemberThatIsTakenOverIsNoLongerSaidToStay(t *testing.T) {
 }
 
 func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	inBubble(t, func(t *testing.T) {
 		ctx, l := t.Context(), newRunningGroupLab(t, workflow.Options{})
 		l.set(groupOf(2, "old"))
@@ -283,6 +285,7 @@ func (l *groupLab) wantNodes(want ...string) {
 
 // The manager is killed at random points of a replacement and of removals, and two replicas keep the group.
 func TestAGroupDeletesOnlyTheDeadAndTheNamed(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		var mu sync.Mutex
 		luck := rand.New(rand.NewPCG(seed, 0))

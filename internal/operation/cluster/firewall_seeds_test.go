@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -33,6 +34,7 @@ type firewallWatch struct {
 }
 
 func TestNodesComeAndGoBehindTheFirewall(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	operationtest.EachSeed(t, 2, func(t *testing.T, seed uint64) {
 		w := firewallWatch{Lab: operationtest.New(t), t: t, random: rand.New(rand.NewPCG(seed, 0)), nodes: map[string]*world.Machine{}}
 		w.StartEngine(t, operationtest.CrashingEngineOptions())

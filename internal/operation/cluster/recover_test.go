@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -37,6 +38,7 @@ func startFourControlPlanes(t *testing.T, l *operationtest.Lab) fleet.Cluster {
 // Two of four control planes are lost permanently, including the one at the endpoint. The cluster recovers from the survivors'
 // data, while the manager crashes after each step. The logged advice about the lost nodes works immediately.
 func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -84,6 +85,7 @@ func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text strin
 
 // After the rotation, no old credential works, and all nodes are healthy.
 func TestTheCAsOfAClusterAreRotated(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")

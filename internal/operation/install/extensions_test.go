@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -45,6 +46,7 @@ func wantOwnExtensions(t *testing.T, l *operationtest.Lab, name string, want ...
 
 // Each control plane boots and gets its config in another way. The manager crashes after each step of the first.
 func TestANewClusterStartsWithItsOwnExtension(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, ctx := operationtest.New(t), t.Context()
@@ -88,6 +90,7 @@ func TestANewClusterStartsWithItsOwnExtension(t *testing.T) {
 }
 
 func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, ctx := operationtest.New(t), t.Context()

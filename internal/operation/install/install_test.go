@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -105,6 +106,7 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 // The manager crashes after every step and before every journal write, and the next one must finish the same install. The image
 // is written once, etcd is bootstrapped once, and the machine boots no more often than in an undisturbed install.
 func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		c := l.CreateCluster(t, nil, []string{"control-plane-1"})

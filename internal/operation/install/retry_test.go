@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -20,6 +21,7 @@ import (
 
 // After the cause is fixed, the retry succeeds without another question.
 func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for _, tc := range []struct {
 		why       string
@@ -98,6 +100,7 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 
 // A user cancels an install in the middle of a step, then retries it.
 func TestAnInstallIsStoppedAtAnyStepAndTriedAgain(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for _, step := range []string{
 		"check the records", "boot the rescue system", "read the facts", "choose the disk", "write the image", "write the boot data", "boot Talos",

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestAClusterGetsItsConfigNodeByNode(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		checkApplyCluster(t, operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
@@ -78,6 +80,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 // Talos accepts a config that cuts the node off, or that keeps its kubelet from starting. Kubernetes reports the node as healthy
 // for almost a minute. The next node must not get the config.
 func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for _, c := range []struct{ what, patch, why string }{
 		{"cut off", "machine: {sysctls: {net.ipv4.ip_forward: \"0\"}}", "Talos on worker-1 to answer with its new config"},

@@ -15,6 +15,7 @@ import (
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -160,6 +161,7 @@ func TestARunningNodeIsNotListedAsIdle(t *testing.T) {
 }
 
 func TestAClusterIsDestroyedServerByServer(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-by-hand", "worker-dead", "worker-last"}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -22,6 +23,7 @@ func volumePatch(name string, keys ...string) string {
 
 // The disks of running nodes are encrypted, get new keys and are decrypted again. The manager crashes after each step.
 func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -14,6 +15,7 @@ import (
 // During a Kubernetes upgrade, nodes lose power, images are missing for a while, and the manager keeps crashing. Every question
 // is answered with a retry. In the end everything runs the new version. TALOS_MANAGER_TEST_SEEDS selects the seeds.
 func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
 		l, random := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), names...), rand.New(rand.NewPCG(seed, 5))

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -78,6 +79,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 
 // Each component is upgraded on all nodes before the next, while the manager keeps crashing. Afterwards the settings match the nodes.
 func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
@@ -126,6 +128,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 
 // One request upgrades Talos, and then Kubernetes by two minor versions.
 func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.35.4", "control-plane-1")
@@ -218,6 +221,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 
 // A component that does not start stops the upgrade, which says where and why. Later components are not touched.
 func TestAKubernetesUpgradeWaitsForEachComponentToStart(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	for why, tc := range map[string]struct {
 		fault       func(*world.Faults)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -155,6 +156,7 @@ func wantServer(t *testing.T, a *operationtest.SmallLab, name string, state flee
 }
 
 func TestALeaveSurvivesDeathAtEveryPoint(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	operationtest.RunWithCrashes(t, verb.Leave, "control-plane-1", `{"yes": true}`, nil, nil, func(t *testing.T, a *operationtest.SmallLab) {
 		wantServer(t, a, "control-plane-1", fleet.Known, false)
 		c, err := a.Store.Cluster(t.Context(), "prod")

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -19,6 +20,7 @@ import (
 // A worker, a running control plane and a lost one are replaced. The manager crashes after each step, and etcd keeps its quorum
 // throughout.
 func TestServersReplaceNodes(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

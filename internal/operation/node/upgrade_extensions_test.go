@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
@@ -70,6 +71,7 @@ func wantPlan(t *testing.T, l *operationtest.Lab, v verb.Verb, ref, options stri
 }
 
 func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
@@ -237,6 +239,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 
 // Talos before 1.13 pulls the installer from the manager, and then upgrades itself.
 func TestAnOlderTalosPullsItsOwnInstallerFromTheManager(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.7.7", "v1.30.1", "control-plane-1", "worker-1")

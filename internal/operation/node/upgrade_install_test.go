@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -38,6 +39,7 @@ func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text st
 
 // A worker is upgraded in unusual ways. After each failure, the test follows the error's hint.
 func TestUnusualUpgradesEndWell(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")

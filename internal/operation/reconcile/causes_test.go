@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -340,6 +341,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 
 // Any mix of faults has a cause, keeps the rules that round checks, and leaves no alarm behind.
 func TestCausesUnderSeededFaults(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		faults := []func(name string) func(){func(name string) func() { return l.cutPower(name) }, l.hang, l.fillDisk, l.giveUp}
@@ -366,6 +368,7 @@ func TestCausesUnderSeededFaults(t *testing.T) {
 }
 
 func TestPlannedWorkIsACauseOnlyWhenLate(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		must(t, l.app.Engine.Stop(t.Context()))                                         // operations are only recorded here, not run
@@ -388,6 +391,7 @@ func TestPlannedWorkIsACauseOnlyWhenLate(t *testing.T) {
 
 // The cluster's condition, its health and the alert say what the cause says. The alert is sent once, and ends only with the outage.
 func TestConditionHealthAndAlertAgree(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		_, err := l.Store.CreateNotifier(t.Context(), fleet.Notifier{Name: "ops", Kind: fleet.Slack, Address: "https://chat.example.com/x"})

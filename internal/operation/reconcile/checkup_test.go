@@ -221,6 +221,7 @@ func (l *lab) createFakeOperation(t *testing.T, kind, server, input string) (set
 
 // A server that stops answering does not resolve its earlier faults. What an operation does on purpose notifies no one.
 func TestFaultsOfServersThatAreOff(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t, "control-plane-2", "control-plane-3")
@@ -261,6 +262,7 @@ func TestFaultsOfServersThatAreOff(t *testing.T) {
 
 // Several servers together may explain a cluster fault, if each is off on purpose or has an operation.
 func TestAClusterThatIsOffOnPurposeWakesNobody(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t, "control-plane-2", "control-plane-3")
@@ -318,6 +320,7 @@ func TestAServerThatRanSinceItsShutdownIsNotOffOnPurpose(t *testing.T) {
 
 // If neither Talos nor Kubernetes answers, etcd may still have its quorum: the route to the cluster may be broken.
 func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t, "control-plane-2", "control-plane-3")
@@ -352,6 +355,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 
 // A firewall that blocks only our access to Talos does not harm the cluster. Kubernetes reports its nodes Ready, which it reads from etcd.
 func TestAClusterBehindAFirewallIsHealthy(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t, "control-plane-2", "control-plane-3")

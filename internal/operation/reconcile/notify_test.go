@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -200,6 +201,7 @@ func TestTheNoticeOfAnOperationNamesItsServer(t *testing.T) {
 }
 
 func TestANotifierThatGotANoticeGetsItsEnd(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "urgent", UrgentOnly: true}, fleet.Notifier{Name: "weekdays", QuietHours: []string{"Sat-Sun 00:00-24:00"}})
 		time.Sleep(time.Until(time.Date(2000, 1, 7, 23, 0, 0, 0, time.UTC))) // a Friday

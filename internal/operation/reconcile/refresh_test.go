@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -14,6 +15,7 @@ import (
 )
 
 func TestLookingRefreshesTheCausesOnce(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		l.CheckInterval, l.SyncInterval = time.Hour, time.Hour

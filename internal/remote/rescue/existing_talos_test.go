@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 )
@@ -28,6 +29,7 @@ func stateConfigs() map[string]string {
 // runTalosProbe returns what facts.sh prints for a STATE partition with this config; "" means no config.
 func runTalosProbe(t *testing.T, config string) string {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	script, err := Scripts.ReadFile("scripts/facts.sh")
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // grubConfigs returns grub.cfg as Talos writes it: from a template until 1.10, and line by line since. Source: talos
@@ -29,6 +31,7 @@ func grubConfigs() map[string]string {
 
 // The script runs with the local bash and sed; only mounting is faked.
 func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
+	tier.Integration(t, tier.Tools)
 	const argument = `talos.config=https://h/config?uuid=${uuid}&code=${code}&x=a|b\c;<>"d`
 	const escaped = `talos.config=https://h/config?uuid=\$\{uuid\}\&code=\$\{code\}\&x=a\|b\\c\;\<\>\"d`
 	script, err := Scripts.ReadFile("scripts/kernel-argument.sh")

@@ -15,6 +15,7 @@ import (
 	"github.com/siderolabs/crypto/x509"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -179,6 +180,7 @@ func TestTheFingerprintIsTheOneThatTalosShows(t *testing.T) {
 
 // A config is pushed only to a machine that runs the installed version. Each Talos release reports it differently.
 func TestTheVersionIsReadInMaintenanceModeWhereTalosReportsIt(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	for version, want := range map[string]string{"v1.14.1": "v1.14.1", "v1.12.3": "v1.12.3", "v1.10.0": "v1.10.0", "v1.9.6": "", "v1.7.7": ""} {
 		t.Run(version, func(t *testing.T) {
 			l := newLab(t)
@@ -268,6 +270,7 @@ func TestAConfigGoesOnlyToTheMachineThatWasPinned(t *testing.T) {
 }
 
 func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	l := newLab(t)
 	n := l.addNode(t, 1, fleet.ControlPlane)
 	v, err := n.Version(t.Context())
@@ -345,6 +348,7 @@ func TestAnEtcdThatGaveUpHasNoData(t *testing.T) {
 }
 
 func TestWorkersAndOtherClustersRejectCalls(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	l := newLab(t)
 	l.addNode(t, 1, fleet.ControlPlane) // a worker gets its certificate from a control plane
 	n := l.addNode(t, 2, fleet.Worker)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	diskkeys "github.com/talos-manager/talos-manager/internal/serve/kms"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -25,6 +26,7 @@ import (
 // Talos' own client seals a passphrase and unseals it at the next boot. That also works while the database is down, but not for
 // unknown servers.
 func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	const uuid = "4c4c4544-0042-3510-8050-b4c04f384833"
 	ctx := t.Context()

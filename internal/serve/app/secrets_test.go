@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // The test queries everything on a manager whose clusters, patches, variables and accounts hold secrets of every kind. No secret
 // may appear, in any encoding, in a response, error, page, event, the log or the database, unless it was explicitly requested.
 func TestSecretsOnlyAppearOnRequest(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	webhook, posted := startWebhook(t)
 	l := newLab(t, map[string]string{"AUDIT_WEBHOOK": webhook})
 	l.addAccounts()

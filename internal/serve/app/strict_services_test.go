@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/simulator/bucket"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/registry"
@@ -29,6 +30,7 @@ import (
 
 // The manager runs against registries, storage, providers and a mail server that are as strict as the real ones.
 func TestTheManagerWorksWithStrictServices(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	images := registry.New(registry.Options{})
 	t.Cleanup(images.Close)

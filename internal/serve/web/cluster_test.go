@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -132,6 +133,7 @@ func TestTheHistoryHasOperationsChangesAndFaultsWithoutRoutine(t *testing.T) {
 
 // Unreachable nodes are listed with the reason.
 func TestNodesAreQueriedOnRequestOnly(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	l.addBigCluster(t)
@@ -379,6 +381,7 @@ func TestCredentialsAreRotatedByAForm(t *testing.T) {
 
 // Removing a dead etcd member requires its name, and a quorum of the other members.
 func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	c := l.addBigCluster(t)

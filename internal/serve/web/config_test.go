@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -16,6 +17,7 @@ import (
 
 // A patch is written, previewed and saved using only forms. Nothing is saved before the last step.
 func TestAPatchIsSavedAfterAPreview(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	f := l.newConfigFixture(t, "fabric")

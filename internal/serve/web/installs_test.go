@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -43,6 +44,7 @@ func TestInstallsAreAnsweredSideBySide(t *testing.T) {
 }
 
 func TestAServerIsAddedByHand(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/servers/add", http.StatusOK)

@@ -171,6 +171,7 @@ func TestALogKeepsItsScrollPosition(t *testing.T) {
 // A reconnected stream resumes where the previous one ended.
 func TestAStreamThatComesBackSendsWhatChangedSince(t *testing.T) {
 	tier.Race(t)
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -16,11 +16,13 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/cli"
 )
 
 // The commands that pages show are run through the real CLI, and the API calls are checked against the OpenAPI document.
 func TestShellEquivalentsAreValid(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	l := newLab(t)
 	l.populate(t)
 	paths := l.pagePaths(t)
@@ -52,6 +54,7 @@ func TestShellEquivalentsAreValid(t *testing.T) {
 
 // Every page with records shows its shell equivalents. Browser-only pages are exempt.
 func TestEveryPageHasShellEquivalents(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

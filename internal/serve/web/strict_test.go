@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/serve/web/webtest"
 )
 
 // No page needs an inline script or style (get rejects such pages), so the policy can forbid them.
 func TestNoPageNeedsInlineScriptOrStyle(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -99,6 +100,7 @@ func (l *lab) visit(t *testing.T, own, other tenant, requests []tenantRequest) s
 func isRead(r tenantRequest) bool { return r.method == http.MethodGet }
 
 func TestTwoPeopleSeeNothingOfEachOther(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l := newLab(t)
 	apple, walnut := l.addTenants(t)

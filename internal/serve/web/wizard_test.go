@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
@@ -218,6 +219,7 @@ func TestTheWizardLeavesNodesAlone(t *testing.T) {
 }
 
 func TestADryRunShowsNoSecrets(t *testing.T) {
+	tier.Integration(t, tier.Slow)
 	t.Parallel()
 	l, plane, _ := newWizardLab(t)
 	l.assignToNewCluster(t, plane)

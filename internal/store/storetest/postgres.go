@@ -28,7 +28,7 @@ type databasePool struct {
 
 // sharedPool returns the test binary's pool, which it starts on first use.
 var sharedPool = sync.OnceValues(func() (*databasePool, error) {
-	server, err := StartServer()
+	server, err := startServer()
 	return &databasePool{server: server}, err
 })
 
@@ -66,7 +66,7 @@ func UnmigratedPostgres(t testing.TB) Database {
 func DedicatedServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	tier.Integration(t, tier.Postgres)
-	server, err := StartServer(settings...)
+	server, err := startServer(settings...)
 	if err != nil {
 		skipWithoutPostgres(t, err)
 	}

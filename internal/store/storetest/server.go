@@ -25,11 +25,11 @@ type Server struct {
 	watchdogStdin io.Closer // closing it triggers the cleanup; closes when we exit
 }
 
-// StartServer creates a database cluster in a temporary directory and starts Postgres on it. It ends with this process, or
+// startServer creates a database cluster in a temporary directory and starts Postgres on it. It ends with this process, or
 // earlier with Stop.
 //
 // Settings such as "fsync=on" override the defaults.
-func StartServer(settings ...string) (*Server, error) {
+func startServer(settings ...string) (*Server, error) {
 	bin, err := findPostgresBinDir()
 	if err != nil {
 		return nil, err
