@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -59,32 +60,32 @@ type AddressCheck struct {
 }
 
 // CheckAddress asks the manager to check that servers can use its public address. The checks stop at the first blocking problem.
-func (c *Client) CheckAddress(ctx context.Context) (l List[AddressCheck], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/address/check"), nil, nil, &l)
+func (c *Client) CheckAddress(ctx context.Context) (List[AddressCheck], error) {
+	return call[List[AddressCheck]](ctx, c, http.MethodPost, apiPath("/address/check"), nil, nil)
 }
 
 // Version returns the manager's version.
-func (c *Client) Version(ctx context.Context) (v Version, err error) {
-	return v, c.call(ctx, http.MethodGet, apiPath("/version"), nil, nil, &v)
+func (c *Client) Version(ctx context.Context) (Version, error) {
+	return call[Version](ctx, c, http.MethodGet, apiPath("/version"), nil, nil)
 }
 
 // TalosReleases lists the recent Talos releases that the image factory has and the manager supports, newest first.
-func (c *Client) TalosReleases(ctx context.Context) (l List[string], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/talos-releases"), nil, nil, &l)
+func (c *Client) TalosReleases(ctx context.Context) (List[string], error) {
+	return call[List[string]](ctx, c, http.MethodGet, apiPath("/talos-releases"), nil, nil)
 }
 
 // SSHKey returns the manager's public key for rescue systems.
-func (c *Client) SSHKey(ctx context.Context) (k SSHKey, err error) {
-	return k, c.call(ctx, http.MethodGet, apiPath("/ssh-key"), nil, nil, &k)
+func (c *Client) SSHKey(ctx context.Context) (SSHKey, error) {
+	return call[SSHKey](ctx, c, http.MethodGet, apiPath("/ssh-key"), nil, nil)
 }
 
 // VSwitches lists the vSwitches of all accounts.
-func (c *Client) VSwitches(ctx context.Context) (l List[VSwitch], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/vswitches"), nil, nil, &l)
+func (c *Client) VSwitches(ctx context.Context) (List[VSwitch], error) {
+	return call[List[VSwitch]](ctx, c, http.MethodGet, apiPath("/vswitches"), nil, nil)
 }
 
 // Events lists events, newest first.
-func (c *Client) Events(ctx context.Context, f EventFilter) (l List[AuditEvent], err error) {
+func (c *Client) Events(ctx context.Context, f EventFilter) (List[AuditEvent], error) {
 	q := queryParams{}.add("subject", f.Subject).add("target", f.Target).addInt("limit", f.Limit).add("before", f.Before)
-	return l, c.call(ctx, http.MethodGet, apiPath("/events"), (map[string][]string)(q), nil, &l)
+	return call[List[AuditEvent]](ctx, c, http.MethodGet, apiPath("/events"), url.Values(q), nil)
 }

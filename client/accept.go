@@ -26,11 +26,11 @@ type AcceptedLayer struct {
 }
 
 // AcceptRunning adds the drift of a node's running config to its settings, as a patch. The node is not changed.
-func (c *Client) AcceptRunning(ctx context.Context, server string, a Accept) (out Accepted, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/servers/%s/accept", server), nil, a, &out)
+func (c *Client) AcceptRunning(ctx context.Context, server string, a Accept) (Accepted, error) {
+	return call[Accepted](ctx, c, http.MethodPost, apiPath("/servers/%s/accept", server), nil, a)
 }
 
 // PreviewAccept returns the patches that AcceptRunning would save, and the layers they fit into.
-func (c *Client) PreviewAccept(ctx context.Context, server string, a Accept) (out Accepted, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/servers/%s/accept/preview", server), nil, a, &out)
+func (c *Client) PreviewAccept(ctx context.Context, server string, a Accept) (Accepted, error) {
+	return call[Accepted](ctx, c, http.MethodPost, apiPath("/servers/%s/accept/preview", server), nil, a)
 }

@@ -39,11 +39,11 @@ type GivenAccess struct {
 }
 
 // Accesses lists the talosconfigs and kubeconfigs issued for a cluster, newest first.
-func (c *Client) Accesses(ctx context.Context, cluster string) (l List[Access], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/access", cluster), nil, nil, &l)
+func (c *Client) Accesses(ctx context.Context, cluster string) (List[Access], error) {
+	return call[List[Access]](ctx, c, http.MethodGet, apiPath("/clusters/%s/access", cluster), nil, nil)
 }
 
 // GiveAccess issues a talosconfig or kubeconfig with the given roles. The call is recorded in the audit log.
-func (c *Client) GiveAccess(ctx context.Context, cluster string, n NewAccess) (g GivenAccess, err error) {
-	return g, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/access", cluster), nil, n, &g)
+func (c *Client) GiveAccess(ctx context.Context, cluster string, n NewAccess) (GivenAccess, error) {
+	return call[GivenAccess](ctx, c, http.MethodPost, apiPath("/clusters/%s/access", cluster), nil, n)
 }

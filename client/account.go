@@ -65,51 +65,51 @@ type Synced struct {
 }
 
 // Accounts lists the accounts.
-func (c *Client) Accounts(ctx context.Context) (l List[Account], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/accounts"), nil, nil, &l)
+func (c *Client) Accounts(ctx context.Context) (List[Account], error) {
+	return call[List[Account]](ctx, c, http.MethodGet, apiPath("/accounts"), nil, nil)
 }
 
 // Account returns an account by ID or name.
-func (c *Client) Account(ctx context.Context, ref string) (a Account, err error) {
-	return a, c.call(ctx, http.MethodGet, apiPath("/accounts/%s", ref), nil, nil, &a)
+func (c *Client) Account(ctx context.Context, ref string) (Account, error) {
+	return call[Account](ctx, c, http.MethodGet, apiPath("/accounts/%s", ref), nil, nil)
 }
 
 // AddAccount verifies the credentials with the provider and stores the account.
-func (c *Client) AddAccount(ctx context.Context, n NewAccount) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPost, apiPath("/accounts"), nil, n, &a)
+func (c *Client) AddAccount(ctx context.Context, n NewAccount) (Account, error) {
+	return call[Account](ctx, c, http.MethodPost, apiPath("/accounts"), nil, n)
 }
 
 // FindAccounts returns the accounts that have exactly these credentials. It changes nothing.
-func (c *Client) FindAccounts(ctx context.Context, credentials Credentials) (l List[Ref], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/accounts/find"), nil, credentials, &l)
+func (c *Client) FindAccounts(ctx context.Context, credentials Credentials) (List[Ref], error) {
+	return call[List[Ref]](ctx, c, http.MethodPost, apiPath("/accounts/find"), nil, credentials)
 }
 
 // RemoveAccount deletes an account from the manager; nothing changes at the provider. It fails while the account's servers are in use.
 func (c *Client) RemoveAccount(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/accounts/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/accounts/%s", ref), nil, nil)
 }
 
 // CheckAccount verifies an account's credentials and returns an error if they do not work.
-func (c *Client) CheckAccount(ctx context.Context, ref string) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/check", ref), nil, nil, &a)
+func (c *Client) CheckAccount(ctx context.Context, ref string) (Account, error) {
+	return call[Account](ctx, c, http.MethodPost, apiPath("/accounts/%s/check", ref), nil, nil)
 }
 
 // RotateAccount replaces an account's credentials. The new credentials must work and must list servers that the account already has.
-func (c *Client) RotateAccount(ctx context.Context, ref string, credentials Credentials) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPut, apiPath("/accounts/%s/credentials", ref), nil, credentials, &a)
+func (c *Client) RotateAccount(ctx context.Context, ref string, credentials Credentials) (Account, error) {
+	return call[Account](ctx, c, http.MethodPut, apiPath("/accounts/%s/credentials", ref), nil, credentials)
 }
 
 // Budgets returns the account's remaining provider calls, scarcest first. It does not contact the provider.
-func (c *Client) Budgets(ctx context.Context, ref string) (l List[Budget], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/accounts/%s/budgets", ref), nil, nil, &l)
+func (c *Client) Budgets(ctx context.Context, ref string) (List[Budget], error) {
+	return call[List[Budget]](ctx, c, http.MethodGet, apiPath("/accounts/%s/budgets", ref), nil, nil)
 }
 
 // SyncAccount reads an account's servers from its provider now.
-func (c *Client) SyncAccount(ctx context.Context, ref string) (s Synced, err error) {
-	return s, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/sync", ref), nil, nil, &s)
+func (c *Client) SyncAccount(ctx context.Context, ref string) (Synced, error) {
+	return call[Synced](ctx, c, http.MethodPost, apiPath("/accounts/%s/sync", ref), nil, nil)
 }
 
 // SyncServers reads the servers of all accounts now. A failed account is reported in its item's Error field, not as an error of the call.
-func (c *Client) SyncServers(ctx context.Context) (l List[Synced], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/sync"), nil, nil, &l)
+func (c *Client) SyncServers(ctx context.Context) (List[Synced], error) {
+	return call[List[Synced]](ctx, c, http.MethodPost, apiPath("/servers/sync"), nil, nil)
 }

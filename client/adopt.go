@@ -43,6 +43,6 @@ type AdoptedNode struct {
 }
 
 // AdoptNodes takes over a cluster that was created elsewhere, or the nodes of a cluster whose secrets were imported.
-func (c *Client) AdoptNodes(ctx context.Context, cluster string, a Adopt) (out Adoption, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/adopt", cluster), nil, a, &out)
+func (c *Client) AdoptNodes(ctx context.Context, cluster string, a Adopt) (Adoption, error) {
+	return call[Adoption](ctx, c, http.MethodPost, apiPath("/clusters/%s/adopt", cluster), nil, a)
 }

@@ -25,13 +25,13 @@ type PendingApproval struct {
 }
 
 // Approval returns whether a cluster requires a second person's yes.
-func (c *Client) Approval(ctx context.Context, cluster string) (a Approval, err error) {
-	return a, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/approval", cluster), nil, nil, &a)
+func (c *Client) Approval(ctx context.Context, cluster string) (Approval, error) {
+	return call[Approval](ctx, c, http.MethodGet, apiPath("/clusters/%s/approval", cluster), nil, nil)
 }
 
 // SetApproval switches the approvals of a cluster on or off. Switching them off is refused until a second person has said yes.
-func (c *Client) SetApproval(ctx context.Context, cluster string, required bool) (a Approval, err error) {
-	return a, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/approval", cluster), nil, ApprovalChange{required}, &a)
+func (c *Client) SetApproval(ctx context.Context, cluster string, required bool) (Approval, error) {
+	return call[Approval](ctx, c, http.MethodPut, apiPath("/clusters/%s/approval", cluster), nil, ApprovalChange{required})
 }
 
 // AloneReason is the request for ContinueAlone.
@@ -40,6 +40,6 @@ type AloneReason struct {
 }
 
 // ContinueAlone lets an operation of yours go on without the second person that it waits for. All others are told.
-func (c *Client) ContinueAlone(ctx context.Context, id, reason string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/alone", id), nil, AloneReason{reason}, &o)
+func (c *Client) ContinueAlone(ctx context.Context, id, reason string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/alone", id), nil, AloneReason{reason})
 }

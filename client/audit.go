@@ -74,13 +74,13 @@ func (f AuditFilter) query() queryParams {
 }
 
 // AuditEntries lists entries of the audit log, newest first. A limit of 0 means 100.
-func (c *Client) AuditEntries(ctx context.Context, f AuditFilter, limit int) (l List[AuditEntry], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/audit"), url.Values(f.query().addInt("limit", limit)), nil, &l)
+func (c *Client) AuditEntries(ctx context.Context, f AuditFilter, limit int) (List[AuditEntry], error) {
+	return call[List[AuditEntry]](ctx, c, http.MethodGet, apiPath("/audit"), url.Values(f.query().addInt("limit", limit)), nil)
 }
 
 // AuditEntry returns one entry. Its changes also have the patches and variables that differ between revisions.
-func (c *Client) AuditEntry(ctx context.Context, seq int64) (e AuditEntry, err error) {
-	return e, c.call(ctx, http.MethodGet, apiPath("/audit/%s", strconv.FormatInt(seq, 10)), nil, nil, &e)
+func (c *Client) AuditEntry(ctx context.Context, seq int64) (AuditEntry, error) {
+	return call[AuditEntry](ctx, c, http.MethodGet, apiPath("/audit/%s", strconv.FormatInt(seq, 10)), nil, nil)
 }
 
 // ExportAudit writes all matching entries to w as JSON lines, oldest first.

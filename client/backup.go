@@ -59,18 +59,18 @@ type Drill struct {
 }
 
 // BackupPlan returns a cluster's backup plan.
-func (c *Client) BackupPlan(ctx context.Context, cluster string) (p BackupPlan, err error) {
-	return p, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/backup-plan", cluster), nil, nil, &p)
+func (c *Client) BackupPlan(ctx context.Context, cluster string) (BackupPlan, error) {
+	return call[BackupPlan](ctx, c, http.MethodGet, apiPath("/clusters/%s/backup-plan", cluster), nil, nil)
 }
 
 // SetBackupPlan sets a cluster's backup plan. The manager first tests that it can write to the destination.
-func (c *Client) SetBackupPlan(ctx context.Context, cluster string, p BackupPlan) (out BackupPlan, err error) {
-	return out, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/backup-plan", cluster), nil, p, &out)
+func (c *Client) SetBackupPlan(ctx context.Context, cluster string, p BackupPlan) (BackupPlan, error) {
+	return call[BackupPlan](ctx, c, http.MethodPut, apiPath("/clusters/%s/backup-plan", cluster), nil, p)
 }
 
 // Backups lists a cluster's backups, newest first.
-func (c *Client) Backups(ctx context.Context, cluster string) (l List[Backup], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/backups", cluster), nil, nil, &l)
+func (c *Client) Backups(ctx context.Context, cluster string) (List[Backup], error) {
+	return call[List[Backup]](ctx, c, http.MethodGet, apiPath("/clusters/%s/backups", cluster), nil, nil)
 }
 
 // ReadBackup downloads a backup, still encrypted, into w.
@@ -79,11 +79,11 @@ func (c *Client) ReadBackup(ctx context.Context, cluster, id string, w io.Writer
 }
 
 // Drills lists a cluster's backup drills, newest first.
-func (c *Client) Drills(ctx context.Context, cluster string) (l List[Drill], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/drills", cluster), nil, nil, &l)
+func (c *Client) Drills(ctx context.Context, cluster string) (List[Drill], error) {
+	return call[List[Drill]](ctx, c, http.MethodGet, apiPath("/clusters/%s/drills", cluster), nil, nil)
 }
 
 // NoteDrill reports the result of a drill to the manager.
-func (c *Client) NoteDrill(ctx context.Context, cluster, backup string, d Drill) (out Drill, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/backups/%s/drills", cluster, backup), nil, d, &out)
+func (c *Client) NoteDrill(ctx context.Context, cluster, backup string, d Drill) (Drill, error) {
+	return call[Drill](ctx, c, http.MethodPost, apiPath("/clusters/%s/backups/%s/drills", cluster, backup), nil, d)
 }

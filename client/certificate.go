@@ -30,8 +30,8 @@ type Certificate struct {
 
 // IssueCertificate has the manager sign a public key, with the caller's rights in the cluster. The call is recorded in the audit
 // log.
-func (c *Client) IssueCertificate(ctx context.Context, cluster string, n NewCertificate) (cert Certificate, err error) {
-	return cert, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/certificates", cluster), nil, n, &cert)
+func (c *Client) IssueCertificate(ctx context.Context, cluster string, n NewCertificate) (Certificate, error) {
+	return call[Certificate](ctx, c, http.MethodPost, apiPath("/clusters/%s/certificates", cluster), nil, n)
 }
 
 // Values of RemainingAccess.Through.
@@ -61,7 +61,7 @@ type RemainingAccessFilter struct {
 }
 
 // RemainingAccess lists the access to clusters that does not end with a person or token.
-func (c *Client) RemainingAccess(ctx context.Context, f RemainingAccessFilter) (l List[RemainingAccess], err error) {
+func (c *Client) RemainingAccess(ctx context.Context, f RemainingAccessFilter) (List[RemainingAccess], error) {
 	query := queryParams{}.add("cluster", f.Cluster).add("person", f.Person)
-	return l, c.call(ctx, http.MethodGet, "/api/v1/remaining-access", url.Values(query), nil, &l)
+	return call[List[RemainingAccess]](ctx, c, http.MethodGet, "/api/v1/remaining-access", url.Values(query), nil)
 }

@@ -78,24 +78,34 @@ func (c *Client) URL() string { return c.base.String() }
 // maxResponseBytes is far above any real response: 10,000 servers take about 10 MB.
 const maxResponseBytes = 256 << 20
 
-// call sends in as JSON and decodes the response into out. Either may be nil.
-func (c *Client) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
-	return c.callWithHeader(ctx, method, path, query, http.Header{}, in, out)
+// call sends in as JSON, unless it is nil, and returns the decoded response.
+func call[T any](ctx context.Context, c *Client, method, path string, query url.Values, in any) (T, error) {
+	return callWithHeader[T](ctx, c, method, path, query, http.Header{}, in)
 }
 
-func (c *Client) callWithHeader(ctx context.Context, method, path string, query url.Values, header http.Header, in, out any) error {
+func callWithHeader[T any](
+	ctx context.Context, c *Client, method, path string, query url.Values, header http.Header, in any,
+) (T, error) {
+	var out T
 	header.Set("Accept", "application/json")
 	resp, err := c.send(ctx, method, path, query, in, header)
 	if err != nil {
-		return err
+		return out, err
 	}
 	defer resp.Body.Close()
-	if out == nil {
-		return nil
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(&out); err != nil {
+		return out, c.decodeError(method, path, err)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(out); err != nil {
-		return c.decodeError(method, path, err)
+	return out, nil
+}
+
+// exec is like call, but discards the response.
+func (c *Client) exec(ctx context.Context, method, path string, query url.Values, in any) error {
+	resp, err := c.send(ctx, method, path, query, in, http.Header{"Accept": {"application/json"}})
+	if err != nil {
+		return err
 	}
+	resp.Body.Close()
 	return nil
 }
 

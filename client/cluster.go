@@ -90,23 +90,23 @@ type ClusterChange struct {
 
 // UpdateCluster changes a cluster's settings. It fails if the change would break a server's machine config. Running machines are
 // not changed.
-func (c *Client) UpdateCluster(ctx context.Context, ref string, change ClusterChange) (v Cluster, err error) {
-	return v, c.call(ctx, http.MethodPatch, apiPath("/clusters/%s", ref), nil, change, &v)
+func (c *Client) UpdateCluster(ctx context.Context, ref string, change ClusterChange) (Cluster, error) {
+	return call[Cluster](ctx, c, http.MethodPatch, apiPath("/clusters/%s", ref), nil, change)
 }
 
 // Clusters lists the clusters.
-func (c *Client) Clusters(ctx context.Context) (l List[Cluster], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters"), nil, nil, &l)
+func (c *Client) Clusters(ctx context.Context) (List[Cluster], error) {
+	return call[List[Cluster]](ctx, c, http.MethodGet, apiPath("/clusters"), nil, nil)
 }
 
 // Cluster returns a cluster by ID or name.
-func (c *Client) Cluster(ctx context.Context, ref string) (v Cluster, err error) {
-	return v, c.call(ctx, http.MethodGet, apiPath("/clusters/%s", ref), nil, nil, &v)
+func (c *Client) Cluster(ctx context.Context, ref string) (Cluster, error) {
+	return call[Cluster](ctx, c, http.MethodGet, apiPath("/clusters/%s", ref), nil, nil)
 }
 
 // CreateCluster stores a new cluster. It does not touch any machine.
-func (c *Client) CreateCluster(ctx context.Context, n NewCluster) (v Cluster, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/clusters"), nil, n, &v)
+func (c *Client) CreateCluster(ctx context.Context, n NewCluster) (Cluster, error) {
+	return call[Cluster](ctx, c, http.MethodPost, apiPath("/clusters"), nil, n)
 }
 
 // Secrets holds the secrets of an existing cluster.
@@ -115,8 +115,8 @@ type Secrets struct {
 }
 
 // ReplaceSecrets replaces a cluster's secrets. It fails once any machine may have the original ones.
-func (c *Client) ReplaceSecrets(ctx context.Context, ref, secrets string) (v Cluster, err error) {
-	return v, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/secrets", ref), nil, Secrets{secrets}, &v)
+func (c *Client) ReplaceSecrets(ctx context.Context, ref, secrets string) (Cluster, error) {
+	return call[Cluster](ctx, c, http.MethodPut, apiPath("/clusters/%s/secrets", ref), nil, Secrets{secrets})
 }
 
 // ClusterEndpoint is the request for SetClusterEndpoint.
@@ -127,18 +127,18 @@ type ClusterEndpoint struct {
 
 // SetClusterEndpoint starts an operation that changes the Kubernetes API endpoint of a cluster and its running nodes. The API
 // servers restart, but no node reboots. To preview it, pass e to PreviewOperation with the kind "cluster.endpoint".
-func (c *Client) SetClusterEndpoint(ctx context.Context, ref string, e ClusterEndpoint) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/endpoint", ref), nil, e, &o)
+func (c *Client) SetClusterEndpoint(ctx context.Context, ref string, e ClusterEndpoint) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/clusters/%s/endpoint", ref), nil, e)
 }
 
 // DeleteCluster deletes a cluster and its secrets. It fails while servers belong to the cluster.
 func (c *Client) DeleteCluster(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/clusters/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/clusters/%s", ref), nil, nil)
 }
 
 // BootstrapCluster starts etcd on a new cluster. A cluster is bootstrapped only once.
-func (c *Client) BootstrapCluster(ctx context.Context, ref string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/bootstrap", ref), nil, nil, &o)
+func (c *Client) BootstrapCluster(ctx context.Context, ref string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/clusters/%s/bootstrap", ref), nil, nil)
 }
 
 // Talosconfig issues an admin talosconfig as YAML. The call is recorded in the audit log.

@@ -78,34 +78,34 @@ type ConfigUpdate struct {
 }
 
 // Configs lists the configs.
-func (c *Client) Configs(ctx context.Context) (l List[Config], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/configs"), nil, nil, &l)
+func (c *Client) Configs(ctx context.Context) (List[Config], error) {
+	return call[List[Config]](ctx, c, http.MethodGet, apiPath("/configs"), nil, nil)
 }
 
 // Config returns a config by ID or name, with secrets redacted.
-func (c *Client) Config(ctx context.Context, ref string) (v Config, err error) {
-	return v, c.call(ctx, http.MethodGet, apiPath("/configs/%s", ref), nil, nil, &v)
+func (c *Client) Config(ctx context.Context, ref string) (Config, error) {
+	return call[Config](ctx, c, http.MethodGet, apiPath("/configs/%s", ref), nil, nil)
 }
 
 // ConfigWithSecrets is like Config, but includes the secrets, so that the texts can be edited. Showing secrets is recorded in
 // the audit log.
-func (c *Client) ConfigWithSecrets(ctx context.Context, ref string) (v Config, err error) {
-	return v, c.call(ctx, http.MethodGet, apiPath("/configs/%s", ref), url.Values{"secrets": {"true"}}, nil, &v)
+func (c *Client) ConfigWithSecrets(ctx context.Context, ref string) (Config, error) {
+	return call[Config](ctx, c, http.MethodGet, apiPath("/configs/%s", ref), url.Values{"secrets": {"true"}}, nil)
 }
 
 // CreateConfig stores a new config. It fails if no server could use it.
-func (c *Client) CreateConfig(ctx context.Context, n NewConfig) (v Config, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/configs"), nil, n, &v)
+func (c *Client) CreateConfig(ctx context.Context, n NewConfig) (Config, error) {
+	return call[Config](ctx, c, http.MethodPost, apiPath("/configs"), nil, n)
 }
 
 // UpdateConfig replaces a config. It fails if that would break a server that uses it. Running machines are not changed.
-func (c *Client) UpdateConfig(ctx context.Context, ref string, u ConfigUpdate) (v Config, err error) {
-	return v, c.call(ctx, http.MethodPut, apiPath("/configs/%s", ref), nil, u, &v)
+func (c *Client) UpdateConfig(ctx context.Context, ref string, u ConfigUpdate) (Config, error) {
+	return call[Config](ctx, c, http.MethodPut, apiPath("/configs/%s", ref), nil, u)
 }
 
 // DeleteConfig deletes a config. It fails if the config is in use.
 func (c *Client) DeleteConfig(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/configs/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/configs/%s", ref), nil, nil)
 }
 
 // Rule puts labels and taints on the nodes of matching servers.
@@ -138,13 +138,13 @@ type NewRule struct {
 }
 
 // Rules lists the rules, oldest first.
-func (c *Client) Rules(ctx context.Context) (l List[Rule], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/rules"), nil, nil, &l)
+func (c *Client) Rules(ctx context.Context) (List[Rule], error) {
+	return call[List[Rule]](ctx, c, http.MethodGet, apiPath("/rules"), nil, nil)
 }
 
 // CreateRule stores a new rule.
-func (c *Client) CreateRule(ctx context.Context, n NewRule) (v Rule, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/rules"), nil, n, &v)
+func (c *Client) CreateRule(ctx context.Context, n NewRule) (Rule, error) {
+	return call[Rule](ctx, c, http.MethodPost, apiPath("/rules"), nil, n)
 }
 
 // RuleUpdate is a partial update of a rule. Nil fields stay unchanged.
@@ -158,8 +158,8 @@ type RuleUpdate struct {
 }
 
 // UpdateRule changes a rule, given by name or ID, and keeps its position. Nodes lose the labels and taints that no rule sets any more.
-func (c *Client) UpdateRule(ctx context.Context, ref string, u RuleUpdate) (v Rule, err error) {
-	return v, c.call(ctx, http.MethodPatch, apiPath("/rules/%s", ref), nil, u, &v)
+func (c *Client) UpdateRule(ctx context.Context, ref string, u RuleUpdate) (Rule, error) {
+	return call[Rule](ctx, c, http.MethodPatch, apiPath("/rules/%s", ref), nil, u)
 }
 
 // RulePreview is what saving a rule would do.
@@ -179,16 +179,16 @@ type RuleEffect struct {
 }
 
 // PreviewRule returns what CreateRule would do to nodes, and saves nothing.
-func (c *Client) PreviewRule(ctx context.Context, n NewRule) (v RulePreview, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/rules/preview"), nil, n, &v)
+func (c *Client) PreviewRule(ctx context.Context, n NewRule) (RulePreview, error) {
+	return call[RulePreview](ctx, c, http.MethodPost, apiPath("/rules/preview"), nil, n)
 }
 
 // PreviewRuleUpdate returns what UpdateRule would do to nodes, and saves nothing.
-func (c *Client) PreviewRuleUpdate(ctx context.Context, ref string, u RuleUpdate) (v RulePreview, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/rules/%s/preview", ref), nil, u, &v)
+func (c *Client) PreviewRuleUpdate(ctx context.Context, ref string, u RuleUpdate) (RulePreview, error) {
+	return call[RulePreview](ctx, c, http.MethodPost, apiPath("/rules/%s/preview", ref), nil, u)
 }
 
 // DeleteRule deletes a rule, given by name or ID. Nodes lose the labels and taints that it set.
 func (c *Client) DeleteRule(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/rules/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/rules/%s", ref), nil, nil)
 }

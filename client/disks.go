@@ -13,6 +13,6 @@ type DiskWindow struct {
 
 // OpenDisks lets a server unlock its encrypted disks from any address for a duration such as "1h". It can always unlock them
 // from its own addresses.
-func (c *Client) OpenDisks(ctx context.Context, server, duration string) (w DiskWindow, err error) {
-	return w, c.call(ctx, http.MethodPost, apiPath("/servers/%s/disk-window", server), nil, map[string]string{"lasts": duration}, &w)
+func (c *Client) OpenDisks(ctx context.Context, server, duration string) (DiskWindow, error) {
+	return call[DiskWindow](ctx, c, http.MethodPost, apiPath("/servers/%s/disk-window", server), nil, map[string]string{"lasts": duration})
 }

@@ -25,8 +25,8 @@ type ConfigEdit struct {
 
 // EditMachineConfig saves edits of a server's machine config as patches in the server's layer. It returns the patches, or none
 // if nothing differs. A running node keeps its config until the new one is applied.
-func (c *Client) EditMachineConfig(ctx context.Context, server string, e ConfigEdit) (l List[Patch], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/%s/machine-config", server), nil, e, &l)
+func (c *Client) EditMachineConfig(ctx context.Context, server string, e ConfigEdit) (List[Patch], error) {
+	return call[List[Patch]](ctx, c, http.MethodPost, apiPath("/servers/%s/machine-config", server), nil, e)
 }
 
 // EditPreview is the request for PreviewEdit.
@@ -36,6 +36,6 @@ type EditPreview struct {
 }
 
 // PreviewEdit returns what the operation server.apply would do to a node after EditMachineConfig. It saves and starts nothing.
-func (c *Client) PreviewEdit(ctx context.Context, server string, e EditPreview) (p OperationPreview, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/machine-config/preview", server), nil, e, &p)
+func (c *Client) PreviewEdit(ctx context.Context, server string, e EditPreview) (OperationPreview, error) {
+	return call[OperationPreview](ctx, c, http.MethodPost, apiPath("/servers/%s/machine-config/preview", server), nil, e)
 }

@@ -43,16 +43,16 @@ type ExtensionProblem struct {
 
 // AddExtension uploads a tar, tar.gz or zip of an extension's folder. It changes no node. If the extension has errors, Error.Problems
 // lists them.
-func (c *Client) AddExtension(ctx context.Context, archive io.Reader) (e AddedExtension, err error) {
-	return e, c.call(ctx, http.MethodPost, apiPath("/extensions"), nil, archive, &e)
+func (c *Client) AddExtension(ctx context.Context, archive io.Reader) (AddedExtension, error) {
+	return call[AddedExtension](ctx, c, http.MethodPost, apiPath("/extensions"), nil, archive)
 }
 
 // OwnExtensions lists the uploaded extensions by name. Among those of one name, the newest upload comes first.
-func (c *Client) OwnExtensions(ctx context.Context) (l List[OwnExtension], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/extensions"), nil, nil, &l)
+func (c *Client) OwnExtensions(ctx context.Context) (List[OwnExtension], error) {
+	return call[List[OwnExtension]](ctx, c, http.MethodGet, apiPath("/extensions"), nil, nil)
 }
 
 // OwnExtension returns the extension with this ID or digest, or the newest upload with this name.
-func (c *Client) OwnExtension(ctx context.Context, ref string) (e OwnExtension, err error) {
-	return e, c.call(ctx, http.MethodGet, apiPath("/extensions/%s", ref), nil, nil, &e)
+func (c *Client) OwnExtension(ctx context.Context, ref string) (OwnExtension, error) {
+	return call[OwnExtension](ctx, c, http.MethodGet, apiPath("/extensions/%s", ref), nil, nil)
 }

@@ -75,21 +75,21 @@ type FirewallWarning struct {
 }
 
 // Firewall returns a cluster's firewall. It queries no node.
-func (c *Client) Firewall(ctx context.Context, cluster string) (f Firewall, err error) {
-	return f, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/firewall", cluster), nil, nil, &f)
+func (c *Client) Firewall(ctx context.Context, cluster string) (Firewall, error) {
+	return call[Firewall](ctx, c, http.MethodGet, apiPath("/clusters/%s/firewall", cluster), nil, nil)
 }
 
 // PreviewFirewall returns the firewall that a cluster would have with the settings. If they are refused, its Problem says why.
-func (c *Client) PreviewFirewall(ctx context.Context, cluster string, s FirewallSettings) (f Firewall, err error) {
-	return f, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/firewall/preview", cluster), nil, s, &f)
+func (c *Client) PreviewFirewall(ctx context.Context, cluster string, s FirewallSettings) (Firewall, error) {
+	return call[Firewall](ctx, c, http.MethodPost, apiPath("/clusters/%s/firewall/preview", cluster), nil, s)
 }
 
 // SetFirewall replaces the settings of a cluster's firewall, and returns the operation that puts them into effect.
-func (c *Client) SetFirewall(ctx context.Context, cluster string, s FirewallSettings) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/firewall", cluster), nil, s, &o)
+func (c *Client) SetFirewall(ctx context.Context, cluster string, s FirewallSettings) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPut, apiPath("/clusters/%s/firewall", cluster), nil, s)
 }
 
 // CheckFirewall tries the ports of a cluster's nodes from the manager, and the paths between the nodes.
-func (c *Client) CheckFirewall(ctx context.Context, cluster string) (check FirewallCheck, err error) {
-	return check, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/firewall/check", cluster), nil, nil, &check)
+func (c *Client) CheckFirewall(ctx context.Context, cluster string) (FirewallCheck, error) {
+	return call[FirewallCheck](ctx, c, http.MethodPost, apiPath("/clusters/%s/firewall/check", cluster), nil, nil)
 }

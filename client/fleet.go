@@ -93,16 +93,16 @@ type Export struct {
 }
 
 // Export returns the fleet as files.
-func (c *Client) Export(ctx context.Context, r ExportRequest) (e Export, err error) {
-	return e, c.call(ctx, http.MethodPost, apiPath("/fleet/export"), nil, r, &e)
+func (c *Client) Export(ctx context.Context, r ExportRequest) (Export, error) {
+	return call[Export](ctx, c, http.MethodPost, apiPath("/fleet/export"), nil, r)
 }
 
 // PlanFiles previews an apply. Mistakes in the files are refusals of the plan, not errors.
-func (c *Client) PlanFiles(ctx context.Context, r FleetFiles) (p FleetPlan, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/fleet/plan"), nil, r, &p)
+func (c *Client) PlanFiles(ctx context.Context, r FleetFiles) (FleetPlan, error) {
+	return call[FleetPlan](ctx, c, http.MethodPost, apiPath("/fleet/plan"), nil, r)
 }
 
 // ApplyFiles saves all that the files define, or nothing. If they are refused, the error has Refusals.
-func (c *Client) ApplyFiles(ctx context.Context, r FleetFiles) (p FleetPlan, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/fleet/apply"), nil, r, &p)
+func (c *Client) ApplyFiles(ctx context.Context, r FleetFiles) (FleetPlan, error) {
+	return call[FleetPlan](ctx, c, http.MethodPost, apiPath("/fleet/apply"), nil, r)
 }

@@ -13,6 +13,6 @@ type ForeignNode struct {
 
 // FindForeignNodes returns the servers that are not nodes of the manager's clusters, but where a configured Talos answers or may
 // be hidden. It changes nothing.
-func (c *Client) FindForeignNodes(ctx context.Context) (l List[ForeignNode], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/find-foreign-nodes"), nil, nil, &l)
+func (c *Client) FindForeignNodes(ctx context.Context) (List[ForeignNode], error) {
+	return call[List[ForeignNode]](ctx, c, http.MethodPost, apiPath("/servers/find-foreign-nodes"), nil, nil)
 }

@@ -43,21 +43,21 @@ type GateSeen struct {
 }
 
 // Gates lists a cluster's gates.
-func (c *Client) Gates(ctx context.Context, cluster string) (l List[Gate], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/gates", cluster), nil, nil, &l)
+func (c *Client) Gates(ctx context.Context, cluster string) (List[Gate], error) {
+	return call[List[Gate]](ctx, c, http.MethodGet, apiPath("/clusters/%s/gates", cluster), nil, nil)
 }
 
 // SetGate creates a gate, or replaces the cluster's gate of the same name.
-func (c *Client) SetGate(ctx context.Context, cluster, name string, g NewGate) (v Gate, err error) {
-	return v, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/gates/%s", cluster, name), nil, g, &v)
+func (c *Client) SetGate(ctx context.Context, cluster, name string, g NewGate) (Gate, error) {
+	return call[Gate](ctx, c, http.MethodPut, apiPath("/clusters/%s/gates/%s", cluster, name), nil, g)
 }
 
 // RemoveGate deletes a gate, so that roll-outs no longer wait for it.
 func (c *Client) RemoveGate(ctx context.Context, cluster, name string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/clusters/%s/gates/%s", cluster, name), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/clusters/%s/gates/%s", cluster, name), nil, nil)
 }
 
 // TestGates evaluates a cluster's gates now.
-func (c *Client) TestGates(ctx context.Context, cluster string) (l List[GateSeen], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/gates/test", cluster), nil, nil, &l)
+func (c *Client) TestGates(ctx context.Context, cluster string) (List[GateSeen], error) {
+	return call[List[GateSeen]](ctx, c, http.MethodPost, apiPath("/clusters/%s/gates/test", cluster), nil, nil)
 }

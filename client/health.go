@@ -83,6 +83,6 @@ type KubernetesNode struct {
 }
 
 // ClusterHealth checks a cluster's nodes and Kubernetes API now. It takes a few seconds at most.
-func (c *Client) ClusterHealth(ctx context.Context, ref string) (h ClusterHealth, err error) {
-	return h, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/health", ref), nil, nil, &h)
+func (c *Client) ClusterHealth(ctx context.Context, ref string) (ClusterHealth, error) {
+	return call[ClusterHealth](ctx, c, http.MethodGet, apiPath("/clusters/%s/health", ref), nil, nil)
 }

@@ -156,8 +156,8 @@ type PreviewScript struct {
 }
 
 // InstallServer starts installing Talos on an assigned server, as a node of its cluster.
-func (c *Client) InstallServer(ctx context.Context, ref string, options InstallOptions) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/install", ref), nil, options, &o)
+func (c *Client) InstallServer(ctx context.Context, ref string, options InstallOptions) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/servers/%s/install", ref), nil, options)
 }
 
 // Ordered is the result of InstallServers for one server.
@@ -169,18 +169,18 @@ type Ordered struct {
 
 // InstallServers starts installs on several servers, in order. If any name is unknown, nothing starts. A rejected install does
 // not prevent the others.
-func (c *Client) InstallServers(ctx context.Context, req InstallPlanRequest) (l List[Ordered], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/install"), nil, req, &l)
+func (c *Client) InstallServers(ctx context.Context, req InstallPlanRequest) (List[Ordered], error) {
+	return call[List[Ordered]](ctx, c, http.MethodPost, apiPath("/servers/install"), nil, req)
 }
 
 // PreviewInstall returns what an install would do, without changing anything. A manually added server is probed for Talos in
 // maintenance mode.
-func (c *Client) PreviewInstall(ctx context.Context, ref string, options InstallOptions) (p InstallPreview, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/install/preview", ref), nil, options, &p)
+func (c *Client) PreviewInstall(ctx context.Context, ref string, options InstallOptions) (InstallPreview, error) {
+	return call[InstallPreview](ctx, c, http.MethodPost, apiPath("/servers/%s/install/preview", ref), nil, options)
 }
 
 // PlanInstalls predicts how long installs on these servers would take and what each would wait for. It changes nothing, but
 // probes manually added servers as PreviewInstall does.
-func (c *Client) PlanInstalls(ctx context.Context, r InstallPlanRequest) (p InstallPlan, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/servers/install-plan"), nil, r, &p)
+func (c *Client) PlanInstalls(ctx context.Context, r InstallPlanRequest) (InstallPlan, error) {
+	return call[InstallPlan](ctx, c, http.MethodPost, apiPath("/servers/install-plan"), nil, r)
 }

@@ -197,79 +197,80 @@ type BlameLine struct {
 }
 
 // Layer returns a layer and its draft, with secrets redacted.
-func (c *Client) Layer(ctx context.Context, l LayerRef) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "", nil, nil, &v)
+func (c *Client) Layer(ctx context.Context, l LayerRef) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodGet, l, "", nil, nil)
 }
 
 // LayerWithSecrets is like Layer, but includes the secrets, so that the texts can be edited. Showing secrets is recorded in the audit log.
-func (c *Client) LayerWithSecrets(ctx context.Context, l LayerRef) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "", url.Values{"secrets": {"true"}}, nil, &v)
+func (c *Client) LayerWithSecrets(ctx context.Context, l LayerRef) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodGet, l, "", url.Values{"secrets": {"true"}}, nil)
 }
 
 // UpdateLayer replaces a layer's contents. Unless it saves a draft, it fails if the change would break a server.
-func (c *Client) UpdateLayer(ctx context.Context, l LayerRef, u LayerUpdate) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPut, l, "", nil, u, &v)
+func (c *Client) UpdateLayer(ctx context.Context, l LayerRef, u LayerUpdate) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPut, l, "", nil, u)
 }
 
 // AddPatch adds a patch to a layer.
-func (c *Client) AddPatch(ctx context.Context, l LayerRef, n NewPatch) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/patches", nil, n, &v)
+func (c *Client) AddPatch(ctx context.Context, l LayerRef, n NewPatch) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/patches", nil, n)
 }
 
 // ChangePatch changes, moves, enables or disables a patch of a layer.
-func (c *Client) ChangePatch(ctx context.Context, l LayerRef, name string, change PatchChange) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPatch, l, "/patches/"+url.PathEscape(name), nil, change, &v)
+func (c *Client) ChangePatch(ctx context.Context, l LayerRef, name string, change PatchChange) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPatch, l, "/patches/"+url.PathEscape(name), nil, change)
 }
 
 // RemovePatch removes a patch of a layer.
-func (c *Client) RemovePatch(ctx context.Context, l LayerRef, name string, opts LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, opts, &v)
+func (c *Client) RemovePatch(ctx context.Context, l LayerRef, name string, opts LayerSave) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, opts)
 }
 
 // SetVariable sets a user-defined variable in a layer.
-func (c *Client) SetVariable(ctx context.Context, l LayerRef, name string, change VariableChange) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPut, l, "/variables/"+url.PathEscape(name), nil, change, &v)
+func (c *Client) SetVariable(ctx context.Context, l LayerRef, name string, change VariableChange) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPut, l, "/variables/"+url.PathEscape(name), nil, change)
 }
 
 // UnsetVariable removes a user-defined variable from a layer.
-func (c *Client) UnsetVariable(ctx context.Context, l LayerRef, name string, opts LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, opts, &v)
+func (c *Client) UnsetVariable(ctx context.Context, l LayerRef, name string, opts LayerSave) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, opts)
 }
 
 // LayerRevisions returns a layer's history, newest first.
-func (c *Client) LayerRevisions(ctx context.Context, l LayerRef) (v List[LayerRevision], err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "/revisions", nil, nil, &v)
+func (c *Client) LayerRevisions(ctx context.Context, l LayerRef) (List[LayerRevision], error) {
+	return callLayer[List[LayerRevision]](ctx, c, http.MethodGet, l, "/revisions", nil, nil)
 }
 
 // LayerAt returns a revision of a layer. revision is a hash, a prefix of one, "current" or "draft". Showing secrets is recorded
 // in the audit log.
-func (c *Client) LayerAt(ctx context.Context, l LayerRef, revision string, secrets bool) (v LayerContentsAt, err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "/revisions/"+url.PathEscape(revision), url.Values(queryParams{}.addBool("secrets", secrets)), nil, &v)
+func (c *Client) LayerAt(ctx context.Context, l LayerRef, revision string, secrets bool) (LayerContentsAt, error) {
+	q := queryParams{}.addBool("secrets", secrets)
+	return callLayer[LayerContentsAt](ctx, c, http.MethodGet, l, "/revisions/"+url.PathEscape(revision), url.Values(q), nil)
 }
 
 // DiffLayer compares two revisions of a layer.
-func (c *Client) DiffLayer(ctx context.Context, l LayerRef, from, to string) (v LayerDiff, err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "/diff", url.Values{"from": {from}, "to": {to}}, nil, &v)
+func (c *Client) DiffLayer(ctx context.Context, l LayerRef, from, to string) (LayerDiff, error) {
+	return callLayer[LayerDiff](ctx, c, http.MethodGet, l, "/diff", url.Values{"from": {from}, "to": {to}}, nil)
 }
 
 // BlameLayer returns the author of each line of the published patches.
-func (c *Client) BlameLayer(ctx context.Context, l LayerRef) (v List[PatchBlame], err error) {
-	return v, c.callLayer(ctx, http.MethodGet, l, "/blame", nil, nil, &v)
+func (c *Client) BlameLayer(ctx context.Context, l LayerRef) (List[PatchBlame], error) {
+	return callLayer[List[PatchBlame]](ctx, c, http.MethodGet, l, "/blame", nil, nil)
 }
 
 // RevertLayer restores an old revision, as a new save.
-func (c *Client) RevertLayer(ctx context.Context, l LayerRef, r LayerRevert) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/revert", nil, r, &v)
+func (c *Client) RevertLayer(ctx context.Context, l LayerRef, r LayerRevert) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/revert", nil, r)
 }
 
 // PublishLayer puts a layer's draft into effect. It is validated like any other save.
-func (c *Client) PublishLayer(ctx context.Context, l LayerRef, opts LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/publish", nil, opts, &v)
+func (c *Client) PublishLayer(ctx context.Context, l LayerRef, opts LayerSave) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/publish", nil, opts)
 }
 
 // DiscardLayer discards a layer's draft. The draft stays in the history.
-func (c *Client) DiscardLayer(ctx context.Context, l LayerRef, opts LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/discard", nil, opts, &v)
+func (c *Client) DiscardLayer(ctx context.Context, l LayerRef, opts LayerSave) (Layer, error) {
+	return callLayer[Layer](ctx, c, http.MethodPost, l, "/discard", nil, opts)
 }
 
 // Draft identifies a layer's unpublished draft.
@@ -280,16 +281,18 @@ type Draft struct {
 }
 
 // Drafts lists the drafts of all layers.
-func (c *Client) Drafts(ctx context.Context) (l List[Draft], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/drafts"), nil, nil, &l)
+func (c *Client) Drafts(ctx context.Context) (List[Draft], error) {
+	return call[List[Draft]](ctx, c, http.MethodGet, apiPath("/drafts"), nil, nil)
 }
 
-func (c *Client) callLayer(ctx context.Context, method string, l LayerRef, subpath string, query url.Values, in, out any) error {
+func callLayer[T any](
+	ctx context.Context, c *Client, method string, l LayerRef, subpath string, query url.Values, in any,
+) (T, error) {
 	if query == nil {
 		query = url.Values{}
 	}
 	if l.Role != "" {
 		query.Set("role", l.Role)
 	}
-	return c.call(ctx, method, apiPath("/layers/%s/%s", l.Scope, l.Owner)+subpath, query, in, out)
+	return call[T](ctx, c, method, apiPath("/layers/%s/%s", l.Scope, l.Owner)+subpath, query, in)
 }

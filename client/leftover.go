@@ -50,20 +50,20 @@ type LeftoverConsent struct {
 }
 
 // Leftovers asks Hetzner what costs money and belongs to nobody.
-func (c *Client) Leftovers(ctx context.Context, f LeftoverFilter) (l Leftovers, err error) {
+func (c *Client) Leftovers(ctx context.Context, f LeftoverFilter) (Leftovers, error) {
 	query := url.Values{}
 	if f.Account != "" {
 		query.Set("account", f.Account)
 	}
-	return l, c.call(ctx, http.MethodGet, apiPath("/leftovers"), query, nil, &l)
+	return call[Leftovers](ctx, c, http.MethodGet, apiPath("/leftovers"), query, nil)
 }
 
 // TakeOverLeftover makes an order for a server with the manager's label, so that the manager may delete it. id is Hetzner's.
-func (c *Client) TakeOverLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (s Ref, err error) {
-	return s, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/take-over", account, id), nil, yes, &s)
+func (c *Client) TakeOverLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (Ref, error) {
+	return call[Ref](ctx, c, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/take-over", account, id), nil, yes)
 }
 
 // DestroyLeftover takes over a server that is in no cluster, and starts its destruction.
-func (c *Client) DestroyLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (op Operation, err error) {
-	return op, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/destroy", account, id), nil, yes, &op)
+func (c *Client) DestroyLeftover(ctx context.Context, account, id string, yes LeftoverConsent) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/accounts/%s/leftovers/%s/destroy", account, id), nil, yes)
 }

@@ -160,31 +160,31 @@ type FieldInfo struct {
 }
 
 // Lint reports the parts of a text that a Talos version would reject or ignore.
-func (c *Client) Lint(ctx context.Context, r LintRequest) (l List[Finding], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/lint"), nil, r, &l)
+func (c *Client) Lint(ctx context.Context, r LintRequest) (List[Finding], error) {
+	return call[List[Finding]](ctx, c, http.MethodPost, apiPath("/lint"), nil, r)
 }
 
 // LintCluster checks a cluster's patches against another Talos version.
-func (c *Client) LintCluster(ctx context.Context, ref, talosVersion string) (l UpgradeLint, err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/lint", ref), url.Values{"talosVersion": {talosVersion}}, nil, &l)
+func (c *Client) LintCluster(ctx context.Context, ref, talosVersion string) (UpgradeLint, error) {
+	return call[UpgradeLint](ctx, c, http.MethodGet, apiPath("/clusters/%s/lint", ref), url.Values{"talosVersion": {talosVersion}}, nil)
 }
 
 // Modernise rewrites a text for a Talos version; nothing is saved.
-func (c *Client) Modernise(ctx context.Context, r ModerniseRequest) (w Rewriting, err error) {
-	return w, c.call(ctx, http.MethodPost, apiPath("/modernise"), nil, r, &w)
+func (c *Client) Modernise(ctx context.Context, r ModerniseRequest) (Rewriting, error) {
+	return call[Rewriting](ctx, c, http.MethodPost, apiPath("/modernise"), nil, r)
 }
 
 // ModernisePatch rewrites a patch of a layer in place.
-func (c *Client) ModernisePatch(ctx context.Context, l LayerRef, name string, opts PatchModernise) (m ModernisedPatch, err error) {
-	return m, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, opts, &m)
+func (c *Client) ModernisePatch(ctx context.Context, l LayerRef, name string, opts PatchModernise) (ModernisedPatch, error) {
+	return callLayer[ModernisedPatch](ctx, c, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, opts)
 }
 
 // Complete lists the completions at a cursor position.
-func (c *Client) Complete(ctx context.Context, p EditorPosition) (l List[Completion], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/schema/complete"), nil, p, &l)
+func (c *Client) Complete(ctx context.Context, p EditorPosition) (List[Completion], error) {
+	return call[List[Completion]](ctx, c, http.MethodPost, apiPath("/schema/complete"), nil, p)
 }
 
 // Hover describes the field at a cursor position.
-func (c *Client) Hover(ctx context.Context, p EditorPosition) (h Hover, err error) {
-	return h, c.call(ctx, http.MethodPost, apiPath("/schema/hover"), nil, p, &h)
+func (c *Client) Hover(ctx context.Context, p EditorPosition) (Hover, error) {
+	return call[Hover](ctx, c, http.MethodPost, apiPath("/schema/hover"), nil, p)
 }

@@ -42,6 +42,6 @@ type MirrorStranger struct {
 }
 
 // Mirror returns the status of the registry mirror, including the images that it served or failed to serve.
-func (c *Client) Mirror(ctx context.Context) (s MirrorStatus, err error) {
-	return s, c.call(ctx, http.MethodGet, apiPath("/mirror"), nil, nil, &s)
+func (c *Client) Mirror(ctx context.Context) (MirrorStatus, error) {
+	return call[MirrorStatus](ctx, c, http.MethodGet, apiPath("/mirror"), nil, nil)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -151,27 +152,27 @@ type NodeCertificate struct {
 var NodeParts = []string{"services", "load", "processes", "disks", "network", "containers", "system", "events", "certificates"}
 
 // Inside fetches live details from a node. See NodeParts for the valid parts.
-func (c *Client) Inside(ctx context.Context, server string, parts ...string) (n NodeInside, err error) {
-	return n, c.call(ctx, http.MethodGet, apiPath("/nodes/%s", server), (map[string][]string)(queryParams{}.add("show", strings.Join(parts, ","))), nil, &n)
+func (c *Client) Inside(ctx context.Context, server string, parts ...string) (NodeInside, error) {
+	q := queryParams{}.add("show", strings.Join(parts, ","))
+	return call[NodeInside](ctx, c, http.MethodGet, apiPath("/nodes/%s", server), url.Values(q), nil)
 }
 
 // ChangeService controls a service on a node; action is "start", "stop" or "restart". Talos allows this for the kubelet and for
 // extension services.
 func (c *Client) ChangeService(ctx context.Context, server, service, action string) error {
-	return c.call(ctx, http.MethodPost, apiPath("/nodes/%s/services/%s/%s", server, service, action), nil, nil, nil)
+	return c.exec(ctx, http.MethodPost, apiPath("/nodes/%s/services/%s/%s", server, service, action), nil, nil)
 }
 
 // NodeFile reads a non-secret file from a node.
 func (c *Client) NodeFile(ctx context.Context, server, path string) ([]byte, error) {
-	var out struct {
-		Text []byte `json:"Text"`
-	}
-	return out.Text, c.call(ctx, http.MethodGet, apiPath("/nodes/%s/file", server), (map[string][]string)(queryParams{}.add("path", path)), nil, &out)
+	q := queryParams{}.add("path", path)
+	file, err := call[struct{ Text []byte }](ctx, c, http.MethodGet, apiPath("/nodes/%s/file", server), url.Values(q), nil)
+	return file.Text, err
 }
 
 // Support downloads a support bundle for the nodes into w. It is a ZIP file without secrets.
 func (c *Client) Support(ctx context.Context, servers []string, w io.Writer) error {
-	resp, err := c.send(ctx, http.MethodGet, apiPath("/support"), (map[string][]string)(queryParams{}.add("node", strings.Join(servers, ","))), nil, http.Header{"Accept": {"application/zip"}})
+	resp, err := c.send(ctx, http.MethodGet, apiPath("/support"), url.Values(queryParams{}.add("node", strings.Join(servers, ","))), nil, http.Header{"Accept": {"application/zip"}})
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ type NodeLogOptions struct {
 // NodeLines streams a log directly from a node and calls onLine for each line. It returns when the log ends, ctx is done or the
 // node becomes unreachable.
 func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions, onLine func(line string)) error {
-	query := (map[string][]string)(queryParams{}.add("source", o.Source).addInt("last", o.Last).addBool("follow", o.Follow))
+	query := url.Values(queryParams{}.add("source", o.Source).addInt("last", o.Last).addBool("follow", o.Follow))
 	var streamErr error
 	err := c.readEvents(ctx, apiPath("/nodes/%s/log", server), query, nil, func(m message) (done bool, err error) {
 		switch m.name {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -100,20 +101,20 @@ func (f NodeLogFilter) query() queryParams {
 }
 
 // NodeLog searches the logs that the manager has received from nodes.
-func (c *Client) NodeLog(ctx context.Context, f NodeLogFilter) (l NodeLines, err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/logs"), (map[string][]string)(f.query()), nil, &l)
+func (c *Client) NodeLog(ctx context.Context, f NodeLogFilter) (NodeLines, error) {
+	return call[NodeLines](ctx, c, http.MethodGet, apiPath("/logs"), url.Values(f.query()), nil)
 }
 
 // NodeLogStatus returns statistics of received and lost log lines.
-func (c *Client) NodeLogStatus(ctx context.Context) (s NodeLogStatus, err error) {
-	return s, c.call(ctx, http.MethodGet, apiPath("/logs/status"), nil, nil, &s)
+func (c *Client) NodeLogStatus(ctx context.Context) (NodeLogStatus, error) {
+	return call[NodeLogStatus](ctx, c, http.MethodGet, apiPath("/logs/status"), nil, nil)
 }
 
 // FollowNodeLog calls onUpdate for the most recent matching lines and then for each new one, until ctx is done or the server
 // rejects the request. If the connection breaks, it reconnects and resumes after the last line.
 func (c *Client) FollowNodeLog(ctx context.Context, f NodeLogFilter, onUpdate func(NodeLogNews)) error {
 	return c.streamWithRetry(ctx, func() (events int, err error) {
-		query := (map[string][]string)(f.query())
+		query := url.Values(f.query())
 		return events, c.readEvents(ctx, apiPath("/logs/follow"), query, nil, func(e message) (done bool, err error) {
 			var n NodeLogNews
 			switch e.name {

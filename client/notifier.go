@@ -40,26 +40,26 @@ type NotifierUpdate struct {
 }
 
 // Notifiers lists the notifiers.
-func (c *Client) Notifiers(ctx context.Context) (l List[Notifier], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/notifiers"), nil, nil, &l)
+func (c *Client) Notifiers(ctx context.Context) (List[Notifier], error) {
+	return call[List[Notifier]](ctx, c, http.MethodGet, apiPath("/notifiers"), nil, nil)
 }
 
 // AddNotifier sends a test message and stores the notifier if the message is delivered.
-func (c *Client) AddNotifier(ctx context.Context, n NewNotifier) (out Notifier, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/notifiers"), nil, n, &out)
+func (c *Client) AddNotifier(ctx context.Context, n NewNotifier) (Notifier, error) {
+	return call[Notifier](ctx, c, http.MethodPost, apiPath("/notifiers"), nil, n)
 }
 
 // UpdateNotifier changes a notifier, given by ID or name.
-func (c *Client) UpdateNotifier(ctx context.Context, ref string, u NotifierUpdate) (out Notifier, err error) {
-	return out, c.call(ctx, http.MethodPatch, apiPath("/notifiers/%s", ref), nil, u, &out)
+func (c *Client) UpdateNotifier(ctx context.Context, ref string, u NotifierUpdate) (Notifier, error) {
+	return call[Notifier](ctx, c, http.MethodPatch, apiPath("/notifiers/%s", ref), nil, u)
 }
 
 // TestNotifier sends a test message and returns an error if it is not delivered.
-func (c *Client) TestNotifier(ctx context.Context, ref string) (out Notifier, err error) {
-	return out, c.call(ctx, http.MethodPost, apiPath("/notifiers/%s/test", ref), nil, nil, &out)
+func (c *Client) TestNotifier(ctx context.Context, ref string) (Notifier, error) {
+	return call[Notifier](ctx, c, http.MethodPost, apiPath("/notifiers/%s/test", ref), nil, nil)
 }
 
 // RemoveNotifier deletes a notifier, given by ID or name.
 func (c *Client) RemoveNotifier(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/notifiers/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/notifiers/%s", ref), nil, nil)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -162,30 +163,31 @@ type OperationFilter struct {
 }
 
 // Operations lists operations without their steps, newest first.
-func (c *Client) Operations(ctx context.Context, f OperationFilter) (l List[Operation], err error) {
+func (c *Client) Operations(ctx context.Context, f OperationFilter) (List[Operation], error) {
 	q := queryParams{}.add("state", strings.Join(f.States, ",")).add("server", f.Server).add("cluster", f.Cluster).
 		add("kind", f.Kind).addInt("limit", f.Limit).add("before", f.Before)
-	return l, c.call(ctx, http.MethodGet, apiPath("/operations"), (map[string][]string)(q), nil, &l)
+	return call[List[Operation]](ctx, c, http.MethodGet, apiPath("/operations"), url.Values(q), nil)
 }
 
 // Operation returns an operation with its steps.
-func (c *Client) Operation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodGet, apiPath("/operations/%s", id), nil, nil, &o)
+func (c *Client) Operation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodGet, apiPath("/operations/%s", id), nil, nil)
 }
 
 // OperationLog returns an operation's log lines with a sequence number greater than after.
-func (c *Client) OperationLog(ctx context.Context, id string, after int64) (l List[LogLine], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/operations/%s/log", id), (map[string][]string)(queryParams{}.addInt("after", int(after))), nil, &l)
+func (c *Client) OperationLog(ctx context.Context, id string, after int64) (List[LogLine], error) {
+	q := queryParams{}.addInt("after", int(after))
+	return call[List[LogLine]](ctx, c, http.MethodGet, apiPath("/operations/%s/log", id), url.Values(q), nil)
 }
 
 // CancelOperation stops an operation. It does not undo changes already made to the machine.
-func (c *Client) CancelOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/cancel", id), nil, nil, &o)
+func (c *Client) CancelOperation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/cancel", id), nil, nil)
 }
 
 // RetryOperation continues a failed or cancelled operation at the step where it stopped.
-func (c *Client) RetryOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/retry", id), nil, nil, &o)
+func (c *Client) RetryOperation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/retry", id), nil, nil)
 }
 
 // RetryChange holds the options to change when an operation is retried. Nil fields stay unchanged.
@@ -194,8 +196,8 @@ type RetryChange struct {
 }
 
 // RetryOperationWith is like RetryOperation, but changes options first.
-func (c *Client) RetryOperationWith(ctx context.Context, id string, change RetryChange) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/retry", id), nil, change, &o)
+func (c *Client) RetryOperationWith(ctx context.Context, id string, change RetryChange) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/retry", id), nil, change)
 }
 
 // StepSkip is the request for SkipStep.
@@ -204,8 +206,8 @@ type StepSkip struct {
 }
 
 // SkipStep skips the step at which an operation is waiting or has failed. Only some steps can be skipped.
-func (c *Client) SkipStep(ctx context.Context, id, step string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/skip", id), nil, StepSkip{step}, &o)
+func (c *Client) SkipStep(ctx context.Context, id, step string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/skip", id), nil, StepSkip{step})
 }
 
 // Answer is the request for ApproveOperation.
@@ -214,8 +216,8 @@ type Answer struct {
 }
 
 // ApproveOperation answers the question that an operation asks.
-func (c *Client) ApproveOperation(ctx context.Context, id, answer string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/approve", id), nil, Answer{answer}, &o)
+func (c *Client) ApproveOperation(ctx context.Context, id, answer string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/approve", id), nil, Answer{answer})
 }
 
 // Outcome is the result of a bulk action for one operation.
@@ -242,8 +244,8 @@ type SharedAnswer struct {
 }
 
 // OperationsAlike lists the operations that stopped for the same reason or ask the same question as this one, including this one.
-func (c *Client) OperationsAlike(ctx context.Context, id string) (l List[Operation], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/operations/%s/alike", id), nil, nil, &l)
+func (c *Client) OperationsAlike(ctx context.Context, id string) (List[Operation], error) {
+	return call[List[Operation]](ctx, c, http.MethodGet, apiPath("/operations/%s/alike", id), nil, nil)
 }
 
 // RetryOperations retries several operations. A rejected retry does not prevent the others, and an operation that was already
@@ -257,8 +259,8 @@ func (c *Client) ApproveOperations(ctx context.Context, answer string, ids ...st
 	return c.callBulk(ctx, "/operations/approve", SharedAnswer{Several{ids}, answer})
 }
 
-func (c *Client) callBulk(ctx context.Context, path string, request any) (l List[Outcome], err error) {
-	err = c.call(ctx, http.MethodPost, apiPath(path), nil, request, &l)
+func (c *Client) callBulk(ctx context.Context, path string, request any) (List[Outcome], error) {
+	l, err := call[List[Outcome]](ctx, c, http.MethodPost, apiPath(path), nil, request)
 	for _, o := range l.Items {
 		if o.Error != nil {
 			o.Error.Status = http.StatusOK // the request itself succeeded

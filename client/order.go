@@ -109,30 +109,30 @@ type PlacedOrders struct {
 }
 
 // Catalog returns today's server types and prices. account may be "" if there is only one Cloud project.
-func (c *Client) Catalog(ctx context.Context, account string) (catalog Catalog, err error) {
-	return catalog, c.call(ctx, http.MethodGet, apiPath("/server-types"), url.Values{"account": {account}}, nil, &catalog)
+func (c *Client) Catalog(ctx context.Context, account string) (Catalog, error) {
+	return call[Catalog](ctx, c, http.MethodGet, apiPath("/server-types"), url.Values{"account": {account}}, nil)
 }
 
 // QuoteServers returns what CreateServers would order, and its monthly sum. It changes nothing.
-func (c *Client) QuoteServers(ctx context.Context, n NewServers) (q Quote, err error) {
-	return q, c.call(ctx, http.MethodPost, apiPath("/orders/quote"), nil, n, &q)
+func (c *Client) QuoteServers(ctx context.Context, n NewServers) (Quote, error) {
+	return call[Quote](ctx, c, http.MethodPost, apiPath("/orders/quote"), nil, n)
 }
 
 // CreateServers orders Cloud servers, which cost money, and installs them as nodes. n.Agreed must be the Monthly of a quote.
-func (c *Client) CreateServers(ctx context.Context, n NewServers) (o PlacedOrders, err error) {
+func (c *Client) CreateServers(ctx context.Context, n NewServers) (PlacedOrders, error) {
 	header := http.Header{}
 	if n.IdempotencyKey != "" {
 		header.Set("Idempotency-Key", n.IdempotencyKey)
 	}
-	return o, c.callWithHeader(ctx, http.MethodPost, apiPath("/orders"), nil, header, n, &o)
+	return callWithHeader[PlacedOrders](ctx, c, http.MethodPost, apiPath("/orders"), nil, header, n)
 }
 
 // Orders lists the open orders of a cluster, or of all clusters for "", oldest first.
-func (c *Client) Orders(ctx context.Context, cluster string) (l List[Order], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/orders"), url.Values{"cluster": {cluster}}, nil, &l)
+func (c *Client) Orders(ctx context.Context, cluster string) (List[Order], error) {
+	return call[List[Order]](ctx, c, http.MethodGet, apiPath("/orders"), url.Values{"cluster": {cluster}}, nil)
 }
 
 // DropOrder gives up the open order with this id or name. It deletes no server: one that exists stays, and goes on costing money.
-func (c *Client) DropOrder(ctx context.Context, ref string) (o Order, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/orders/%s/drop", ref), nil, nil, &o)
+func (c *Client) DropOrder(ctx context.Context, ref string) (Order, error) {
+	return call[Order](ctx, c, http.MethodPost, apiPath("/orders/%s/drop", ref), nil, nil)
 }

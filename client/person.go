@@ -81,51 +81,52 @@ type Session struct {
 }
 
 // People lists the people.
-func (c *Client) People(ctx context.Context) (l List[Person], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/people"), nil, nil, &l)
+func (c *Client) People(ctx context.Context) (List[Person], error) {
+	return call[List[Person]](ctx, c, http.MethodGet, apiPath("/people"), nil, nil)
 }
 
 // Person returns a person by ID or name.
-func (c *Client) Person(ctx context.Context, ref string) (p Person, err error) {
-	return p, c.call(ctx, http.MethodGet, apiPath("/people/%s", ref), nil, nil, &p)
+func (c *Client) Person(ctx context.Context, ref string) (Person, error) {
+	return call[Person](ctx, c, http.MethodGet, apiPath("/people/%s", ref), nil, nil)
 }
 
 // AddPerson adds a person, and returns their invitation.
-func (c *Client) AddPerson(ctx context.Context, n NewPerson) (i Invitation, err error) {
-	return i, c.call(ctx, http.MethodPost, apiPath("/people"), nil, n, &i)
+func (c *Client) AddPerson(ctx context.Context, n NewPerson) (Invitation, error) {
+	return call[Invitation](ctx, c, http.MethodPost, apiPath("/people"), nil, n)
 }
 
 // UpdatePerson changes a person's roles.
-func (c *Client) UpdatePerson(ctx context.Context, ref string, u PersonUpdate) (p Person, err error) {
-	return p, c.call(ctx, http.MethodPatch, apiPath("/people/%s", ref), nil, u, &p)
+func (c *Client) UpdatePerson(ctx context.Context, ref string, u PersonUpdate) (Person, error) {
+	return call[Person](ctx, c, http.MethodPatch, apiPath("/people/%s", ref), nil, u)
 }
 
 // ResetPerson deletes a person's password, ends their sessions, and returns a new invitation.
-func (c *Client) ResetPerson(ctx context.Context, ref string, r PersonReset) (i Invitation, err error) {
-	return i, c.call(ctx, http.MethodPost, apiPath("/people/%s/reset", ref), nil, r, &i)
+func (c *Client) ResetPerson(ctx context.Context, ref string, r PersonReset) (Invitation, error) {
+	return call[Invitation](ctx, c, http.MethodPost, apiPath("/people/%s/reset", ref), nil, r)
 }
 
 // RemovePerson deletes a person, and ends their sessions and tokens.
-func (c *Client) RemovePerson(ctx context.Context, ref string) (r RemovedPerson, err error) {
-	return r, c.call(ctx, http.MethodDelete, apiPath("/people/%s", ref), nil, nil, &r)
+func (c *Client) RemovePerson(ctx context.Context, ref string) (RemovedPerson, error) {
+	return call[RemovedPerson](ctx, c, http.MethodDelete, apiPath("/people/%s", ref), nil, nil)
 }
 
 // DisableAdmin switches off the first administrator and the manager's own password. Only the manager's host can undo it.
 func (c *Client) DisableAdmin(ctx context.Context) error {
-	return c.call(ctx, http.MethodPost, apiPath("/people/admin/disable"), nil, nil, nil)
+	return c.exec(ctx, http.MethodPost, apiPath("/people/admin/disable"), nil, nil)
 }
 
 // Sessions lists the sessions of a person. With an empty person it lists all that the caller may see.
-func (c *Client) Sessions(ctx context.Context, person string) (l List[Session], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/sessions"), url.Values(queryParams{}.add("person", person)), nil, &l)
+func (c *Client) Sessions(ctx context.Context, person string) (List[Session], error) {
+	q := queryParams{}.add("person", person)
+	return call[List[Session]](ctx, c, http.MethodGet, apiPath("/sessions"), url.Values(q), nil)
 }
 
 // EndSession ends one session.
 func (c *Client) EndSession(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/sessions/%s", id), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/sessions/%s", id), nil, nil)
 }
 
 // EndSessions ends all sessions of a person.
 func (c *Client) EndSessions(ctx context.Context, person string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/people/%s/sessions", person), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/people/%s/sessions", person), nil, nil)
 }

@@ -129,18 +129,18 @@ type ExplainedConfig struct {
 }
 
 // Plan previews the effect of a change without saving it.
-func (c *Client) Plan(ctx context.Context, r PlanRequest) (p Plan, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/plan"), nil, r, &p)
+func (c *Client) Plan(ctx context.Context, r PlanRequest) (Plan, error) {
+	return call[Plan](ctx, c, http.MethodPost, apiPath("/plan"), nil, r)
 }
 
 // DiffMachineConfigs compares the machine configs of two servers.
-func (c *Client) DiffMachineConfigs(ctx context.Context, server, other string) (d ConfigDiff, err error) {
-	return d, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config/diff", server), url.Values{"with": {other}}, nil, &d)
+func (c *Client) DiffMachineConfigs(ctx context.Context, server, other string) (ConfigDiff, error) {
+	return call[ConfigDiff](ctx, c, http.MethodGet, apiPath("/servers/%s/machine-config/diff", server), url.Values{"with": {other}}, nil)
 }
 
 // ExplainMachineConfig reports which patch set each line of a server's machine config.
-func (c *Client) ExplainMachineConfig(ctx context.Context, server string) (e ExplainedConfig, err error) {
-	return e, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config/explain", server), nil, nil, &e)
+func (c *Client) ExplainMachineConfig(ctx context.Context, server string) (ExplainedConfig, error) {
+	return call[ExplainedConfig](ctx, c, http.MethodGet, apiPath("/servers/%s/machine-config/explain", server), nil, nil)
 }
 
 // PendingUpgrade is the upgrade that gives nodes of one cluster the schematic, installer image and extensions of their settings.

@@ -28,11 +28,11 @@ type PolicyState struct {
 }
 
 // Policy returns a cluster's upgrade policy and its next action.
-func (c *Client) Policy(ctx context.Context, cluster string) (p PolicyState, err error) {
-	return p, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/policy", cluster), nil, nil, &p)
+func (c *Client) Policy(ctx context.Context, cluster string) (PolicyState, error) {
+	return call[PolicyState](ctx, c, http.MethodGet, apiPath("/clusters/%s/policy", cluster), nil, nil)
 }
 
 // SetPolicy sets a cluster's upgrade policy. It also resumes a policy that has stopped.
-func (c *Client) SetPolicy(ctx context.Context, cluster string, p Policy) (s PolicyState, err error) {
-	return s, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/policy", cluster), nil, p, &s)
+func (c *Client) SetPolicy(ctx context.Context, cluster string, p Policy) (PolicyState, error) {
+	return call[PolicyState](ctx, c, http.MethodPut, apiPath("/clusters/%s/policy", cluster), nil, p)
 }

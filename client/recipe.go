@@ -86,16 +86,16 @@ type RecipeResult struct {
 }
 
 // Recipes lists the recipes, by group and name.
-func (c *Client) Recipes(ctx context.Context) (l List[Recipe], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/recipes"), nil, nil, &l)
+func (c *Client) Recipes(ctx context.Context) (List[Recipe], error) {
+	return call[List[Recipe]](ctx, c, http.MethodGet, apiPath("/recipes"), nil, nil)
 }
 
 // Recipe returns a recipe by name.
-func (c *Client) Recipe(ctx context.Context, name string) (r Recipe, err error) {
-	return r, c.call(ctx, http.MethodGet, apiPath("/recipes/%s", name), nil, nil, &r)
+func (c *Client) Recipe(ctx context.Context, name string) (Recipe, error) {
+	return call[Recipe](ctx, c, http.MethodGet, apiPath("/recipes/%s", name), nil, nil)
 }
 
 // ApplyRecipe generates a recipe's patches, and saves them if use names a layer.
-func (c *Client) ApplyRecipe(ctx context.Context, name string, use RecipeUse) (r RecipeResult, err error) {
-	return r, c.call(ctx, http.MethodPost, apiPath("/recipes/%s/apply", name), nil, use, &r)
+func (c *Client) ApplyRecipe(ctx context.Context, name string, use RecipeUse) (RecipeResult, error) {
+	return call[RecipeResult](ctx, c, http.MethodPost, apiPath("/recipes/%s/apply", name), nil, use)
 }

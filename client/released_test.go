@@ -91,7 +91,7 @@ func exported(t *testing.T) (out []string) {
 		}
 		named, isType := object.Type().(*types.Named)
 		if _, is := object.(*types.TypeName); !is || !isType {
-			line := name + call(object.Type(), short)
+			line := name + signature(object.Type(), short)
 			if c, is := object.(*types.Const); is {
 				line += " = " + c.Val().ExactString()
 			}
@@ -111,7 +111,7 @@ func exported(t *testing.T) (out []string) {
 		methods := types.NewMethodSet(types.NewPointer(named))
 		for i := range methods.Len() {
 			if m := methods.At(i).Obj(); m.Exported() {
-				out = append(out, name+"."+m.Name()+call(m.Type(), short))
+				out = append(out, name+"."+m.Name()+signature(m.Type(), short))
 			}
 		}
 	}
@@ -119,8 +119,8 @@ func exported(t *testing.T) (out []string) {
 	return out
 }
 
-// call is a type; of functions without the names of what they take and give, which may change.
-func call(t types.Type, short types.Qualifier) string {
+// signature is a type; of functions without the names of what they take and give, which may change.
+func signature(t types.Type, short types.Qualifier) string {
 	f, is := t.(*types.Signature)
 	if !is {
 		return " " + types.TypeString(t, short)

@@ -15,18 +15,18 @@ type Rolled struct {
 }
 
 // PauseOperation keeps a roll-out from starting on further nodes until it is resumed.
-func (c *Client) PauseOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/pause", id), nil, nil, &o)
+func (c *Client) PauseOperation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/pause", id), nil, nil)
 }
 
 // ResumeOperation resumes a paused roll-out.
-func (c *Client) ResumeOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/resume", id), nil, nil, &o)
+func (c *Client) ResumeOperation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/resume", id), nil, nil)
 }
 
 // StopOperation ends a roll-out once the nodes in progress are back.
-func (c *Client) StopOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/stop", id), nil, nil, &o)
+func (c *Client) StopOperation(ctx context.Context, id string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/stop", id), nil, nil)
 }
 
 // LeftOut is the request for LeaveOut.
@@ -36,8 +36,8 @@ type LeftOut struct {
 }
 
 // LeaveOut excludes a node from a roll-out that has not started on it yet.
-func (c *Client) LeaveOut(ctx context.Context, id string, node LeftOut) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/leave-out", id), nil, node, &o)
+func (c *Client) LeaveOut(ctx context.Context, id string, node LeftOut) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/operations/%s/leave-out", id), nil, node)
 }
 
 // Blocker is an operation that cannot go on without a person: it asks a question, or is a paused roll-out with no node in progress.
@@ -48,6 +48,6 @@ type Blocker struct {
 }
 
 // Blockers lists the operations that need a person.
-func (c *Client) Blockers(ctx context.Context) (l List[Blocker], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/operations/blockers"), nil, nil, &l)
+func (c *Client) Blockers(ctx context.Context) (List[Blocker], error) {
+	return call[List[Blocker]](ctx, c, http.MethodGet, apiPath("/operations/blockers"), nil, nil)
 }

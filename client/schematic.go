@@ -132,42 +132,42 @@ func (f FactoryFilter) query() url.Values {
 }
 
 // Schematics lists the schematics.
-func (c *Client) Schematics(ctx context.Context) (l List[Schematic], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/schematics"), nil, nil, &l)
+func (c *Client) Schematics(ctx context.Context) (List[Schematic], error) {
+	return call[List[Schematic]](ctx, c, http.MethodGet, apiPath("/schematics"), nil, nil)
 }
 
 // Schematic returns a schematic by ID or name.
-func (c *Client) Schematic(ctx context.Context, ref string) (v Schematic, err error) {
-	return v, c.call(ctx, http.MethodGet, apiPath("/schematics/%s", ref), nil, nil, &v)
+func (c *Client) Schematic(ctx context.Context, ref string) (Schematic, error) {
+	return call[Schematic](ctx, c, http.MethodGet, apiPath("/schematics/%s", ref), nil, nil)
 }
 
 // CreateSchematic stores a new schematic. It fails if the schematic would publish a secret, or if the factory lacks one of its parts.
-func (c *Client) CreateSchematic(ctx context.Context, n NewSchematic) (v Schematic, err error) {
-	return v, c.call(ctx, http.MethodPost, apiPath("/schematics"), nil, n, &v)
+func (c *Client) CreateSchematic(ctx context.Context, n NewSchematic) (Schematic, error) {
+	return call[Schematic](ctx, c, http.MethodPost, apiPath("/schematics"), nil, n)
 }
 
 // UpdateSchematic changes a schematic.
-func (c *Client) UpdateSchematic(ctx context.Context, ref string, u SchematicUpdate) (v Schematic, err error) {
-	return v, c.call(ctx, http.MethodPut, apiPath("/schematics/%s", ref), nil, u, &v)
+func (c *Client) UpdateSchematic(ctx context.Context, ref string, u SchematicUpdate) (Schematic, error) {
+	return call[Schematic](ctx, c, http.MethodPut, apiPath("/schematics/%s", ref), nil, u)
 }
 
 // CheckSchematic reports which parts of a schematic a Talos version lacks. If talosVersion is empty, it checks the versions of
 // the clusters that use the schematic.
-func (c *Client) CheckSchematic(ctx context.Context, ref, talosVersion string) (l List[SchematicReport], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/schematics/%s/check", ref), FactoryFilter{TalosVersion: talosVersion}.query(), nil, &l)
+func (c *Client) CheckSchematic(ctx context.Context, ref, talosVersion string) (List[SchematicReport], error) {
+	return call[List[SchematicReport]](ctx, c, http.MethodGet, apiPath("/schematics/%s/check", ref), FactoryFilter{TalosVersion: talosVersion}.query(), nil)
 }
 
 // DeleteSchematic deletes a schematic. It fails if the schematic is in use.
 func (c *Client) DeleteSchematic(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/schematics/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/schematics/%s", ref), nil, nil)
 }
 
 // Extensions lists the official extensions that the image factory has for a Talos version.
-func (c *Client) Extensions(ctx context.Context, f FactoryFilter) (l ExtensionList, err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/factory/extensions"), f.query(), nil, &l)
+func (c *Client) Extensions(ctx context.Context, f FactoryFilter) (ExtensionList, error) {
+	return call[ExtensionList](ctx, c, http.MethodGet, apiPath("/factory/extensions"), f.query(), nil)
 }
 
 // Overlays lists the official overlays that the image factory has for a Talos version.
-func (c *Client) Overlays(ctx context.Context, f FactoryFilter) (l OverlayList, err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/factory/overlays"), f.query(), nil, &l)
+func (c *Client) Overlays(ctx context.Context, f FactoryFilter) (OverlayList, error) {
+	return call[OverlayList](ctx, c, http.MethodGet, apiPath("/factory/overlays"), f.query(), nil)
 }

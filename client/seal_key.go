@@ -13,6 +13,6 @@ type SealKey struct {
 }
 
 // ChangeSealKey re-encrypts all secrets in the database with a new key, while the manager keeps running.
-func (c *Client) ChangeSealKey(ctx context.Context) (k SealKey, err error) {
-	return k, c.call(ctx, http.MethodPost, apiPath("/seal-key"), nil, nil, &k)
+func (c *Client) ChangeSealKey(ctx context.Context) (SealKey, error) {
+	return call[SealKey](ctx, c, http.MethodPost, apiPath("/seal-key"), nil, nil)
 }

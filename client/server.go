@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -200,44 +201,44 @@ type MachineConfig struct {
 }
 
 // Servers lists servers, without their facts.
-func (c *Client) Servers(ctx context.Context, f ServerFilter) (l List[Server], err error) {
+func (c *Client) Servers(ctx context.Context, f ServerFilter) (List[Server], error) {
 	q := queryParams{}.add("account", f.Account).add("cluster", f.Cluster).addBool("unassigned", f.Unassigned).
 		add("state", strings.Join(f.States, ",")).add("condition", strings.Join(f.Conditions, ",")).add("role", f.Role).add("location", f.Location).add("problem", f.Problem).add("search", f.Search).
 		addBool("missing", f.Missing).add("sort", f.Sort).addInt("limit", f.Limit).addInt("offset", f.Offset)
-	return l, c.call(ctx, http.MethodGet, apiPath("/servers"), (map[string][]string)(q), nil, &l)
+	return call[List[Server]](ctx, c, http.MethodGet, apiPath("/servers"), url.Values(q), nil)
 }
 
 // Server returns a server by its name, the name of its node, an address, its ID or a short ID. All methods that take a server
 // accept these. If ref means several servers, the error is a Conflict with Ambiguous set.
-func (c *Client) Server(ctx context.Context, ref string) (s Server, err error) {
-	return s, c.call(ctx, http.MethodGet, apiPath("/servers/%s", ref), nil, nil, &s)
+func (c *Client) Server(ctx context.Context, ref string) (Server, error) {
+	return call[Server](ctx, c, http.MethodGet, apiPath("/servers/%s", ref), nil, nil)
 }
 
 // ChangeServer changes a server's name or vSwitch at its provider, its UUID override, or the address and host keys of a manually
 // added server.
-func (c *Client) ChangeServer(ctx context.Context, ref string, change ServerChange) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPatch, apiPath("/servers/%s", ref), nil, change, &s)
+func (c *Client) ChangeServer(ctx context.Context, ref string, change ServerChange) (Server, error) {
+	return call[Server](ctx, c, http.MethodPatch, apiPath("/servers/%s", ref), nil, change)
 }
 
 // AddServer adds a server that no account lists. It does not contact the machine; see ProbeServer.
-func (c *Client) AddServer(ctx context.Context, n NewServer) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPost, apiPath("/servers"), nil, n, &s)
+func (c *Client) AddServer(ctx context.Context, n NewServer) (Server, error) {
+	return call[Server](ctx, c, http.MethodPost, apiPath("/servers"), nil, n)
 }
 
 // RemoveServer deletes a server that was added manually or is no longer listed by its account. The machine is not touched.
 func (c *Client) RemoveServer(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/servers/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/servers/%s", ref), nil, nil)
 }
 
 // ProbeServer checks what is running at the address of a manually added server. It stores the facts that a rescue system or
 // Talos in maintenance mode reports.
-func (c *Client) ProbeServer(ctx context.Context, ref string) (p Probed, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/probe", ref), nil, nil, &p)
+func (c *Client) ProbeServer(ctx context.Context, ref string) (Probed, error) {
+	return call[Probed](ctx, c, http.MethodPost, apiPath("/servers/%s/probe", ref), nil, nil)
 }
 
 // AssignServer changes the assignment of a server.
-func (c *Client) AssignServer(ctx context.Context, ref string, change AssignmentChange) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPatch, apiPath("/servers/%s/assignment", ref), nil, change, &s)
+func (c *Client) AssignServer(ctx context.Context, ref string, change AssignmentChange) (Server, error) {
+	return call[Server](ctx, c, http.MethodPatch, apiPath("/servers/%s/assignment", ref), nil, change)
 }
 
 // UUIDRecovery is the request for RecoverUUID.
@@ -246,13 +247,13 @@ type UUIDRecovery struct {
 }
 
 // RecoverUUID starts an operation that restores a node's former UUID through META, after its mainboard was replaced.
-func (c *Client) RecoverUUID(ctx context.Context, ref string, r UUIDRecovery) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/recover-uuid", ref), nil, r, &o)
+func (c *Client) RecoverUUID(ctx context.Context, ref string, r UUIDRecovery) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/servers/%s/recover-uuid", ref), nil, r)
 }
 
 // BootServer restarts a server from the rescue system into the system on its disks.
-func (c *Client) BootServer(ctx context.Context, ref string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/boot", ref), nil, nil, &o)
+func (c *Client) BootServer(ctx context.Context, ref string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/servers/%s/boot", ref), nil, nil)
 }
 
 // PublicKey is a user's public SSH key.
@@ -269,21 +270,23 @@ type SSHAccess struct {
 }
 
 // LetIn authorizes an SSH key in a server's running rescue system, until the next boot.
-func (c *Client) LetIn(ctx context.Context, ref, publicKey string) (a SSHAccess, err error) {
-	return a, c.call(ctx, http.MethodPost, apiPath("/servers/%s/ssh", ref), nil, PublicKey{publicKey}, &a)
+func (c *Client) LetIn(ctx context.Context, ref, publicKey string) (SSHAccess, error) {
+	return call[SSHAccess](ctx, c, http.MethodPost, apiPath("/servers/%s/ssh", ref), nil, PublicKey{publicKey})
 }
 
 // RescueServer boots a server into the rescue system and reads its facts.
-func (c *Client) RescueServer(ctx context.Context, ref string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/rescue", ref), nil, nil, &o)
+func (c *Client) RescueServer(ctx context.Context, ref string) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, apiPath("/servers/%s/rescue", ref), nil, nil)
 }
 
 // MachineConfig returns the machine config of an assigned server. Showing secrets is recorded in the audit log.
-func (c *Client) MachineConfig(ctx context.Context, ref string, secrets bool) (m MachineConfig, err error) {
-	return m, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config", ref), (map[string][]string)(queryParams{}.addBool("secrets", secrets)), nil, &m)
+func (c *Client) MachineConfig(ctx context.Context, ref string, secrets bool) (MachineConfig, error) {
+	q := queryParams{}.addBool("secrets", secrets)
+	return call[MachineConfig](ctx, c, http.MethodGet, apiPath("/servers/%s/machine-config", ref), url.Values(q), nil)
 }
 
 // RunningMachineConfig fetches the running machine config from a node.
-func (c *Client) RunningMachineConfig(ctx context.Context, ref string, secrets bool) (m MachineConfig, err error) {
-	return m, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config", ref), (map[string][]string)(queryParams{}.addBool("secrets", secrets).addBool("running", true)), nil, &m)
+func (c *Client) RunningMachineConfig(ctx context.Context, ref string, secrets bool) (MachineConfig, error) {
+	q := queryParams{}.addBool("secrets", secrets).addBool("running", true)
+	return call[MachineConfig](ctx, c, http.MethodGet, apiPath("/servers/%s/machine-config", ref), url.Values(q), nil)
 }

@@ -28,8 +28,8 @@ type Candidate struct {
 }
 
 // ResolveServers returns the servers that each name means, in the order of the names. It changes nothing.
-func (c *Client) ResolveServers(ctx context.Context, names ServerNames) (l List[ResolvedName], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/resolve"), nil, names, &l)
+func (c *Client) ResolveServers(ctx context.Context, names ServerNames) (List[ResolvedName], error) {
+	return call[List[ResolvedName]](ctx, c, http.MethodPost, apiPath("/servers/resolve"), nil, names)
 }
 
 // Arg returns the word for the record in commands and routes: its name, or its ID if the name would not do.

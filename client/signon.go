@@ -33,26 +33,26 @@ type Identity struct {
 }
 
 // Groups lists the groups that have roles, and then those that people came with.
-func (c *Client) Groups(ctx context.Context) (l List[Group], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/groups"), nil, nil, &l)
+func (c *Client) Groups(ctx context.Context) (List[Group], error) {
+	return call[List[Group]](ctx, c, http.MethodGet, apiPath("/groups"), nil, nil)
 }
 
 // SetGroup gives roles to the members of a group.
-func (c *Client) SetGroup(ctx context.Context, change GroupChange) (out Group, err error) {
-	return out, c.call(ctx, http.MethodPut, apiPath("/groups"), nil, change, &out)
+func (c *Client) SetGroup(ctx context.Context, change GroupChange) (Group, error) {
+	return call[Group](ctx, c, http.MethodPut, apiPath("/groups"), nil, change)
 }
 
 // RemoveGroup takes all roles from a group.
 func (c *Client) RemoveGroup(ctx context.Context, name string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/groups"), url.Values{"name": {name}}, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/groups"), url.Values{"name": {name}}, nil)
 }
 
 // Identities lists the accounts of the provider that have logged in.
-func (c *Client) Identities(ctx context.Context) (l List[Identity], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/identities"), nil, nil, &l)
+func (c *Client) Identities(ctx context.Context) (List[Identity], error) {
+	return call[List[Identity]](ctx, c, http.MethodGet, apiPath("/identities"), nil, nil)
 }
 
 // UnblockIdentity lets a person who was removed log in by single sign-on again.
 func (c *Client) UnblockIdentity(ctx context.Context, person string) error {
-	return c.call(ctx, http.MethodPost, apiPath("/identities/%s/unblock", person), nil, nil, nil)
+	return c.exec(ctx, http.MethodPost, apiPath("/identities/%s/unblock", person), nil, nil)
 }

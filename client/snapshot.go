@@ -18,14 +18,15 @@ type EtcdSnapshot struct {
 }
 
 // EtcdSnapshots lists a cluster's snapshots, newest first.
-func (c *Client) EtcdSnapshots(ctx context.Context, cluster string) (l List[EtcdSnapshot], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/etcd/snapshots", cluster), nil, nil, &l)
+func (c *Client) EtcdSnapshots(ctx context.Context, cluster string) (List[EtcdSnapshot], error) {
+	return call[List[EtcdSnapshot]](ctx, c, http.MethodGet, apiPath("/clusters/%s/etcd/snapshots", cluster), nil, nil)
 }
 
 // TakeEtcdSnapshot uploads a snapshot to recover the cluster from; it does not create one. file is the snapshot's file name.
 // Incomplete snapshots and snapshots of another cluster are rejected.
-func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, data io.Reader) (s EtcdSnapshot, err error) {
-	return s, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/snapshots", cluster), url.Values(queryParams{}.add("file", file)), data, &s)
+func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, data io.Reader) (EtcdSnapshot, error) {
+	q := queryParams{}.add("file", file)
+	return call[EtcdSnapshot](ctx, c, http.MethodPost, apiPath("/clusters/%s/etcd/snapshots", cluster), url.Values(q), data)
 }
 
 // ReadEtcdSnapshot downloads a snapshot into w. The snapshot contains the cluster's secrets.

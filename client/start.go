@@ -33,20 +33,20 @@ type TextChange struct {
 
 // StartOperation starts an operation of a kind, such as "server.reboot", on a server or cluster. options is nil, or a struct or
 // map that is encoded as JSON; /openapi.json describes the options of each kind.
-func (c *Client) StartOperation(ctx context.Context, kind, ref string, options any) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, operationPath(kind, ref), nil, options, &o)
+func (c *Client) StartOperation(ctx context.Context, kind, ref string, options any) (Operation, error) {
+	return call[Operation](ctx, c, http.MethodPost, operationPath(kind, ref), nil, options)
 }
 
 // StartPreviewed is like StartOperation for a preview that the user has confirmed. A rollout then skips only the nodes that the
 // preview named as unreachable.
-func (c *Client) StartPreviewed(ctx context.Context, preview OperationPreview, ref string, options any) (o Operation, err error) {
+func (c *Client) StartPreviewed(ctx context.Context, preview OperationPreview, ref string, options any) (Operation, error) {
 	query := url.Values{"previewed": {"true"}, "unreachable": preview.Unreachable}
-	return o, c.call(ctx, http.MethodPost, operationPath(preview.Kind, ref), query, options, &o)
+	return call[Operation](ctx, c, http.MethodPost, operationPath(preview.Kind, ref), query, options)
 }
 
 // PreviewOperation returns what StartOperation would do, what would be lost, and why it would be rejected. It starts nothing.
-func (c *Client) PreviewOperation(ctx context.Context, kind, ref string, options any) (p OperationPreview, err error) {
-	return p, c.call(ctx, http.MethodPost, operationPath(kind, ref)+"/preview", nil, options, &p)
+func (c *Client) PreviewOperation(ctx context.Context, kind, ref string, options any) (OperationPreview, error) {
+	return call[OperationPreview](ctx, c, http.MethodPost, operationPath(kind, ref)+"/preview", nil, options)
 }
 
 // operationPath returns the route that starts an operation, such as /servers/db-1/reboot or /clusters/prod/etcd/defragment.

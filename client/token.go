@@ -79,31 +79,31 @@ type CreatedToken struct {
 }
 
 // Me returns who the manager takes the client for.
-func (c *Client) Me(ctx context.Context) (m Me, err error) {
-	return m, c.call(ctx, http.MethodGet, apiPath("/me"), nil, nil, &m)
+func (c *Client) Me(ctx context.Context) (Me, error) {
+	return call[Me](ctx, c, http.MethodGet, apiPath("/me"), nil, nil)
 }
 
 // Tokens lists the caller's API tokens. An administrator everywhere gets all.
-func (c *Client) Tokens(ctx context.Context) (l List[Token], err error) {
-	return l, c.call(ctx, http.MethodGet, apiPath("/tokens"), nil, nil, &l)
+func (c *Client) Tokens(ctx context.Context) (List[Token], error) {
+	return call[List[Token]](ctx, c, http.MethodGet, apiPath("/tokens"), nil, nil)
 }
 
 // CreateToken creates an API token.
-func (c *Client) CreateToken(ctx context.Context, n NewToken) (t CreatedToken, err error) {
-	return t, c.call(ctx, http.MethodPost, apiPath("/tokens"), nil, n, &t)
+func (c *Client) CreateToken(ctx context.Context, n NewToken) (CreatedToken, error) {
+	return call[CreatedToken](ctx, c, http.MethodPost, apiPath("/tokens"), nil, n)
 }
 
 // RenewToken gives a token a new secret.
-func (c *Client) RenewToken(ctx context.Context, ref string, r TokenRenewal) (t CreatedToken, err error) {
-	return t, c.call(ctx, http.MethodPost, apiPath("/tokens/%s/renew", ref), nil, r, &t)
+func (c *Client) RenewToken(ctx context.Context, ref string, r TokenRenewal) (CreatedToken, error) {
+	return call[CreatedToken](ctx, c, http.MethodPost, apiPath("/tokens/%s/renew", ref), nil, r)
 }
 
 // UpdateToken hands a token over to another owner.
-func (c *Client) UpdateToken(ctx context.Context, ref string, change TokenChange) (t Token, err error) {
-	return t, c.call(ctx, http.MethodPatch, apiPath("/tokens/%s", ref), nil, change, &t)
+func (c *Client) UpdateToken(ctx context.Context, ref string, change TokenChange) (Token, error) {
+	return call[Token](ctx, c, http.MethodPatch, apiPath("/tokens/%s", ref), nil, change)
 }
 
 // DeleteToken revokes a token by ID or name.
 func (c *Client) DeleteToken(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, apiPath("/tokens/%s", ref), nil, nil, nil)
+	return c.exec(ctx, http.MethodDelete, apiPath("/tokens/%s", ref), nil, nil)
 }

@@ -21,10 +21,10 @@ type Trouble struct {
 
 // ClusterTroubles lists a cluster's open problems, urgent ones first, followed by resolved problems that were open at any time
 // after since. A zero since omits resolved problems.
-func (c *Client) ClusterTroubles(ctx context.Context, ref string, since time.Time) (l List[Trouble], err error) {
+func (c *Client) ClusterTroubles(ctx context.Context, ref string, since time.Time) (List[Trouble], error) {
 	q := url.Values{}
 	if !since.IsZero() {
 		q.Set("since", since.UTC().Format(time.RFC3339))
 	}
-	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/troubles", ref), q, nil, &l)
+	return call[List[Trouble]](ctx, c, http.MethodGet, apiPath("/clusters/%s/troubles", ref), q, nil)
 }

@@ -78,16 +78,16 @@ type WorkerGroupPlan struct {
 }
 
 // WorkerGroups lists the groups of a cluster. It queries no node and no provider.
-func (c *Client) WorkerGroups(ctx context.Context, cluster string) (all List[WorkerGroup], err error) {
-	return all, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/workers", cluster), nil, nil, &all)
+func (c *Client) WorkerGroups(ctx context.Context, cluster string) (List[WorkerGroup], error) {
+	return call[List[WorkerGroup]](ctx, c, http.MethodGet, apiPath("/clusters/%s/workers", cluster), nil, nil)
 }
 
 // PreviewWorkerGroup returns what a change would order, cost and delete.
-func (c *Client) PreviewWorkerGroup(ctx context.Context, cluster, group string, change WorkerGroupChange) (p WorkerGroupPlan, err error) {
-	return p, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/workers/%s/preview", cluster, group), nil, change, &p)
+func (c *Client) PreviewWorkerGroup(ctx context.Context, cluster, group string, change WorkerGroupChange) (WorkerGroupPlan, error) {
+	return call[WorkerGroupPlan](ctx, c, http.MethodPost, apiPath("/clusters/%s/workers/%s/preview", cluster, group), nil, change)
 }
 
 // SetWorkerGroup saves a change. It is refused unless it has the sum and the names that its preview puts into Change.
-func (c *Client) SetWorkerGroup(ctx context.Context, cluster, group string, change WorkerGroupChange) (p WorkerGroupPlan, err error) {
-	return p, c.call(ctx, http.MethodPatch, apiPath("/clusters/%s/workers/%s", cluster, group), nil, change, &p)
+func (c *Client) SetWorkerGroup(ctx context.Context, cluster, group string, change WorkerGroupChange) (WorkerGroupPlan, error) {
+	return call[WorkerGroupPlan](ctx, c, http.MethodPatch, apiPath("/clusters/%s/workers/%s", cluster, group), nil, change)
 }
