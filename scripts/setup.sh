@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl, unzip, sops. Without
+# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl, unzip. Without
 # Debian and root, it lists what to install.
 set -euo pipefail
 
@@ -14,11 +14,6 @@ command -v jq >/dev/null || missing+=(jq)
 command -v age >/dev/null || missing+=(age)
 command -v unzip >/dev/null || missing+=(unzip)
 command -v kubectl >/dev/null || missing+=(kubernetes-client)
-
-# Debian has no sops. Without micromamba, its tests are skipped with a message, and fail in CI.
-if ! command -v sops >/dev/null && command -v micromamba >/dev/null; then
-	bash "$(dirname "$0")/sops.sh"
-fi
 
 # Programs for the emulated machine, and real clients. A test that lacks one is skipped with a message, and fails in CI.
 emulated=()

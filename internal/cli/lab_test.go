@@ -14,11 +14,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/talos-manager/talos-manager/internal/base/freeport"
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -43,6 +45,10 @@ var sharedSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfi
 // setup gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
 // variables. The engine only runs in scripts named live-…; the others use the command "journal".
 func setup(env *testscript.Env) error {
+	isLive := strings.HasPrefix(filepath.Base(env.WorkDir), "script-live-")
+	if isLive {
+		tier.Integration(env.T().(testing.TB), tier.Slow)
+	}
 	cloud := hetzner.Token("cli")
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: 50},
@@ -68,7 +74,7 @@ func setup(env *testscript.Env) error {
 	env.Defer(server.Close)
 	env.Defer(server.CloseClientConnections)
 
-	if strings.HasPrefix(filepath.Base(env.WorkDir), "script-live-") {
+	if isLive {
 		if err := a.Engine.Start(context.Background()); err != nil {
 			return err
 		}

@@ -81,10 +81,10 @@ func runSOPS(t *testing.T, env, name, text string, args ...string) string {
 	tier.Integration(t, tier.Tools)
 	program, err := exec.LookPath("sops")
 	if err != nil {
-		program, _ = filepath.Abs("../../../bin/sops/sops")
+		program = tier.Path("bin/clients/sops")
 	}
 	if _, err := os.Stat(program); err != nil {
-		tier.Missing(t, "sops is missing: install it, or run scripts/sops.sh")
+		tier.Missing(t, "sops is missing: install it, or run scripts/clients.sh")
 	}
 
 	var stderr bytes.Buffer

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // clockResolution is how often the clock of PostgresInBubble is updated.
@@ -26,6 +28,7 @@ CREATE OR REPLACE FUNCTION bubble.pg_backend_pid() RETURNS int STABLE LANGUAGE s
 // advances only while all goroutines wait, and never during a query. It always uses the private server.
 func PostgresInBubble(t testing.TB) Database {
 	t.Helper()
+	tier.Integration(t, tier.Postgres)
 	pool, err := sharedPool()
 	if err != nil {
 		skipWithoutPostgres(t, err)
