@@ -97,7 +97,7 @@ func TestCommentsCiteOnlyAvailableDocuments(t *testing.T) {
 	})
 }
 
-// docPages returns the README, ARCHITECTURE.md and all Markdown files under docs.
+// docPages returns the Markdown files at the root and under docs.
 func docPages(t *testing.T, root string) (all []string) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, d fs.DirEntry, err error) error {
@@ -111,7 +111,7 @@ func docPages(t *testing.T, root string) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(all, "README.md", "ARCHITECTURE.md")
+	return append(all, "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md")
 }
 
 func readFile(t *testing.T, file string) string {
