@@ -245,9 +245,9 @@ func TestAnInstallAsksASecondPersonOnlyForData(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		anna, ben := requireApproval(t, l)
 
-		blank, err := l.Ops.Install(anna, "anna", "control-plane-1", install.Options{Wipe: true})
+		blank, err := l.InstallOps.Install(anna, "anna", "control-plane-1", install.Options{Wipe: true})
 		check(t, err)
-		op, err := l.Ops.Install(anna, "anna", "worker-1", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(anna, "anna", "worker-1", install.Options{Wipe: true})
 		check(t, err)
 		l.WaitSuccess(t, blank.ID)
 		if op = waitForApproval(t, l, op.ID); !strings.Contains(op.Question.Detail, "Disk "+disk.Serial+" is overwritten") {
@@ -255,7 +255,7 @@ func TestAnInstallAsksASecondPersonOnlyForData(t *testing.T) {
 		}
 		check(t, l.Ops.Cancel(anna, "anna", op.ID))
 		l.Wait(t, op.ID, time.Minute)
-		preview, err := l.Ops.DryRunInstall(anna, "worker-1", install.Options{Wipe: true})
+		preview, err := l.InstallOps.DryRunInstall(anna, "worker-1", install.Options{Wipe: true})
 		if err != nil || len(preview.Warnings) == 0 || !strings.Contains(preview.Warnings[0].Text, "second person's yes") {
 			t.Errorf("the dry run warns of %v, %v", preview.Warnings, err)
 		}

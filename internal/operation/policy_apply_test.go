@@ -248,7 +248,7 @@ func TestAnApprovalCoversOneStateOfTheSettingsOnce(t *testing.T) {
 
 		second := l.runAt("2000-01-04T09:00:00Z", 2)
 		approve(second)
-		if err := rollout.New(l.Ops.Runner).LeaveOut(t.Context(), "anna", second.ID, "worker-2", ""); err != nil {
+		if err := rollout.New(l.Ops).LeaveOut(t.Context(), "anna", second.ID, "worker-2", ""); err != nil {
 			t.Fatal(err)
 		}
 		l.runAt("2000-01-08T02:10:00Z", 2)
@@ -323,7 +323,7 @@ func TestAnApplyWaitsOnlyForWhatConcernsIt(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-10T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "worker-2"})
 		l.wantStatus("with nothing to change on worker-2")
 
-		_, err = cluster.New(l.Ops.Runner).Adopt(ctx, "anna", "worker-1")
+		_, err = l.ClusterOps.Adopt(ctx, "anna", "worker-1")
 		l.must(err)
 		l.must(l.Store.SetPendingReboot(ctx, l.ServerID(t, "worker-1"), l.Server(t, "worker-1").PendingReboot, fleet.PendingReboot{}))
 		l.wantStatus("worker-1 has differed since it was taken over")

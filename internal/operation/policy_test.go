@@ -116,7 +116,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 		if got := nextPolicyAction(t, l); !strings.Contains(got, "under way, and waits for the maintenance window") {
 			t.Errorf("meanwhile it says %q", got)
 		}
-		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // the user does not want to wait
+		if err := rollout.New(l.Ops).Resume(t.Context(), "anna", op.ID); err != nil { // the user does not want to wait
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)

@@ -46,7 +46,7 @@ func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 			l.CutPower(l.Node("control-plane-2"))
 			l.CutPower(l.Node("control-plane-3"))
 			l.SetState(t, "control-plane-1", fleet.Unhealthy)
-			_, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+			_, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 			operationtest.WantError(t, "the rescue system", err, "has no quorum", "server shutdown control-plane-1 --pods=stop --lose-quorum")
 			l.WaitSuccess(t, l.RunToStep(t, verb.Shutdown.Kind, "control-plane-1", `{"yes": true, "pods": "stop", "loseQuorum": true}`, "wait until it is off").ID)
 			l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)

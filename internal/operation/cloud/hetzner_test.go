@@ -123,7 +123,7 @@ func TestABlockedFirstControlPlaneCanBeReplaced(t *testing.T) {
 		id := startOrder(t, l.Lab, client.NewServers{ControlPlanes: 1})
 		time.Sleep(l.Ops.Paced(20 * time.Second))
 		endpoint := cluster.EndpointOptions{Endpoint: "https://" + l.Server(t, "prod-control-plane-2").IPv4 + ":6443"}
-		move, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", endpoint)
+		move, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", endpoint)
 		l.must(nil, err)
 		l.WaitSuccess(t, move.ID)
 		l.WaitSuccess(t, l.Start(t, verb.Destroy, "prod-control-plane-1", `{"yes": true}`).ID)

@@ -155,7 +155,7 @@ func TestANewClusterComesUpInItsNetworkBehindItsBalancer(t *testing.T) {
 		record, err := l.Store.Firewall(ctx, c.ID)
 		l.must(nil, err)
 		record.Settings.Kubernetes = []string{"192.0.2.0/24"}
-		_, err = l.Ops.PlanFirewall(ctx, c, record)
+		_, err = l.Firewalls.PlanFor(ctx, c, record)
 		operationtest.WantError(t, "a limited API", err, "load balancer api hides who connects", "--kubernetes everywhere")
 	})
 }

@@ -114,7 +114,7 @@ func (uc *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 
 func (uc *unmanagedCluster) adopt(t *testing.T, o cluster.AdoptClusterOptions) (cluster.AdoptResult, error) {
 	t.Helper()
-	return uc.Ops.AdoptCluster(t.Context(), uc.Manager, "ada", "home", o)
+	return uc.ClusterOps.AdoptCluster(t.Context(), uc.Manager, "ada", "home", o)
 }
 
 // wantNoRecords fails the test if any part of the cluster was recorded.

@@ -86,7 +86,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 	if err := node.ApplyConfig(t.Context(), next, talos.ApplyStaged); err != nil {
 		t.Fatal(err)
 	}
-	done, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{Servers: []string{"cloud-1"}})
+	done, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{Servers: []string{"cloud-1"}})
 	if err == nil && len(done.Nodes) == 1 {
 		err = done.Nodes[0].Err
 	}
@@ -126,10 +126,10 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 		}
 		for name, order := range map[string]func() error{
 			"install": func() error {
-				_, err := l.Ops.Install(t.Context(), "ada", "metal-1", install.Options{Wipe: true})
+				_, err := l.InstallOps.Install(t.Context(), "ada", "metal-1", install.Options{Wipe: true})
 				return err
 			},
-			"rescue": func() error { _, err := l.Ops.Rescue(t.Context(), "ada", "metal-1"); return err },
+			"rescue": func() error { _, err := l.InstallOps.Rescue(t.Context(), "ada", "metal-1"); return err },
 		} {
 			if err := order(); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server adopt metal-1") {
 				t.Errorf("%s: %v; %s", name, err, fleet.HintOf(err))
@@ -146,7 +146,7 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 		}
 
 		checkStagedConfigStopsAdoption(t, l, c, files)
-		done, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{})
+		done, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{})
 		if err != nil || len(done.Nodes) != 2 || done.Unanswered != 1 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -245,7 +245,7 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			s, err := l.Ops.Adopt(t.Context(), "ada", tc.server)
+			s, err := l.ClusterOps.Adopt(t.Context(), "ada", tc.server)
 			switch {
 			case tc.kind == "" && (err != nil || s.State != fleet.Ready && s.State != fleet.Configured || s.Assignment.Hostname != tc.server):
 				t.Errorf("%s: it is %s, %v", tc.why, s.State, err)
@@ -256,7 +256,7 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 		if known, err = l.Store.Cluster(t.Context(), "known"); err != nil || known.BootstrappedAt.IsZero() {
 			t.Errorf("the cluster is not known to run: %v", err)
 		}
-		if _, err := l.Ops.Bootstrap(t.Context(), "test", "known"); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.ClusterOps.Bootstrap(t.Context(), "test", "known"); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("it would be bootstrapped: %v", err)
 		}
 		events, err := l.Store.Events(t.Context(), store.EventFilter{Verb: "server.adopt"})

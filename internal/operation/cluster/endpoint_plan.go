@@ -32,7 +32,7 @@ func (o *Operations) loadEndpointRequest(ctx context.Context, clusterRef string,
 	if err := fleet.CheckEndpoint(cluster.Name, options.Endpoint); err != nil {
 		return cluster, options, err
 	}
-	return cluster, options, o.CheckFirewallAllowsEndpoint(ctx, cluster, options.Endpoint)
+	return cluster, options, o.firewalls.CheckAllowsEndpoint(ctx, cluster, options.Endpoint)
 }
 
 func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster, options EndpointOptions) (q fleet.Question, err error) {

@@ -72,7 +72,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 
 		l.Machine(t, "control-plane-2").CutPower() // a dead node does not block the others
 		l.Machine(t, "worker-2").CutPower()
-		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
+		op, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestAnEndpointChangeOnOlderTalosNeedsConsentToInvalidateTokens(t *testing.T
 			t.Fatal(err)
 		}
 		options := cluster.EndpointOptions{Endpoint: "https://lb.example.com:" + u.Port()}
-		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		op, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +118,7 @@ func TestAnEndpointChangeOnOlderTalosNeedsConsentToInvalidateTokens(t *testing.T
 			t.Errorf("the node was given %s all the same", got)
 		}
 		options.InvalidateTokens = true
-		if op, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options); err != nil {
+		if op, err = l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", options); err != nil {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second) // nothing answers there yet
@@ -136,7 +136,7 @@ func TestAnInvalidEndpointIsRefused(t *testing.T) {
 	l := operationtest.New(t)
 	l.CreateCluster(t, nil, []string{"control-plane-1"})
 	for _, text := range []string{"", "prod.example.com", "http://prod.example.com:6443", "https://prod.example.com"} {
-		if _, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: text}); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
+		if _, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: text}); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 		}
 
 		l.Crash.Crashed.Store(true) // so that the config is staged after the request, but before the first step
-		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		op, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,9 +164,9 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 			t.Errorf("it is %s at %q: %s", op.State, op.Step, op.Error)
 		}
 
-		_, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		_, err = l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", options)
 		operationtest.WantError(t, "an order", err, "worker-2 has a staged machine config", "server reboot worker-2")
-		f, err := l.Ops.DryRunEndpoint(t.Context(), "prod", options)
+		f, err := l.ClusterOps.DryRunEndpoint(t.Context(), "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}

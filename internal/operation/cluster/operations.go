@@ -5,20 +5,22 @@
 package cluster
 
 import (
-	"sync"
-
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 )
 
 // Operations extends the shared Runner with the operations of this package.
 type Operations struct {
 	*operation.Runner
-	checks sync.Map // a *checkQueue by cluster ID
+	firewalls *firewalls.Operations
 }
 
 // New registers this package's operations with the runner.
-func New(runner *operation.Runner) *Operations {
-	o := &Operations{Runner: runner}
-	runner.Register(o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(), o.rotateCADefinition(), o.firewallDefinition(), o.backupDefinition())
+func New(runner *operation.Runner, fw *firewalls.Operations) *Operations {
+	o := &Operations{Runner: runner, firewalls: fw}
+	runner.Register(
+		o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(),
+		o.rotateCADefinition(), o.backupDefinition(),
+	)
 	return o
 }

@@ -108,7 +108,7 @@ func recoverOnNewCluster(t *testing.T, l *operationtest.Lab, lost, spare string)
 	if op := l.WaitSuccess(t, l.StartInstall(t, spare).ID); op.Outcome != operation.NoCNIOutcome {
 		t.Errorf("the install ends with outcome %q", op.Outcome)
 	}
-	stored, err := l.Ops.ImportSnapshot(t.Context(), "test", "restored", "etcd.db", &snapshot)
+	stored, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "restored", "etcd.db", &snapshot)
 	if err != nil {
 		t.Fatal(err)
 	}

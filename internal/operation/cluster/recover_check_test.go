@@ -41,7 +41,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 					if _, err := l.Manager.Assign(t.Context(), "test", "spare-1", client.AssignmentChange{Cluster: &l.Cluster.Name, Role: new(string(plane))}); err != nil {
 						t.Fatal(err)
 					}
-					op, err := l.Ops.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})
+					op, err := l.InstallOps.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -97,7 +97,7 @@ func TestARecoveryIsRefusedWithoutAControlPlane(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		var data bytes.Buffer
 		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
-		snapshot, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		snapshot, err := l.ClusterOps.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func TestAnEtcdMemberIsNotWiped(t *testing.T) {
 			t.Helper()
 			m := l.Machine(t, "control-plane-2")
 			boots := m.BootCount()
-			op, err := l.Ops.Install(t.Context(), "test", "control-plane-2", install.Options{Wipe: true})
+			op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-2", install.Options{Wipe: true})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 )
 
@@ -49,7 +48,7 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		{"nobody knows the certificate's signer", secure.URL, "certificate", "public CA", 4},
 		{"no DNS record", "https://nowhere.invalid", "nowhere.invalid", "create the record", 3},
 	} {
-		all := install.New(cluster.New(operation.New(operation.Env{URL: tc.url}))).CheckPublicAddress(t.Context())
+		all := install.New(operation.New(operation.Env{URL: tc.url}), nil, nil).CheckPublicAddress(t.Context())
 		if len(all) != tc.checks {
 			t.Errorf("%s: %d checks: %+v", tc.why, len(all), all)
 			continue
@@ -60,12 +59,12 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		}
 	}
 
-	if all := install.New(cluster.New(operation.New(operation.Env{}))).CheckPublicAddress(t.Context()); all[0].Warning || !strings.Contains(all[0].Problem, "Installs work") {
+	if all := install.New(operation.New(operation.Env{}), nil, nil).CheckPublicAddress(t.Context()); all[0].Warning || !strings.Contains(all[0].Problem, "Installs work") {
 		t.Errorf("scripts rely on a failure without HOST: %+v", all)
 	}
 
 	// A private address and an address without TLS are reported, but still checked.
-	for i, c := range install.New(cluster.New(operation.New(operation.Env{URL: serve(http.StatusOK, http.StatusMethodNotAllowed).URL}))).CheckPublicAddress(t.Context()) {
+	for i, c := range install.New(operation.New(operation.Env{URL: serve(http.StatusOK, http.StatusMethodNotAllowed).URL}), nil, nil).CheckPublicAddress(t.Context()) {
 		if warned := i == 1 || i == 2; c.Warning != warned || warned != (c.Problem != "") {
 			t.Errorf("check %d is %+v", i, c)
 		}

@@ -34,21 +34,21 @@ func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		line := string(ssh.MarshalAuthorizedKey(own.PublicKey()))
-		if _, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server rescue control-plane-1") {
+		if _, err := l.InstallOps.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server rescue control-plane-1") {
 			t.Errorf("before it is in the rescue system: %v", err)
 		}
-		if _, err := l.Ops.BootFromDisk(t.Context(), "test", "control-plane-1"); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.InstallOps.BootFromDisk(t.Context(), "test", "control-plane-1"); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("a server that is in no rescue system is booted: %v", err)
 		}
-		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		op, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if _, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", "ssh-rsa nonsense"); fleet.KindOf(err) != fleet.Invalid {
+		if _, err := l.InstallOps.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", "ssh-rsa nonsense"); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("what is no key: %v", err)
 		}
-		login, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line)
+		login, err := l.InstallOps.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +61,7 @@ func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 			t.Fatalf("the key is not let in: %v", err)
 		}
 		session.Close()
-		if op, err = l.Ops.BootFromDisk(t.Context(), "test", "control-plane-1"); err != nil {
+		if op, err = l.InstallOps.BootFromDisk(t.Context(), "test", "control-plane-1"); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)

@@ -156,7 +156,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 		}
 
 		boots := m.BootCount()
-		op, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{DiskPolicy: fleet.WipeOurs})
+		op, err := l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{DiskPolicy: fleet.WipeOurs})
 		if err != nil {
 			t.Fatal(err)
 		}

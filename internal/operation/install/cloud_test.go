@@ -47,7 +47,7 @@ func (l cloudLab) must(_ any, err error) {
 func (l cloudLab) install(options install.Options) (id string) {
 	l.t.Helper()
 	options.Wipe = true
-	op, err := l.Ops.Install(l.t.Context(), "test", cloudNode, options)
+	op, err := l.InstallOps.Install(l.t.Context(), "test", cloudNode, options)
 	l.must(nil, err)
 	return op.ID
 }
@@ -154,7 +154,7 @@ func TestMaintenanceModeIsOpenOnlyToTheManager(t *testing.T) {
 			return l.machine.Passes(world.Flow{Protocol: world.TCP, From: netip.AddrPortFrom(from, 40000), To: talosAPI}, true)
 		}
 		moveTo(home)
-		l.must(l.Ops.SetFirewall(t.Context(), "test", "prod", fleet.FirewallSettings{On: true}))
+		l.must(l.Firewalls.Set(t.Context(), "test", "prod", fleet.FirewallSettings{On: true}))
 
 		id := l.install(install.Options{Delivery: fleet.Push})
 		l.WaitForReason(t, id, "maintenance mode")

@@ -36,7 +36,7 @@ func TestAnInstallGivesManifestsTimeToInstallACNI(t *testing.T) {
 				"manifest: \"apiVersion: v1\\nkind: Namespace\\nmetadata: {name: app}\"\n",
 		}, -1, patches.SaveOptions{})
 		must(err)
-		op, err := l.Ops.Install(ctx, "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(ctx, "test", "basement", install.Options{Wipe: true})
 		must(err)
 		l.Wait(t, op.ID, time.Minute)
 		must(l.Ops.Approve(ctx, "test", op.ID, b.m.UUID))
@@ -44,7 +44,7 @@ func TestAnInstallGivesManifestsTimeToInstallACNI(t *testing.T) {
 
 		var data bytes.Buffer
 		l.WithNode(t, "basement", func(n *talos.Node) error { return n.WriteEtcdSnapshot(ctx, &data) })
-		snapshot, err := l.Ops.ImportSnapshot(ctx, "test", cluster, "etcd.db", &data)
+		snapshot, err := l.ClusterOps.ImportSnapshot(ctx, "test", cluster, "etcd.db", &data)
 		must(err)
 		_, err = l.TryStart(t, verb.Recover.Kind, cluster, `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
 		operationtest.WantError(t, "a recovery meanwhile", err, "another operation", "operation skip "+op.ID)

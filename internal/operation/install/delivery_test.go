@@ -21,11 +21,11 @@ func TestPlanAndDryRunShowTheDeliveryOfEachServer(t *testing.T) {
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		for url, want := range map[string]fleet.Delivery{l.Ops.URL: fleet.Pull, "": fleet.Push} {
 			l.Ops.URL = url
-			plan, err := l.Ops.PlanInstalls(t.Context(), []string{"control-plane-1"}, install.Options{})
+			plan, err := l.InstallOps.PlanInstalls(t.Context(), []string{"control-plane-1"}, install.Options{})
 			if err != nil || plan.Servers[0].Delivery != want || len(plan.Servers[0].Problems) > 0 || plan.DeliveryNote() != want.Note() {
 				t.Errorf("HOST %q: plan %+v, %v", url, plan.Servers, err)
 			}
-			dry, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
+			dry, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
 			if hasCode := len(dry.Meta) > 0; err != nil || dry.Delivery != want || len(dry.Problems) > 0 || hasCode != (want == fleet.Pull) {
 				t.Errorf("HOST %q: dry run by %s with META %v, problems %v, %v", url, dry.Delivery, dry.Meta, dry.Problems, err)
 			}

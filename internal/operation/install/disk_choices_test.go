@@ -32,7 +32,7 @@ func TestDiskChoicesPredictEveryDiskUnderEveryPolicy(t *testing.T) {
 			{Name: "sdb", WWID: "naa.4", Serial: "SMALL", SizeBytes: 1 << 30},
 		}}
 		s.Installed = fleet.InstallRecord{Disk: "eui.2", Serial: "OURS", ClusterID: c.ID, Cluster: c.Name, At: time.Now()}
-		all, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
+		all, err := l.InstallOps.DiskChoices(t.Context(), c, s, install.Options{})
 		if err != nil || len(all) != 4 {
 			t.Fatalf("%+v, %v", all, err)
 		}

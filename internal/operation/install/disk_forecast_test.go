@@ -45,7 +45,7 @@ func TestAForecastCoversEveryDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.Facts, s.Assignment.InstallDisk, s.Assignment.DiskPolicy = mirroredDisks(), disk, policy
-			f, err := l.Ops.ForecastDisks(t.Context(), s)
+			f, err := l.InstallOps.ForecastDisks(t.Context(), s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -80,11 +80,11 @@ func TestAForecastCoversEveryDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, err = l.Ops.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "" || f.Problem != "" {
+		if f, err = l.InstallOps.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "" || f.Problem != "" {
 			t.Errorf("of what nothing is known: %+v, %v", f, err)
 		}
 		free.Facts, free.Assignment.InstallDisk = mirroredDisks(), "naa.03"
-		if f, err = l.Ops.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "sda" || f.Policy != "" || f.Verdict != "" {
+		if f, err = l.InstallOps.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "sda" || f.Policy != "" || f.Verdict != "" {
 			t.Errorf("of a server of no cluster (%s): %+v, %v", c.Name, f, err)
 		}
 	})
@@ -103,7 +103,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 		s.Facts, s.Assignment.EphemeralDisk = mirroredDisks(), "wwid:eui.02"
 		for disk, refused := range map[string]bool{"serial:S1": false, "serial:S2": true, "eui.02": true} {
 			s.Assignment.InstallDisk = disk
-			f, err := l.Ops.ForecastDisks(t.Context(), s)
+			f, err := l.InstallOps.ForecastDisks(t.Context(), s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +111,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 				t.Errorf("install on %s: %+v", disk, f)
 			}
 		}
-		all, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
+		all, err := l.InstallOps.DiskChoices(t.Context(), c, s, install.Options{})
 		if err != nil || len(all) != 3 || all[0].Problem != "" || !strings.Contains(all[1].Problem, "EPHEMERAL") {
 			t.Errorf("outlooks %+v, %v", all, err)
 		}
@@ -129,7 +129,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 		if _, err := l.Store.Assign(t.Context(), s.ID, a); err != nil {
 			t.Fatal(err)
 		}
-		p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
+		p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
 		if err != nil || len(p.Servers) != 1 || !slices.ContainsFunc(p.Servers[0].Problems, func(p install.Problem) bool { return strings.Contains(p.Text, "EPHEMERAL") }) {
 			t.Errorf("the plan: %+v, %v", p.Servers, err)
 		}

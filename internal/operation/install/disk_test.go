@@ -113,7 +113,7 @@ func TestAConfirmationInAdvanceCoversOnlyWhatWasSeen(t *testing.T) {
 					writeOldNode(t, l, disks[0], "old", "old-id")
 				}
 
-				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Confirmed: confirmed})
+				op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Confirmed: confirmed})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -128,7 +128,7 @@ func TestAConfirmationInAdvanceCoversOnlyWhatWasSeen(t *testing.T) {
 // readConfirmation reads a server's disks in the rescue system, and returns the confirmation for an install on one of them.
 func readConfirmation(t *testing.T, l *operationtest.Lab, server string, disk int) string {
 	t.Helper()
-	op, err := l.Ops.Rescue(t.Context(), "test", server)
+	op, err := l.InstallOps.Rescue(t.Context(), "test", server)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func readConfirmation(t *testing.T, l *operationtest.Lab, server string, disk in
 	if err != nil {
 		t.Fatal(err)
 	}
-	choices, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
+	choices, err := l.InstallOps.DiskChoices(t.Context(), c, s, install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestOurEarlierInstallIsOverwrittenIfThePolicyAllows(t *testing.T) {
 					t.Fatal(err)
 				}
 				l.StartEngine(t, workflow.Options{})
-				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{DiskPolicy: fleet.WipeOurs})
+				op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{DiskPolicy: fleet.WipeOurs})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -300,7 +300,7 @@ func TestHardwareChangesAreEvents(t *testing.T) {
 		if err := l.Store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now(), UUID: "0a1b2c3d-4e5f-6071-8293-a4b5c6d7e8f9", Disks: []fleet.Disk{gone}}); err != nil {
 			t.Fatal(err)
 		}
-		op, err := l.Ops.Rescue(t.Context(), "ada", "control-plane-1")
+		op, err := l.InstallOps.Rescue(t.Context(), "ada", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}

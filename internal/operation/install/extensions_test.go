@@ -52,15 +52,15 @@ func TestANewClusterStartsWithItsOwnExtension(t *testing.T) {
 		l, ctx := operationtest.New(t), t.Context()
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3"}
 		c := l.CreateCluster(t, nil, names)
-		without, err := l.Ops.PlanInstalls(ctx, names, install.Options{})
+		without, err := l.InstallOps.PlanInstalls(ctx, names, install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		hello := setExtension(t, l, fleet.ScopeCluster, c.ID, "hello")
-		if with, err := l.Ops.PlanInstalls(ctx, names, install.Options{}); err != nil || with.Total() <= without.Total() {
+		if with, err := l.InstallOps.PlanInstalls(ctx, names, install.Options{}); err != nil || with.Total() <= without.Total() {
 			t.Errorf("the plan takes %s with the extension, and %s without, %v", with.Total(), without.Total(), err)
 		}
-		dry, err := l.Ops.DryRunInstall(ctx, names[0], install.Options{})
+		dry, err := l.InstallOps.DryRunInstall(ctx, names[0], install.Options{})
 		if err != nil || !slices.Contains(dry.Steps, "upgrade the installed Talos") {
 			t.Errorf("the dry run has the steps %q, %v", dry.Steps, err)
 		}
@@ -68,7 +68,7 @@ func TestANewClusterStartsWithItsOwnExtension(t *testing.T) {
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
 		var ids []string
 		for i, options := range []install.Options{{}, {Delivery: fleet.Push}, {Boot: fleet.BootKexec}} {
-			op, err := l.Ops.Install(ctx, []string{operationtest.CrashActor, "test", "test"}[i], names[i], options)
+			op, err := l.InstallOps.Install(ctx, []string{operationtest.CrashActor, "test", "test"}[i], names[i], options)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,9 +105,9 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 		}})
 
 		setExtension(t, l, fleet.ScopeCluster, c.ID, "hello", managetest.ForTalos(t, "< v1.14.0"))
-		_, err := l.Ops.Install(ctx, "test", "worker-1", install.Options{})
+		_, err := l.InstallOps.Install(ctx, "test", "worker-1", install.Options{})
 		operationtest.WantError(t, "an extension for an older Talos", err, "with extension hello", "extension remove --cluster prod hello")
-		if p, err := l.Ops.PlanInstalls(ctx, []string{"worker-1"}, install.Options{}); err != nil || len(p.Servers[0].Problems) != 1 {
+		if p, err := l.InstallOps.PlanInstalls(ctx, []string{"worker-1"}, install.Options{}); err != nil || len(p.Servers[0].Problems) != 1 {
 			t.Errorf("the plan is %+v, %v", p.Servers, err)
 		}
 

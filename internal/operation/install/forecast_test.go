@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -114,7 +113,7 @@ func TestWorkersWaitForTheBootstrap(t *testing.T) {
 func TestEveryStepOfAnInstallHasItsPhase(t *testing.T) {
 	for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
 		at := 0
-		for _, step := range New(cluster.New(operation.New(operation.Env{}))).installSteps(boot) {
+		for _, step := range New(operation.New(operation.Env{}), nil, nil).installSteps(boot) {
 			next := verb.InstallPhaseIndex(step.Name)
 			if next < at || next > at+1 {
 				t.Errorf("%s: %q is of phase %d, the step before it of %d", boot, step.Name, next, at)

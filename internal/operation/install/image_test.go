@@ -66,7 +66,7 @@ func TestACachedImageIsServedDuringAFactoryOutage(t *testing.T) {
 				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
 			}
 			before := asked()
-			op, err := l.Ops.Install(t.Context(), "test", name, install.Options{ViaManager: true})
+			op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{ViaManager: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -88,7 +88,7 @@ func TestAKernelIsServedFromTheCacheToo(t *testing.T) {
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		asked := startImageCache(t, l)
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{ViaManager: true, Boot: fleet.BootKexec})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{ViaManager: true, Boot: fleet.BootKexec})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestAnUnavailableImageIsReportedBeforeTheMachineIsTouched(t *testing.T) {
 		startImageCache(t, l)
 		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v9.9.9/metal-amd64.raw.zst")
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{ViaManager: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{ViaManager: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -85,7 +85,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	if err != nil {
 		return op, err
 	}
-	if err := o.EnsureBootstrap(ctx, actor, s); err != nil { // the first step tries again
+	if err := o.clusters.EnsureBootstrap(ctx, actor, s); err != nil { // the first step tries again
 		o.Log.Warn("bootstrap not ordered yet", "server", s.ID, "error", err)
 	}
 	return op, o.AuditRequested(ctx, op, "install Talos on "+s.Name)
@@ -99,7 +99,7 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 	if err := cmp.Or(err, v.Refusal); err != nil {
 		return err
 	}
-	return cmp.Or(o.CheckAdmitsManager(ctx, s), o.checkExtensions(ctx, s))
+	return cmp.Or(o.firewalls.CheckAdmitsManager(ctx, s), o.checkExtensions(ctx, s))
 }
 
 func (o *Operations) checkInstallable(s fleet.Server) error {
@@ -262,7 +262,7 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
-	if err := o.EnsureBootstrap(ctx, run.Operation().Actor, s); err != nil {
+	if err := o.clusters.EnsureBootstrap(ctx, run.Operation().Actor, s); err != nil {
 		return err
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, s)

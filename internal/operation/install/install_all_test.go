@@ -39,7 +39,7 @@ func TestFortyServersQueueForTheirResets(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		var ids []string
 		for _, name := range names {
-			op, err := l.Ops.Rescue(t.Context(), "test", name)
+			op, err := l.InstallOps.Rescue(t.Context(), "test", name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -93,7 +93,7 @@ func TestAMoveIntoOneOfManyVSwitchesEnds(t *testing.T) {
 		}
 		l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodGet, Path: "/vswitch/*", Times: -1, Delay: time.Second})
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.SetVSwitch(t.Context(), "test", "worker-1", all[len(all)-1].ID)
+		op, err := l.InstallOps.SetVSwitch(t.Context(), "test", "worker-1", all[len(all)-1].ID)
 		if err != nil {
 			t.Fatal(err)
 		}

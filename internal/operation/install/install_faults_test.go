@@ -91,7 +91,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 					tc.set(t, l, m)
 				}
 				l.StartEngine(t, workflow.Options{MaxAttempts: 3, Backoff: 20 * time.Millisecond})
-				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", tc.options)
+				op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", tc.options)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -144,7 +144,7 @@ func TestAnInstallSurvivesTransientFaults(t *testing.T) {
 				l.CreateCluster(t, []string{"control-plane-1"}, nil)
 				l.Machine(t, "control-plane-1").SetFaults(tc.fault)
 				l.StartEngine(t, workflow.Options{Backoff: 50 * time.Millisecond})
-				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
+				op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -164,12 +164,12 @@ func TestTwoServersWithOneUUIDAreRefused(t *testing.T) {
 		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
 		l.Machine(t, "worker-1").UUID = l.Machine(t, "control-plane-1").UUID
 		l.StartEngine(t, workflow.Options{})
-		first, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		first, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.Wait(t, first.ID, 30*time.Second)
-		op, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{})
+		op, err := l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +195,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 		}
 		before := m.Disks[0].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -228,11 +228,11 @@ func TestANodeIsNotInstalledAgainByAccident(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{}); fleet.KindOf(err) != fleet.Conflict {
+		if _, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{}); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("a second install at once: %v", err)
 		}
 		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
@@ -241,16 +241,16 @@ func TestANodeIsNotInstalledAgainByAccident(t *testing.T) {
 		}
 		for what, try := range map[string]func() error{
 			"install": func() error {
-				_, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true})
+				_, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true})
 				return err
 			},
-			"rescue": func() error { _, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1"); return err },
+			"rescue": func() error { _, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1"); return err },
 			"assign": func() error {
 				role := fleet.Worker
 				_, err := l.Manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{Role: new(string(role))})
 				return err
 			},
-			"bootstrap":      func() error { _, err := l.Ops.Bootstrap(t.Context(), "test", "prod"); return err },
+			"bootstrap":      func() error { _, err := l.ClusterOps.Bootstrap(t.Context(), "test", "prod"); return err },
 			"delete cluster": func() error { return l.Manager.DeleteCluster(t.Context(), "test", "prod") },
 		} {
 			if err := try(); fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {

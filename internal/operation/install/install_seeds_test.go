@@ -66,11 +66,11 @@ var installEvents = []struct {
 	do   func(t *testing.T, l *operationtest.Lab, actor string) error
 }{
 	{"install the target", func(t *testing.T, l *operationtest.Lab, actor string) error {
-		_, err := l.Ops.Install(t.Context(), actor, "target", install.Options{Wipe: true})
+		_, err := l.InstallOps.Install(t.Context(), actor, "target", install.Options{Wipe: true})
 		return err
 	}},
 	{"rescue the bystander", func(t *testing.T, l *operationtest.Lab, actor string) error {
-		_, err := l.Ops.Rescue(t.Context(), actor, "bystander")
+		_, err := l.InstallOps.Rescue(t.Context(), actor, "bystander")
 		return err
 	}},
 	{"swap the addresses", func(t *testing.T, l *operationtest.Lab, _ string) error {

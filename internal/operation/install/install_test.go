@@ -38,7 +38,7 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		var ids []string
 		for _, name := range append(dedicated, cloud...) {
-			op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Wipe: true})
+			op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{Wipe: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -88,7 +88,7 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 		}
 		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 			Journal:     l.Store,
 			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{})
+				op, err := l.InstallOps.Install(ctx, "test", "control-plane-1", install.Options{})
 				return op.ID, err
 			},
 			Timeout: 60 * time.Second,
@@ -154,7 +154,7 @@ func TestADraftIsNotInstalled(t *testing.T) {
 		if _, err := l.Manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Patch: &nonsense, Draft: true}); err != nil {
 			t.Fatal(err)
 		}
-		_, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{})
+		_, err := l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{})
 		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "draft") || !strings.Contains(fleet.HintOf(err), "server assign worker-1") {
 			t.Errorf("install: %v", err)
 		}

@@ -28,7 +28,7 @@ func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, StaticNetwork: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, StaticNetwork: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestTalosInstallsItselfFromTheRescueSystem(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		boots := m.BootCount()
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec, StaticNetwork: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec, StaticNetwork: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 			Journal:     l.Store,
 			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec})
+				op, err := l.InstallOps.Install(ctx, "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec})
 				return op.ID, err
 			},
 			Timeout: 60 * time.Second,
@@ -141,7 +141,7 @@ func TestAMachineThatCannotStartAKernelGetsTheImageNext(t *testing.T) {
 			Journal:     l.Store,
 			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{Boot: fleet.BootAuto})
+				op, err := l.InstallOps.Install(ctx, "test", "control-plane-1", install.Options{Boot: fleet.BootAuto})
 				return op.ID, err
 			},
 			Timeout: 60 * time.Second,
@@ -182,7 +182,7 @@ func TestBootIsDecidedByTheRestartsThatAreLeft(t *testing.T) {
 				l.CreateCluster(t, []string{"control-plane-1"}, nil)
 				spendRestarts(t, l, try.taken)
 				l.StartEngine(t, workflow.Options{})
-				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootAuto})
+				op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootAuto})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -206,7 +206,7 @@ func TestKexecIsRefusedWhereItCannotWork(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
-		_, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Boot: fleet.BootKexec})
+		_, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Boot: fleet.BootKexec})
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--boot image") {
 			t.Errorf("with an image of the settings: %v", err)
 		}

@@ -114,7 +114,7 @@ func (o *Operations) syncEndpoint(ctx context.Context, run *workflow.Run, s flee
 	if err != nil {
 		return err
 	}
-	changed, err := o.ApplyEndpoint(ctx, &cluster, s)
+	changed, err := o.clusters.ApplyEndpoint(ctx, &cluster, s)
 	if err != nil {
 		run.Warn(ctx, "it is not certain that the node has the endpoint %s: %v", cluster.Endpoint, err)
 		run.SetOutcome("Installed, endpoint not verified")
@@ -215,7 +215,7 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) er
 	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be Broken if this is a retry
 		return err
 	}
-	if err := o.WaitForFirewall(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
+	if err := o.firewalls.Wait(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
 		return err
 	}
 	if err := o.taintOnceRegistered(ctx, run, s); err != nil {

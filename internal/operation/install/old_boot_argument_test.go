@@ -31,7 +31,7 @@ func TestNodesWithTheOldBootArgumentAreInstalledAsAdvised(t *testing.T) {
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "imported", "wiped", "leaves", "with-uuid"})
 		bootWithOldArguments(t, l, map[string]string{"control-plane-1": "", "imported": "", "wiped": "", "leaves": "", "with-uuid": "?uuid=${uuid}"})
 		l.StartEngine(t, workflow.Options{})
-		if _, err := l.Ops.Install(t.Context(), "test", "imported", install.Options{}); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.InstallOps.Install(t.Context(), "test", "imported", install.Options{}); fleet.KindOf(err) != fleet.Refused {
 			t.Fatalf("a running node would be installed: %v", err)
 		}
 
@@ -40,7 +40,7 @@ func TestNodesWithTheOldBootArgumentAreInstalledAsAdvised(t *testing.T) {
 		wantAdvice(t, l, "imported", "talos-manager server install imported")
 		first := startAndConfirmInstall(t, l, "imported")
 		l.WaitForReason(t, first, "talos-manager cluster adopt prod")
-		if _, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "test", "prod", cluster.AdoptOptions{}); err != nil {
+		if _, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "test", "prod", cluster.AdoptOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, first)

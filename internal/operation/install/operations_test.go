@@ -11,14 +11,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
 )
 
 // Verbs refer to steps by name, so a misspelt name would silently match nothing.
 func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
-	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
-	node.New(o.Runner)
+	r := operation.New(operation.Env{Renderer: &patches.Renderer{}})
+	fw := firewalls.New(r)
+	o := New(r, cluster.New(r, fw), fw)
+	node.New(r, fw)
 	cloud.New(o.Runner, &manage.Manager{}, o)
 	definitions := o.Definitions()
 	if len(definitions) != len(verb.All()) {

@@ -96,7 +96,7 @@ func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 		servers := []string{"control-plane-1", "worker-1", "worker-2", "worker-3"}
 		l.CreateCluster(t, servers, nil)
 		l.StartEngine(t, workflow.Options{})
-		plan, err := l.Ops.PlanInstalls(t.Context(), servers, install.Options{Wipe: true})
+		plan, err := l.InstallOps.PlanInstalls(t.Context(), servers, install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 		}
 		var ids []string
 		for _, name := range servers {
-			op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Wipe: true})
+			op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{Wipe: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -139,7 +139,7 @@ func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 				break
 			}
 		}
-		used, err := l.Ops.PlanInstalls(t.Context(), servers[1:2], install.Options{})
+		used, err := l.InstallOps.PlanInstalls(t.Context(), servers[1:2], install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,7 +192,7 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 			clear(b.calls)
 			b.mu.Unlock()
 			l.StartEngine(t, workflow.Options{})
-			op, err := l.Ops.Rescue(t.Context(), "test", c.name)
+			op, err := l.InstallOps.Rescue(t.Context(), "test", c.name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -224,7 +224,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
+		p, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -236,13 +236,13 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 		if err := l.Store.SetFacts(t.Context(), before.ID, facts); err != nil {
 			t.Fatal(err)
 		}
-		if p, err = l.Ops.DryRunInstall(t.Context(), "control-plane-1", install.Options{}); err != nil {
+		if p, err = l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		if p.Disk.Serial != "S1" || p.Policy != fleet.CleanOnly || !strings.Contains(p.Question, "answer with S1") || !strings.Contains(p.Verdict, "it asks") {
 			t.Errorf("with data on its disk: %+v", p)
 		}
-		if wipe, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", install.Options{Wipe: true}); err != nil || wipe.Question != "" || !strings.Contains(wipe.Verdict, "without a question") {
+		if wipe, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{Wipe: true}); err != nil || wipe.Question != "" || !strings.Contains(wipe.Verdict, "without a question") {
 			t.Errorf("with leave to wipe: %q, %q, %v", wipe.Question, wipe.Verdict, err)
 		}
 		if len(p.Meta) != 1 || p.Meta[0].Key != rescue.MetaDownloadURLCode {
@@ -253,7 +253,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 			if o == (install.Options{}) {
 				l.UsePlainImage("http://factory.sim/image.raw.zst")
 			}
-			all, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", o)
+			all, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", o)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -289,21 +289,21 @@ func TestAPlanNamesWhatIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
 		c := l.CreateCluster(t, []string{"worker-1"}, nil)
-		p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
+		p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if s := p.Servers[0]; !p.End.IsZero() || len(s.Problems) != 1 || !strings.Contains(s.Problems[0].Text, "cluster "+c.Name+" is not bootstrapped") || len(s.Questions) != 1 {
 			t.Errorf("got %+v", s)
 		}
-		if _, err := l.Ops.PlanInstalls(t.Context(), []string{"nobody"}, install.Options{}); fleet.KindOf(err) != fleet.NotFound {
+		if _, err := l.InstallOps.PlanInstalls(t.Context(), []string{"nobody"}, install.Options{}); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("an unknown server: %v", err)
 		}
 		none := ""
 		if _, err := l.Manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &none}); err != nil {
 			t.Fatal(err)
 		}
-		p, err = l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
+		p, err = l.InstallOps.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
 		if err != nil || len(p.Servers[0].Problems) != 1 || p.Servers[0].Problems[0].Hint == "" {
 			t.Errorf("without a cluster: %+v, %v", p.Servers, err)
 		}
@@ -321,7 +321,7 @@ func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		plan := func() install.PlannedInstall {
 			t.Helper()
-			p, err := l.Ops.PlanInstalls(t.Context(), []string{"control-plane-1"}, install.Options{Wipe: true})
+			p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"control-plane-1"}, install.Options{Wipe: true})
 			if err != nil || len(p.Servers[0].Problems) > 0 {
 				t.Fatalf("%+v, %v", p.Servers, err)
 			}
@@ -330,7 +330,7 @@ func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 		if p := plan(); p.Restarts != 1 {
 			t.Errorf("before: %d restarts", p.Restarts)
 		}
-		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		op, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -339,7 +339,7 @@ func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 			t.Errorf("in the rescue system: %d restarts", p.Restarts)
 		}
 		used := b.calls["robot POST /reset"]
-		if op, err = l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true}); err != nil {
+		if op, err = l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
@@ -357,7 +357,7 @@ func TestARestartThatWasOrderedIsNotPlannedAgain(t *testing.T) {
 		l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 		l.StartEngine(t, workflow.Options{})
 		l.WaitForReason(t, l.StartInstall(t, "control-plane-1").ID, "the rescue system to ")
-		p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{Wipe: true})
+		p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -390,7 +390,7 @@ func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
+			p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
 			if err != nil || p.End.IsZero() {
 				t.Fatalf("%+v, %v", p, err)
 			}
@@ -400,7 +400,7 @@ func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 		if kexec := left("load Talos' kernel"); image-kexec < 40*time.Second/operationtest.Speed {
 			t.Errorf("%s if it writes an image, %s by kexec", image, kexec)
 		}
-		if ends, err := l.Ops.ForecastInstallEnds(t.Context()); err != nil || !ends[s.ID].After(time.Now()) {
+		if ends, err := l.InstallOps.ForecastInstallEnds(t.Context()); err != nil || !ends[s.ID].After(time.Now()) {
 			t.Errorf("it ends at %s: %v", ends[s.ID], err)
 		}
 		if err := l.Store.UpdateAndFence(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
@@ -408,7 +408,7 @@ func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if ends, err := l.Ops.ForecastInstallEnds(t.Context()); err != nil || len(ends) > 0 {
+		if ends, err := l.InstallOps.ForecastInstallEnds(t.Context()); err != nil || len(ends) > 0 {
 			t.Errorf("nobody knows when a person answers: %v, %v", ends, err)
 		}
 	})

@@ -69,7 +69,7 @@ func TestOurOwnDiskIsRecognisedWithoutAnID(t *testing.T) {
 		if err != nil || s.Installed.Disk != "" || s.Installed.At.IsZero() {
 			t.Fatalf("installed is %+v, %v", s.Installed, err)
 		}
-		running, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
+		running, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", install.Options{})
 		if err != nil || strings.Contains(running.Verdict, "blank") || !strings.Contains(running.Question, "Talos of cluster "+c.Name) || len(running.Problems) == 0 {
 			t.Errorf("a dry run on a node that runs says %q, asks %q, %+v, %v", running.Verdict, running.Question, running.Problems, err)
 		}
@@ -77,17 +77,17 @@ func TestOurOwnDiskIsRecognisedWithoutAnID(t *testing.T) {
 			t.Fatal(err)
 		}
 		ours := install.Options{DiskPolicy: fleet.WipeOurs}
-		p, err := l.Ops.PlanInstalls(t.Context(), []string{"control-plane-1"}, ours)
+		p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"control-plane-1"}, ours)
 		if err != nil || len(p.Servers[0].Questions) > 0 {
 			t.Errorf("planned are %+v, %v", p.Servers, err)
 		}
 		l.Machine(t, "control-plane-1").CutPower() // a control plane is not stopped while its etcd has the quorum
-		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		op, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if p, err = l.Ops.PlanInstalls(t.Context(), []string{"control-plane-1"}, ours); err != nil || len(p.Servers[0].Questions) > 0 {
+		if p, err = l.InstallOps.PlanInstalls(t.Context(), []string{"control-plane-1"}, ours); err != nil || len(p.Servers[0].Questions) > 0 {
 			t.Errorf("once its disk was read, planned are %+v, %v", p.Servers, err)
 		}
 	})
@@ -117,19 +117,19 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			if err := l.Store.SetFacts(t.Context(), s.ID, s.Facts); err != nil {
 				t.Fatal(err)
 			}
-			plan, err := l.Ops.PlanInstalls(t.Context(), []string{s.ID}, install.Options{})
+			plan, err := l.InstallOps.PlanInstalls(t.Context(), []string{s.ID}, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			dry, err := l.Ops.DryRunInstall(t.Context(), s.ID, install.Options{})
+			dry, err := l.InstallOps.DryRunInstall(t.Context(), s.ID, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			choices, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
+			choices, err := l.InstallOps.DiskChoices(t.Context(), c, s, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			page, err := l.Ops.ForecastDisks(t.Context(), s)
+			page, err := l.InstallOps.ForecastDisks(t.Context(), s)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -56,16 +56,16 @@ func TestADryRunShowsTheArgumentsOfScripts(t *testing.T) {
 					l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
 				}
 				l.StartEngine(t, workflow.Options{})
-				op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+				op, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 				if err != nil {
 					t.Fatal(err)
 				}
 				l.WaitSuccess(t, op.ID)
-				p, err := l.Ops.DryRunInstall(t.Context(), "control-plane-1", o)
+				p, err := l.InstallOps.DryRunInstall(t.Context(), "control-plane-1", o)
 				if err != nil || len(p.Problems) > 0 {
 					t.Fatalf("%+v, %v", p.Problems, err)
 				}
-				if op, err = l.Ops.Install(t.Context(), "test", "control-plane-1", o); err != nil {
+				if op, err = l.InstallOps.Install(t.Context(), "test", "control-plane-1", o); err != nil {
 					t.Fatal(err)
 				}
 				l.WaitSuccess(t, op.ID)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -26,8 +26,8 @@ func (o *Operations) limitMaintenanceMode(ctx context.Context, run *workflow.Run
 	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	var source operation.PushSource
-	if _, err := run.Get(operation.PushSourceKey, &source); err != nil {
+	var source firewalls.PushSource
+	if _, err := run.Get(firewalls.PushSourceKey, &source); err != nil {
 		return err
 	}
 
@@ -36,13 +36,13 @@ func (o *Operations) limitMaintenanceMode(ctx context.Context, run *workflow.Run
 		if err != nil || !address.IsValid() {
 			return err
 		}
-		source = operation.PushSource{Address: address, AttemptID: state.AttemptID}
-		if err := run.Set(ctx, operation.PushSourceKey, source); err != nil {
+		source = firewalls.PushSource{Address: address, AttemptID: state.AttemptID}
+		if err := run.Set(ctx, firewalls.PushSourceKey, source); err != nil {
 			return err
 		}
 		run.Log(ctx, "limiting the Talos API to the manager (%s) until the server has its machine config", address)
 	}
-	return o.WaitForFirewall(ctx, run, s.Assignment.ClusterID)
+	return o.firewalls.Wait(ctx, run, s.Assignment.ClusterID)
 }
 
 // findPushSource returns an invalid address if the server's firewall needs no limit, or cannot have one.
@@ -50,7 +50,7 @@ func (o *Operations) findPushSource(ctx context.Context, run *workflow.Run, s fl
 	if record, err := o.Store.Firewall(ctx, s.Assignment.ClusterID); err != nil || !record.Settings.On {
 		return netip.Addr{}, err
 	}
-	if plan, err := o.LoadFirewallPlan(ctx, s.Assignment.ClusterID); err != nil || !plan.LimitsMaintenanceMode(s) {
+	if plan, err := o.firewalls.LoadPlan(ctx, s.Assignment.ClusterID); err != nil || !plan.LimitsMaintenanceMode(s) {
 		return netip.Addr{}, err
 	}
 	session, err := o.openPinnedRescue(ctx, run, s)
@@ -63,8 +63,8 @@ func (o *Operations) findPushSource(ctx context.Context, run *workflow.Run, s fl
 
 // liftLimitIfLockedOut ends the limit if the server stays unreachable, as when a laptop wakes up in another network.
 func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var source operation.PushSource
-	if _, err := run.Get(operation.PushSourceKey, &source); err != nil || !source.Address.IsValid() {
+	var source firewalls.PushSource
+	if _, err := run.Get(firewalls.PushSourceKey, &source); err != nil || !source.Address.IsValid() {
 		return err
 	}
 	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(pushSourceTimeout) {
@@ -76,10 +76,10 @@ func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run
 
 	run.Warn(ctx, "%s is unreachable, and the manager's address may have changed: the Talos API is no longer limited to %s",
 		s.Name, source.Address)
-	if err := run.Set(ctx, operation.PushSourceKey, operation.PushSource{}); err != nil {
+	if err := run.Set(ctx, firewalls.PushSourceKey, firewalls.PushSource{}); err != nil {
 		return err
 	}
-	_, err := o.StartFirewallUpdate(ctx, operation.FirewallActor, s.Assignment.ClusterID)
+	_, err := o.firewalls.StartUpdate(ctx, firewalls.Actor, s.Assignment.ClusterID)
 	return err
 }
 
@@ -90,5 +90,5 @@ func liftLimitIfPushed(ctx context.Context, run *workflow.Run) error {
 	if _, err := run.Get(pushKey, &p); err != nil || p.SendingAt.IsZero() {
 		return err
 	}
-	return run.Set(ctx, operation.PushSourceKey, operation.PushSource{})
+	return run.Set(ctx, firewalls.PushSourceKey, firewalls.PushSource{})
 }

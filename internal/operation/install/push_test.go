@@ -33,10 +33,10 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 		clearPublicURL(l)
 		l.CreateCluster(t, []string{"control-plane-1"}, []string{"worker-1"})
 		l.StartEngine(t, workflow.Options{})
-		if _, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Delivery: fleet.Pull}); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "set HOST") {
+		if _, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{Delivery: fleet.Pull}); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "set HOST") {
 			t.Errorf("pull without an address of ours: %v, hint %q", err, fleet.HintOf(err))
 		}
-		first, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{ViaManager: true})
+		first, err := l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{ViaManager: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +170,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 			Journal:     l.Store,
 			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "basement", install.Options{Wipe: true})
+				op, err := l.InstallOps.Install(ctx, "test", "basement", install.Options{Wipe: true})
 				return op.ID, err
 			},
 			Answer: func(question string) string {
@@ -217,7 +217,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 			b.m.PowerOn()
 			return nil
 		}})
-		op, err := l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -240,7 +240,7 @@ func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 		b.m.UUID = "5c4c4544-0051-3610-8052-b4c04f4a3333"
 		b.m.PowerOn()
 		operationtest.Eventually(t, "the other machine to be seen", func() error {
-			p, err := l.Ops.Probe(t.Context(), "test", "basement")
+			p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
 			if err == nil && !strings.Contains(p.Text, "another machine than before: that was ") {
 				err = fleet.Errorf(fleet.Unavailable, "it says %q", p.Text)
 			}
@@ -250,7 +250,7 @@ func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 			t.Errorf("what was known is gone: %s", s.Facts.UUID)
 		}
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -137,7 +137,7 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
-	if err := o.WaitForFirewall(ctx, run, s.Assignment.ClusterID); err != nil {
+	if err := o.firewalls.Wait(ctx, run, s.Assignment.ClusterID); err != nil {
 		return err
 	}
 	if s.Provider == fleet.Manual {

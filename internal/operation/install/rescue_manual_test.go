@@ -158,7 +158,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 		if n := b.m.Disks[0].BytesWritten(); n != 0 {
 			t.Errorf("%d bytes of its disk were written", n)
 		}
-		p, err := l.Ops.Probe(t.Context(), "test", "basement")
+		p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
 		if err != nil || p.Found != install.FoundInstalled || p.HostKey == "" || p.Hint == "" {
 			t.Errorf("probed: %+v, %v", p, err)
 		}
@@ -175,7 +175,7 @@ func TestAManualServerThatIsOffWaitsForAUser(t *testing.T) {
 		b := newManualServer(t, l, "192.0.2.10", "", rescuehost.DebianLive())
 		b.add(t, client.NewServer{})
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Rescue(t.Context(), "test", "basement")
+		op, err := l.InstallOps.Rescue(t.Context(), "test", "basement")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -219,7 +219,7 @@ func TestAnotherHostKeyThanTheOneGivenIsRefused(t *testing.T) {
 func waitForIdentity(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	for deadline := time.Now().Add(60 * time.Second); ; <-time.After(20 * time.Millisecond) {
-		p, err := l.Ops.Probe(t.Context(), "test", "basement")
+		p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -240,14 +240,14 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 		newServerInMaintenance(t, l)
 		l.StartEngine(t, workflow.Options{})
 		waitForIdentity(t, l)
-		op, err := l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
 		is := func(text, hint string) {
 			t.Helper()
-			p, err := l.Ops.Probe(t.Context(), "test", "basement")
+			p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
 			if err != nil || p.Found != install.FoundTalos || !strings.HasPrefix(p.Text, text) || !strings.HasPrefix(p.Hint, hint) {
 				t.Errorf("got %+v, %v", p, err)
 			}
@@ -265,7 +265,7 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 
 		// An install waits until a user resets the node, and notices that quickly, because such a machine is back within a minute.
 		assignNewCluster(t, l)
-		if op, err = l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true}); err != nil {
+		if op, err = l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitForReason(t, op.ID, "answers at 192.0.2.10, with Talos")
@@ -305,7 +305,7 @@ func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 		is := func(text, hint string) {
 			t.Helper()
 			operationtest.Eventually(t, "the probe to say "+text, func() error {
-				p, err := l.Ops.Probe(t.Context(), "test", "basement")
+				p, err := l.InstallOps.Probe(t.Context(), "test", "basement")
 				if err == nil && (p.Found != install.FoundMaintenance || !strings.Contains(p.Text, text) || !strings.HasPrefix(p.Hint, hint)) {
 					err = fleet.Errorf(fleet.Unavailable, "it says %q, %q", p.Text, p.Hint)
 				}
@@ -362,7 +362,7 @@ func TestAMachineInMaintenanceModeIsInstalledByPush(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		checkMaintenancePlan(t, l)
-		op, err := l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -376,7 +376,7 @@ func TestAMachineInMaintenanceModeIsInstalledByPush(t *testing.T) {
 // checkMaintenancePlan checks the plan for an install from maintenance mode.
 func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	p, err := l.Ops.PlanInstalls(t.Context(), []string{"basement"}, install.Options{Wipe: true})
+	p, err := l.InstallOps.PlanInstalls(t.Context(), []string{"basement"}, install.Options{Wipe: true})
 	if err != nil || len(p.Servers[0].Problems)+len(p.Servers[0].Questions) > 0 {
 		t.Fatalf("planned are %+v, %v", p.Servers, err)
 	}
@@ -385,7 +385,7 @@ func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 			t.Errorf("it would %s, and wait for %q", phase.Name, phase.WaitsFor)
 		}
 	}
-	dry, err := l.Ops.DryRunInstall(t.Context(), "basement", install.Options{Wipe: true})
+	dry, err := l.InstallOps.DryRunInstall(t.Context(), "basement", install.Options{Wipe: true})
 	if err != nil || !dry.Maintenance || dry.Delivery != fleet.Push || dry.Image != "" || len(dry.Scripts)+len(dry.Meta)+len(dry.Problems) > 0 || slices.Contains(dry.Steps, "write the image") || !slices.Contains(dry.Steps, "hand over the config") {
 		t.Errorf("the dry run says %+v, %v", dry, err)
 	}

@@ -67,12 +67,12 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 	values = operation.ValuesToClear(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey, operation.ShutdownKey, upgradeKey, operation.InstallerKey)
 	switch op.Step {
 	case stepUpgrade, stepJoin:
-		return stepUpgrade, operation.ValuesToClear(operation.ShutdownKey, upgradeKey, operation.InstallerKey), o.EnsureBootstrap(ctx, op.Actor, s)
+		return stepUpgrade, operation.ValuesToClear(operation.ShutdownKey, upgradeKey, operation.InstallerKey), o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 	case stepWaitKubernetes, stepLabel:
-		return "", nil, o.EnsureBootstrap(ctx, op.Actor, s)
+		return "", nil, o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
 		if o.RunsAsNode(ctx, s) {
-			return "check the node", nil, o.EnsureBootstrap(ctx, op.Actor, s)
+			return "check the node", nil, o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 		}
 	}
 

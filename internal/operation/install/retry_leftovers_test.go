@@ -32,7 +32,7 @@ func cancelInstallAfter(t *testing.T, step string, o install.Options) (*operatio
 	b.add(t, client.NewServer{})
 	assignDisk(t, l, "serial:B1")
 	l.StartEngineCancellingAfter(t, step)
-	op, err := l.Ops.Install(t.Context(), "test", "basement", o)
+	op, err := l.InstallOps.Install(t.Context(), "test", "basement", o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 			}
 			return nil
 		}})
-		op, err := l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
+		op, err := l.InstallOps.Install(t.Context(), "test", "basement", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -201,7 +201,7 @@ func TestAnOperationThatRunsIsNotTriedAgain(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		op, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func TestAnOperationThatRunsIsNotTriedAgain(t *testing.T) {
 		if err := l.Ops.Retry(t.Context(), "test", op.ID); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("after its success: %v", err)
 		}
-		if _, err := l.Ops.Install(t.Context(), "test", "nope", install.Options{}); fleet.KindOf(err) != fleet.NotFound {
+		if _, err := l.InstallOps.Install(t.Context(), "test", "nope", install.Options{}); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("an install of nobody: %v", err)
 		}
 	})
@@ -227,12 +227,12 @@ func TestARetryCanCorrectAWrongChecksum(t *testing.T) {
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		m := l.Machine(t, "control-plane-1")
 		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{ImageSHA256: strings.Repeat("0", 64)})
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", install.Options{ImageSHA256: strings.Repeat("0", 64)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
-		if sum, err := l.Ops.SuspectChecksum(t.Context(), op); err != nil || sum != strings.Repeat("0", 64) || op.Step != "write the image" {
+		if sum, err := l.InstallOps.SuspectChecksum(t.Context(), op); err != nil || sum != strings.Repeat("0", 64) || op.Step != "write the image" {
 			t.Fatalf("it is %s at %q, and compares with %q, %v", op.State, op.Step, sum, err)
 		}
 		boots, none, wrong := m.BootCount(), "", "abc"

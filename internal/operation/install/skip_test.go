@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -48,7 +49,10 @@ func waitSkippable(t *testing.T, l *operationtest.Lab, id, step string) fleet.Op
 func TestOnlyTheLastStepsOfANodeCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	got := map[string][]string{}
-	for _, k := range install.New(cluster.New(operation.New(operation.Env{}))).Kinds() {
+	r := operation.New(operation.Env{})
+	fw := firewalls.New(r)
+	install.New(r, cluster.New(r, fw), fw)
+	for _, k := range r.Kinds() {
 		got[k.Name] = slices.Sorted(maps.Keys(k.SkippableSteps))
 		for step, skip := range k.SkippableSteps {
 			if !strings.HasSuffix(skip.Consequence, ".") {
@@ -178,7 +182,7 @@ func TestASupersededInstallCannotSkipItsStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, op := failInstallAtLabels(t)
 		l.Machine(t, "control-plane-1").CutPower() // a control plane is not stopped while its etcd has the quorum
-		later, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
+		later, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -206,7 +210,7 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 			Journal:     l.Store,
 			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{})
+				op, err := l.InstallOps.Install(ctx, "test", "control-plane-1", install.Options{})
 				return op.ID, err
 			},
 			Intervene: func(ctx context.Context, _ *workflow.Engine, op fleet.Operation) {

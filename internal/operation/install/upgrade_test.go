@@ -31,7 +31,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			_, err := l.Ops.RunningConfig(ctx, l.Server(t, "cp-1"))
 			return err
 		})
-		_, err := l.Ops.Adopt(ctx, "test", "cp-1")
+		_, err := l.ClusterOps.Adopt(ctx, "test", "cp-1")
 		operationtest.WantError(t, "adopting a standalone node", err, "its install stopped before it joined", "operation retry "+id)
 		if state := l.Server(t, "cp-1").State; state != fleet.Broken {
 			t.Errorf("cp-1 is %s", state)
@@ -78,7 +78,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 
 		old := l.AddFormerNode(t, 3, "worker-2", "v1.12.0")
 		const why = "has Talos v1.12.0 on its disk, which cannot join cluster home"
-		dry, err := l.Ops.DryRunInstall(ctx, "worker-2", install.Options{})
+		dry, err := l.InstallOps.DryRunInstall(ctx, "worker-2", install.Options{})
 		if err != nil || len(dry.Problems) != 1 || !strings.Contains(dry.Problems[0].Text, why) {
 			t.Errorf("the dry run has the problems %+v, %v", dry.Problems, err)
 		}
@@ -96,7 +96,7 @@ func TestTheUpgradeOfAnInstallSurvivesDeath(t *testing.T) {
 		return workflowtest.Scenario{
 			KillsPerRun: 3, Journal: l.Store, NewEngine: l.NewEngine, Timeout: time.Minute,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := l.Ops.Install(ctx, "test", "cp-1", install.Options{})
+				op, err := l.InstallOps.Install(ctx, "test", "cp-1", install.Options{})
 				return op.ID, err
 			},
 			Check: func(t *testing.T, op fleet.Operation) {

@@ -51,7 +51,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 			t.Fatalf("%s: %s; hint: %s", refused.State, refused.Error, refused.Hint)
 		}
 		override := install.Options{OverrideUUID: true, Wipe: true}
-		op, err := l.Ops.Install(t.Context(), "test", "worker-1", override)
+		op, err := l.InstallOps.Install(t.Context(), "test", "worker-1", override)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 		if err := l.Store.SetState(t.Context(), s.ID, fleet.Ready, fleet.Known); err != nil {
 			t.Fatal(err)
 		}
-		op, err = l.Ops.Install(t.Context(), "test", "worker-1", install.Options{Wipe: true})
+		op, err = l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{Wipe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,20 +102,20 @@ func TestAnOverrideIsNotedForTheNextInstall(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"worker-1"}, nil)
 		const uuid = "4c4c4544-0042-3510-8050-b4c04f384833"
-		s, err := l.Ops.OverrideUUID(t.Context(), "test", "worker-1", strings.ToUpper(uuid))
+		s, err := l.InstallOps.OverrideUUID(t.Context(), "test", "worker-1", strings.ToUpper(uuid))
 		if err != nil || l.Server(t, "worker-1").UUIDOverride != uuid || s.NodeUUID() != uuid {
 			t.Errorf("noted is %q, %v", s.UUIDOverride, err)
 		}
-		if _, err := l.Ops.OverrideUUID(t.Context(), "test", "worker-1", "4c4c4544-0042-3510-8050-000000000000"); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.InstallOps.OverrideUUID(t.Context(), "test", "worker-1", "4c4c4544-0042-3510-8050-000000000000"); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("one that is none: %v", err)
 		}
-		if _, err := l.Ops.OverrideUUID(t.Context(), "test", "worker-1", ""); err != nil || l.Server(t, "worker-1").UUIDOverride != "" {
+		if _, err := l.InstallOps.OverrideUUID(t.Context(), "test", "worker-1", ""); err != nil || l.Server(t, "worker-1").UUIDOverride != "" {
 			t.Errorf("taken back: %v", err)
 		}
 		if err := l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.Ops.OverrideUUID(t.Context(), "test", "worker-1", uuid); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "recover-uuid") {
+		if _, err := l.InstallOps.OverrideUUID(t.Context(), "test", "worker-1", uuid); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "recover-uuid") {
 			t.Errorf("of a node that runs: %v", err)
 		}
 	})
@@ -134,7 +134,7 @@ func TestOneOfTwoServersWithOneUUIDIsGivenAnother(t *testing.T) {
 		if refused.State != fleet.Failed || !strings.Contains(refused.Error, "same SMBIOS UUID") || !strings.Contains(refused.Hint, "--override-uuid") {
 			t.Fatalf("%s: %s; hint: %s", refused.State, refused.Error, refused.Hint)
 		}
-		op, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{OverrideUUID: true, Wipe: true, Delivery: fleet.Push})
+		op, err := l.InstallOps.Install(t.Context(), "test", "worker-1", install.Options{OverrideUUID: true, Wipe: true, Delivery: fleet.Push})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 		old := l.Server(t, "control-plane-1")
-		if _, err := l.Ops.RecoverUUID(t.Context(), "test", old.Name, ""); fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {
+		if _, err := l.InstallOps.RecoverUUID(t.Context(), "test", old.Name, ""); fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {
 			t.Errorf("of a node that runs: %v", err)
 		}
 		m := l.Machine(t, "control-plane-1")
@@ -168,7 +168,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 		seen := l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)
 		wantLogInOrder(t, l, seen, "the mainboard was replaced", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
 		written := m.Disks[0].BytesWritten()
-		op, err := l.Ops.RecoverUUID(t.Context(), "test", "control-plane-1", "")
+		op, err := l.InstallOps.RecoverUUID(t.Context(), "test", "control-plane-1", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,13 +190,13 @@ func TestAnImpossibleUUIDRecoveryIsRefused(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"worker-1"}, nil)
 		l.StartEngine(t, workflow.Options{})
-		if _, err := l.Ops.RecoverUUID(t.Context(), "test", "worker-1", ""); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--uuid") {
+		if _, err := l.InstallOps.RecoverUUID(t.Context(), "test", "worker-1", ""); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--uuid") {
 			t.Errorf("no UUID is known: %v", err)
 		}
-		if _, err := l.Ops.RecoverUUID(t.Context(), "test", "worker-1", "00000000-0000-0000-0000-d050996b1234"); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.InstallOps.RecoverUUID(t.Context(), "test", "worker-1", "00000000-0000-0000-0000-d050996b1234"); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("a UUID that is none: %v", err)
 		}
-		op, err := l.Ops.RecoverUUID(t.Context(), "test", "worker-1", "4C4C4544-0042-3510-8050-B4C04F384833")
+		op, err := l.InstallOps.RecoverUUID(t.Context(), "test", "worker-1", "4C4C4544-0042-3510-8050-B4C04F384833")
 		if err != nil {
 			t.Fatal(err)
 		}

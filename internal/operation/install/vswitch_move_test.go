@@ -49,7 +49,7 @@ func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 			t.Fatalf("vSwitches %v, %v", all, err)
 		}
 		for _, id := range []string{all[0].ID, all[1].ID, ""} {
-			op, err := l.Ops.SetVSwitch(t.Context(), "test", "worker-1", id)
+			op, err := l.InstallOps.SetVSwitch(t.Context(), "test", "worker-1", id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 		}
 		refused := func(why, server, id string, kind fleet.Kind, text string) {
 			t.Helper()
-			if _, err := l.Ops.SetVSwitch(t.Context(), "test", server, id); fleet.KindOf(err) != kind || !strings.Contains(err.Error(), text) {
+			if _, err := l.InstallOps.SetVSwitch(t.Context(), "test", server, id); fleet.KindOf(err) != kind || !strings.Contains(err.Error(), text) {
 				t.Errorf("%s: %s %v", why, fleet.KindOf(err), err)
 			}
 		}
@@ -103,7 +103,7 @@ func TestServersOfOneVSwitchAreMovedWithOneCall(t *testing.T) {
 		reads := b.calls["robot /vswitch"]
 		var ids []string
 		for _, name := range names {
-			op, err := l.Ops.SetVSwitch(t.Context(), "test", name, all[0].ID)
+			op, err := l.InstallOps.SetVSwitch(t.Context(), "test", name, all[0].ID)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -101,7 +101,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 		return o.waitIfUnavailable(req, err)
 	}
 	if !plan.isNoop() && !plan.Diff.NetworkChanges().Empty() { // it may bring an address, or end KubeSpan, also on trial
-		if err := o.WaitForFirewall(ctx, run, req.Cluster.ID); err != nil {
+		if err := o.firewalls.Wait(ctx, run, req.Cluster.ID); err != nil {
 			return err
 		}
 	}

@@ -106,7 +106,7 @@ func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	if err := o.RestoreProviderFirewalls(ctx, records); err != nil {
+	if err := o.firewalls.RestoreProviderFirewalls(ctx, records); err != nil {
 		return o.WaitIfBusy(err, "the firewalls to be restored")
 	}
 	projects, err := o.projectsOf(ctx, c, nil)

@@ -151,7 +151,7 @@ func TestAStoppedOperationRestoresTheSettingUnlessANodeIsDone(t *testing.T) {
 
 		op := l.Start(t, verb.InstallClusterExtension, "prod", extensionOptions("hello"))
 		l.WaitForReason(t, op.ID, "worker-1 to be done")
-		if err := rollout.New(l.Ops.Runner).Stop(t.Context(), "test", op.ID); err != nil {
+		if err := rollout.New(l.Ops).Stop(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))
@@ -201,7 +201,7 @@ func TestATalosUpgradeGivesABuiltImageToOneNodeFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		upgrade := l.RunToStep(t, verb.UpgradeCluster.Kind, "prod", `{"talos": "v1.14.1", "yes": true, "pods": "stop", "atOnce": "2", "nodes": "role=worker"}`, "upgrade one after the other")
-		if err := rollout.New(l.Ops.Runner).Pause(t.Context(), "test", upgrade.ID); err != nil {
+		if err := rollout.New(l.Ops).Pause(t.Context(), "test", upgrade.ID); err != nil {
 			t.Fatal(err)
 		}
 
@@ -210,11 +210,11 @@ func TestATalosUpgradeGivesABuiltImageToOneNodeFirst(t *testing.T) {
 		l.WaitForReason(t, install.ID, "operation "+upgrade.ID+" (upgrade) goes first")
 		wantSettings(t, l.Lab, "worker-1", v1)
 		l.WaitForReason(t, upgrade.ID, "test has paused it")
-		if all, err := rollout.New(l.Ops.Runner).Blockers(t.Context()); err != nil || len(all) != 1 || !slices.Equal(all[0].Blocks, []string{upgrade.ID, install.ID}) {
+		if all, err := rollout.New(l.Ops).Blockers(t.Context()); err != nil || len(all) != 1 || !slices.Equal(all[0].Blocks, []string{upgrade.ID, install.ID}) {
 			t.Errorf("the blockers are %+v, %v", all, err)
 		}
 
-		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "test", upgrade.ID); err != nil {
+		if err := rollout.New(l.Ops).Resume(t.Context(), "test", upgrade.ID); err != nil {
 			t.Fatal(err)
 		}
 		if nodes := l.Children(t, l.WaitSuccess(t, upgrade.ID).ID); len(nodes) != 2 || nodes[1].CreatedAt.Before(nodes[0].FinishedAt) {

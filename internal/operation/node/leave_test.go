@@ -87,7 +87,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 // reinstall installs a server that has an earlier install of ours on its disk.
 func reinstall(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
-	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{DiskPolicy: fleet.WipeOurs})
+	op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{DiskPolicy: fleet.WipeOurs})
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}

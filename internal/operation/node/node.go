@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -23,13 +24,14 @@ const (
 // Operations extends the shared Runner with the operations of this package.
 type Operations struct {
 	*operation.Runner
-	layers   *patches.Layers
-	rollouts *rollout.Controller
+	layers    *patches.Layers
+	rollouts  *rollout.Controller
+	firewalls *firewalls.Operations
 }
 
 // New registers this package's operations with the runner.
-func New(runner *operation.Runner) *Operations {
-	o := &Operations{Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner)}
+func New(runner *operation.Runner, fw *firewalls.Operations) *Operations {
+	o := &Operations{Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner), firewalls: fw}
 	runner.Register(o.rebootDefinition(), o.rebootClusterDefinition(), o.applyDefinition(), o.applyClusterDefinition(), o.keepDefinition(), o.revertDefinition(), o.encryptDefinition(), o.encryptClusterDefinition(), o.upgradeDefinition(), o.upgradeClusterDefinition(), o.upgradeKubernetesDefinition(), o.rollbackDefinition(), o.cordonDefinition(), o.drainDefinition(), o.uncordonDefinition(), o.shutdownDefinition(), o.powerDefinition(), o.renewEtcdDefinition(), o.resetDefinition(), o.leaveDefinition(), o.destroyDefinition(), o.destroyClusterDefinition(), o.replaceDefinition())
 	runner.Register(o.extensionDefinitions()...)
 	return o

@@ -86,7 +86,7 @@ func checkRescueWaitsForReboot(t *testing.T, l *operationtest.Lab) {
 	l.SetState(t, "control-plane-3", fleet.Unhealthy)
 	first := l.Start(t, verb.Reboot, "control-plane-1", `{"yes": true}`)
 	l.WaitUntil(t, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
-	second, err := l.Ops.Rescue(t.Context(), "test", "control-plane-3")
+	second, err := l.InstallOps.Rescue(t.Context(), "test", "control-plane-3")
 	if err != nil {
 		t.Fatal(err)
 	}

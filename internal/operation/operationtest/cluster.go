@@ -188,7 +188,7 @@ func (l *Lab) AddFormerNode(t *testing.T, index int, name, version string) *worl
 
 	m.PowerOn()
 	Eventually(t, name+" to tell its facts", func() error {
-		p, err := l.Ops.Probe(ctx, "test", name)
+		p, err := l.InstallOps.Probe(ctx, "test", name)
 		if err == nil && (len(p.Facts.Disks) == 0 || p.Facts.Disks[0].IsBlank()) {
 			err = fmt.Errorf("it says %q", p.Text)
 		}

@@ -21,12 +21,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/image/installer"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cloud"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
-	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/hcloud"
 	"github.com/talos-manager/talos-manager/internal/remote/provider/manual"
@@ -60,12 +56,10 @@ var CloudToken = hetzner.Token("test")
 // Lab is a manager without web UI, API and CLI, on a simulated Hetzner. Tests use it in a testing/synctest bubble, where time
 // passes only while all goroutines wait, so a busy machine causes no timeout.
 type Lab struct {
+	*core.Core
 	Sim           *simulator.Simulator
 	Store         *store.Store
-	Manager       *manage.Manager
-	Ops           *install.Operations
-	Cloud         *cloud.Operations
-	Reconciler    *reconcile.Reconciler
+	Ops           *operation.Runner // short for Core.Operations
 	HTTP          *http.Client
 	ConfigServer  *httptest.Server
 	Speed         float64
@@ -77,7 +71,6 @@ type Lab struct {
 	WrapDriver    func(provider.Driver) provider.Driver // may be nil
 	InstallSteps  []workflow.Step                       // if not nil, these replace the steps of an install
 	options       core.Options
-	core          *core.Core
 	configs       http.Handler
 	exactPolling  bool
 	conns         sync.Map // the address of each connection that Dial has opened
@@ -130,7 +123,7 @@ func (l *Lab) Rebuild(t testing.TB, env operation.Env) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.core, l.Manager, l.Ops, l.Cloud, l.Reconciler = c, c.Manager, c.Operations, c.Cloud, c.Reconciler
+	l.Core, l.Ops = c, c.Operations
 }
 
 // serveNodes starts the manager's listener, with the routes that nodes use.
@@ -256,8 +249,8 @@ func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 			kinds[i].Steps = l.replacedInstallSteps
 		}
 	}
-	err := l.core.SetEngine(kinds, o)
-	return l.core.Engine, err
+	err := l.SetEngine(kinds, o)
+	return l.Engine, err
 }
 
 // WithExactPolling makes steps poll as often as in production, for tests that count calls or measure times. It returns l.

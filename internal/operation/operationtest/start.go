@@ -31,7 +31,7 @@ func (l *Lab) StartAs(t *testing.T, actor string, v verb.Verb, ref, options stri
 // StartInstall starts an install with the default options.
 func (l *Lab) StartInstall(t *testing.T, name string) fleet.Operation {
 	t.Helper()
-	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{})
+	op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func (l *Lab) StartInstall(t *testing.T, name string) fleet.Operation {
 // StartPushInstall starts an install that wipes the disk and pushes the config.
 func (l *Lab) StartPushInstall(t *testing.T, name string) fleet.Operation {
 	t.Helper()
-	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Delivery: fleet.Push, Wipe: true})
+	op, err := l.InstallOps.Install(t.Context(), "test", name, install.Options{Delivery: fleet.Push, Wipe: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func (l *Lab) StartPushInstall(t *testing.T, name string) fleet.Operation {
 // StartRescue starts a boot of the rescue system.
 func (l *Lab) StartRescue(t *testing.T, name string) fleet.Operation {
 	t.Helper()
-	op, err := l.Ops.Rescue(t.Context(), "test", name)
+	op, err := l.InstallOps.Rescue(t.Context(), "test", name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func (l *Lab) approveSuccessorDisk(t *testing.T, op fleet.Operation) {
 // RolloutSummary returns the progress of a roll-out as text: "worker-1 done, worker-2 under way".
 func (l *Lab) RolloutSummary(t *testing.T, id string) string {
 	t.Helper()
-	r, err := rollout.New(l.Ops.Runner).State(t.Context(), id)
+	r, err := rollout.New(l.Ops).State(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func (l *Lab) Retry(t *testing.T, id string) {
 // TryStart starts an operation of any kind, installs included, and returns the error if it is refused.
 func (l *Lab) TryStart(t testing.TB, kind, name, options string) (fleet.Operation, error) {
 	if kind == verb.Install.Kind {
-		return l.Ops.Install(t.Context(), "test", name, install.Options{})
+		return l.InstallOps.Install(t.Context(), "test", name, install.Options{})
 	}
 	return l.Ops.Start(t.Context(), "test", kind, name, []byte(options))
 }

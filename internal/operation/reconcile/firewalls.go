@@ -19,13 +19,13 @@ func (r *Reconciler) KeepFirewalls(ctx context.Context) error {
 		return err
 	}
 
-	errs := []error{r.Operations.KeepProviderFirewalls(ctx)}
+	errs := []error{r.Firewalls.KeepProviderFirewalls(ctx)}
 	for _, c := range clusters {
 		var err error
 		if i := slices.IndexFunc(firewalls, func(f fleet.Firewall) bool { return f.ClusterID == c.ID }); i >= 0 {
 			err = r.keepFirewall(ctx, c, firewalls[i])
 		} else if !c.BootstrappedAt.IsZero() {
-			err = r.Operations.MeasureManager(ctx, c)
+			err = r.Firewalls.MeasureManager(ctx, c)
 		}
 		if err != nil {
 			errs = append(errs, fleet.Errorf(fleet.KindOf(err), "firewall of cluster %s: %w", c.Name, err))
@@ -38,13 +38,13 @@ func (r *Reconciler) keepFirewall(ctx context.Context, c fleet.Cluster, record f
 	if err := r.Store.CheckNotBeingDestroyed(ctx, c.ID); fleet.KindOf(err) == fleet.Conflict {
 		return nil
 	}
-	measureErr := r.Operations.MeasureManager(ctx, c)
+	measureErr := r.Firewalls.MeasureManager(ctx, c)
 	if record.Settings.On {
-		if network, err := r.Operations.ObserveClusterNetwork(ctx, c, record); err == nil { // the health check reports a silent API
+		if network, err := r.Firewalls.ObserveClusterNetwork(ctx, c, record); err == nil { // the health check reports a silent API
 			if err := r.Store.SetClusterNetwork(ctx, c.ID, network); err != nil {
 				return err
 			}
 		}
 	}
-	return errors.Join(measureErr, r.Operations.KeepFirewall(ctx, record))
+	return errors.Join(measureErr, r.Firewalls.Keep(ctx, record))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -70,7 +70,7 @@ func (r *Reconciler) addOperationsToHours(ctx context.Context, hours *condition.
 			subjectID = op.ClusterID
 		}
 		isUpgrade := op.State == fleet.Succeeded && (part == "Talos" || part == "Kubernetes")
-		isByPerson := op.Actor != "talos-manager" && op.Actor != fleet.PolicyActor && op.Actor != operation.FirewallActor
+		isByPerson := op.Actor != "talos-manager" && op.Actor != fleet.PolicyActor && op.Actor != firewalls.Actor
 		switch {
 		case subjectID == "":
 		case isUpgrade:

@@ -150,7 +150,7 @@ func (l *lab) installCluster(t *testing.T, more ...string) fleet.Cluster {
 	for _, name := range names {
 		_, err := l.app.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name})
 		must(t, err)
-		op, err := l.app.Operations.Install(t.Context(), "test", name, install.Options{})
+		op, err := l.app.InstallOps.Install(t.Context(), "test", name, install.Options{})
 		must(t, err)
 		ids = append(ids, op.ID)
 	}

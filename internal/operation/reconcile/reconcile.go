@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -22,6 +23,7 @@ type Reconciler struct {
 	Drivers       manage.Drivers
 	Operations    *operation.Runner
 	Cloud         *cloud.Operations
+	Firewalls     *firewalls.Operations
 	Log           *slog.Logger
 	Now           func() time.Time
 	SyncInterval  time.Duration // how often each account is listed; Robot allows 200 listings an hour

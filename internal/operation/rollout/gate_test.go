@@ -63,7 +63,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			l.Mu.Unlock()
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			l.WaitUntil(t, op.ID, time.Minute, func(fleet.Operation) bool { return len(l.Children(t, op.ID)) > 0 })
-			if err := rollout.New(l.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(l.Ops).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))
@@ -117,7 +117,7 @@ func TestAGateCannotReachTheManagersNetwork(t *testing.T) {
 			if err := g.Normalize(); err != nil {
 				t.Fatal(err)
 			}
-			results := rollout.New(l.Ops.Runner).CheckGates(t.Context(), l.Cluster, []fleet.Gate{g}, -1)
+			results := rollout.New(l.Ops).CheckGates(t.Context(), l.Cluster, []fleet.Gate{g}, -1)
 			if results[0].Passed || !strings.Contains(results[0].Detail, "in a private network") {
 				t.Errorf("%s: %+v", address, results[0])
 			}
@@ -131,7 +131,7 @@ func TestAGateCannotReachTheManagersNetwork(t *testing.T) {
 		if err := g.Normalize(); err != nil {
 			t.Fatal(err)
 		}
-		if results := rollout.New(l.Ops.Runner).CheckGates(t.Context(), l.Cluster, []fleet.Gate{g}, -1); results[0].Passed || !strings.HasPrefix(results[0].Detail, "302") || dialled.Load() != 1 {
+		if results := rollout.New(l.Ops).CheckGates(t.Context(), l.Cluster, []fleet.Gate{g}, -1); results[0].Passed || !strings.HasPrefix(results[0].Detail, "302") || dialled.Load() != 1 {
 			t.Errorf("a redirect: %+v, %d connections", results[0], dialled.Load())
 		}
 	})

@@ -54,7 +54,7 @@ func TestUsersControlARollOut(t *testing.T) {
 		},
 		"it is paused, and goes on without a node": func(t *testing.T, l *operationtest.SmallLab) {
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			if err := rollout.New(l.Ops.Runner).Pause(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(l.Ops).Pause(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
@@ -62,19 +62,19 @@ func TestUsersControlARollOut(t *testing.T) {
 				t.Errorf("while it is paused: %s", got)
 			}
 			l.WaitSuccess(t, l.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // a paused roll-out blocks no other operation
-			operationtest.WantError(t, "a node that is done", rollout.New(l.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
-			if err := rollout.New(l.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
+			operationtest.WantError(t, "a node that is done", rollout.New(l.Ops).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
+			if err := rollout.New(l.Ops).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
 				t.Fatal(err)
 			}
-			if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(l.Ops).Resume(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
-			operationtest.WantError(t, "what is over", rollout.New(l.Ops.Runner).Pause(t.Context(), "anna", op.ID), "is over already", "")
+			operationtest.WantError(t, "what is over", rollout.New(l.Ops).Pause(t.Context(), "anna", op.ID), "is over already", "")
 		},
 		"it stops after the node that is away, and is taken up again": func(t *testing.T, l *operationtest.SmallLab) {
 			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "worker-1,worker-2"}`, "reboot one after the other")
-			if err := rollout.New(l.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(l.Ops).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))

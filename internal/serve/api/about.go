@@ -41,7 +41,7 @@ func (a *api) showSSHKey(context.Context, *empty) (*body[client.SSHKey], error) 
 }
 
 func (a *api) checkPublicAddress(ctx context.Context, _ *empty) (*body[client.List[client.AddressCheck]], error) {
-	return respond(toList(a.Operations.CheckPublicAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
+	return respond(toList(a.InstallOps.CheckPublicAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
 		return client.AddressCheck{What: c.Title, Problem: c.Problem, Hint: c.Hint, Warning: c.Warning}
 	}), ctx.Err())
 }

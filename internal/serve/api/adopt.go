@@ -37,11 +37,11 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 	}
 	var result cluster.AdoptResult
 	if wholeCluster {
-		result, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
+		result, err = a.ClusterOps.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
 			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: nodes, DryRun: b.DryRun, Confirmed: b.Yes,
 		})
 	} else {
-		result, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
+		result, err = a.ClusterOps.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
 	}
 	if err != nil {
 		return nil, err

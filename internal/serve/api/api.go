@@ -22,10 +22,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/image/mirror"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation/cloud"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
-	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/serve/app/core"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/serve/logs"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -33,16 +31,13 @@ import (
 
 // Deps holds the dependencies of the API.
 type Deps struct {
-	Version    string // version of this program
-	Manager    *manage.Manager
-	Operations *install.Operations
-	Cloud      *cloud.Operations
-	Reconciler *reconcile.Reconciler
-	Access     *access.Access
-	Key        ssh.Signer // SSH key for rescue systems; only the public key is shown
-	Log        *slog.Logger
-	Logs       *logs.Receiver // nil if node logs are not received
-	Mirror     *mirror.Mirror // nil if there is no registry mirror
+	*core.Core
+	Version string // version of this program
+	Access  *access.Access
+	Key     ssh.Signer // SSH key for rescue systems; only the public key is shown
+	Log     *slog.Logger
+	Logs    *logs.Receiver // nil if node logs are not received
+	Mirror  *mirror.Mirror // nil if there is no registry mirror
 
 	RotateSealKey func(ctx context.Context, actor string) (manage.SealKey, error)
 }
@@ -51,7 +46,7 @@ const basePath = "/api/v1"
 
 // Routes registers everything under /api/v1, /openapi.json and /oauth/token on mux.
 func Routes(mux *http.ServeMux, deps Deps) {
-	a := &api{Deps: deps, store: deps.Manager.Store, rollouts: rollout.New(deps.Operations.Runner)}
+	a := &api{Deps: deps, store: deps.Manager.Store, rollouts: rollout.New(deps.Operations)}
 	routes := http.NewServeMux()
 	h := humago.New(routes, humaConfig(deps.Version))
 	a.routes(h)

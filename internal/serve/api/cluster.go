@@ -92,7 +92,7 @@ func (a *api) deleteCluster(ctx context.Context, in *ByRef) (*empty, error) {
 }
 
 func (a *api) bootstrapCluster(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
-	o, err := a.Operations.Bootstrap(ctx, access.Actor(ctx), in.Ref)
+	o, err := a.ClusterOps.Bootstrap(ctx, access.Actor(ctx), in.Ref)
 	return a.operationResponse(ctx, o, err)
 }
 
@@ -101,7 +101,7 @@ func (a *api) setEndpoint(ctx context.Context, in *struct {
 	Body client.ClusterEndpoint
 },
 ) (*body[client.Operation], error) {
-	o, err := a.Operations.SetEndpoint(ctx, access.Actor(ctx), in.Ref, cluster.EndpointOptions(in.Body))
+	o, err := a.ClusterOps.SetEndpoint(ctx, access.Actor(ctx), in.Ref, cluster.EndpointOptions(in.Body))
 	return a.operationResponse(ctx, o, err)
 }
 
@@ -110,7 +110,7 @@ func (a *api) previewEndpoint(ctx context.Context, in *struct {
 	Body client.ClusterEndpoint
 },
 ) (*body[client.OperationPreview], error) {
-	result, err := a.Operations.DryRunEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
+	result, err := a.ClusterOps.DryRunEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
 	return respond(toOperationPreview(result), err)
 }
 

@@ -23,18 +23,18 @@ type firewallRequest struct {
 }
 
 func (a *api) showFirewall(ctx context.Context, in *ByRef) (*body[client.Firewall], error) {
-	return respond(a.Operations.FirewallReport(ctx, in.Ref, nil))
+	return respond(a.Firewalls.Report(ctx, in.Ref, nil))
 }
 
 func (a *api) previewFirewall(ctx context.Context, in *firewallRequest) (*body[client.Firewall], error) {
-	return respond(a.Operations.FirewallReport(ctx, in.Ref, &in.Body))
+	return respond(a.Firewalls.Report(ctx, in.Ref, &in.Body))
 }
 
 func (a *api) setFirewall(ctx context.Context, in *firewallRequest) (*body[client.Operation], error) {
-	op, err := a.Operations.SetFirewall(ctx, access.Actor(ctx), in.Ref, fleet.FirewallSettings(in.Body))
+	op, err := a.Firewalls.Set(ctx, access.Actor(ctx), in.Ref, fleet.FirewallSettings(in.Body))
 	return a.operationResponse(ctx, op, err)
 }
 
 func (a *api) checkFirewall(ctx context.Context, in *ByRef) (*body[client.FirewallCheck], error) {
-	return respond(a.Operations.CheckFirewall(ctx, in.Ref))
+	return respond(a.Firewalls.Check(ctx, in.Ref))
 }

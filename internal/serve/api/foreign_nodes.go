@@ -8,7 +8,7 @@ import (
 )
 
 func (a *api) findForeignNodes(ctx context.Context, _ *struct{}) (*body[client.List[client.ForeignNode]], error) {
-	nodes, err := a.Operations.FindForeignNodes(ctx)
+	nodes, err := a.InstallOps.FindForeignNodes(ctx)
 	return respond(toList(nodes, func(n install.ForeignNode) client.ForeignNode {
 		return client.ForeignNode{Server: toServerRef(n.Server), Silent: n.Silent}
 	}), err)

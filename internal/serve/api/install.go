@@ -38,7 +38,7 @@ func fromInstallOptions(o client.InstallOptions) install.Options {
 }
 
 func (a *api) installServer(ctx context.Context, in *installInput) (*body[client.Operation], error) {
-	o, err := a.Operations.Install(ctx, access.Actor(ctx), in.Ref, in.options())
+	o, err := a.InstallOps.Install(ctx, access.Actor(ctx), in.Ref, in.options())
 	out, err := a.operationResponse(ctx, o, err)
 	if err == nil {
 		out.Body.DeliveryNote = a.deliveryNote(ctx, o.ID)
@@ -48,7 +48,7 @@ func (a *api) installServer(ctx context.Context, in *installInput) (*body[client
 
 // deliveryNote only logs an error, because the install has started and the caller must learn that.
 func (a *api) deliveryNote(ctx context.Context, id string) string {
-	delivery, err := a.Operations.StoredDelivery(ctx, id)
+	delivery, err := a.InstallOps.StoredDelivery(ctx, id)
 	if err != nil {
 		a.Log.Error("cannot read the options of an install", "operation", id, "error", err)
 	}
@@ -56,7 +56,7 @@ func (a *api) deliveryNote(ctx context.Context, id string) string {
 }
 
 func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.List[client.Ordered]], error) {
-	all, err := a.Operations.InstallAll(ctx, access.Actor(ctx), in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
+	all, err := a.InstallOps.InstallAll(ctx, access.Actor(ctx), in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanReq
 }
 
 func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[client.InstallPreview], error) {
-	p, err := a.Operations.DryRunInstall(ctx, in.Ref, in.options())
+	p, err := a.InstallOps.DryRunInstall(ctx, in.Ref, in.options())
 	out := client.InstallPreview{
 		Server: p.Server, Cluster: p.Cluster, TalosVersion: p.TalosVersion, Schematic: p.Schematic, Image: p.Image, Kernel: p.Kernel, Initramfs: p.Initramfs, Plain: p.Plain,
 		Delivery: string(p.Delivery), DeliveryNote: p.Delivery.Note(), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
@@ -94,7 +94,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 }
 
 func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.InstallPlan], error) {
-	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
+	p, err := a.InstallOps.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	return respond(client.InstallPlan{
 		At: p.At, End: p.End, AtOnce: p.Concurrency, DeliveryNote: p.DeliveryNote(), Servers: toList(p.Servers, toPlannedInstall).Items,
 		Budgets: convertSliceOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {

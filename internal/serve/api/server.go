@@ -171,13 +171,13 @@ func (a *api) changeServer(ctx context.Context, in *struct {
 	}
 
 	if v := in.Body.VSwitch; v != nil && *v != s.VSwitchID {
-		if _, err := a.Operations.SetVSwitch(ctx, actor, s.ID, *v); err != nil {
+		if _, err := a.InstallOps.SetVSwitch(ctx, actor, s.ID, *v); err != nil {
 			return nil, err
 		}
 	}
 
 	if in.Body.UUID != nil && *in.Body.UUID != s.UUIDOverride {
-		if _, err := a.Operations.OverrideUUID(ctx, actor, s.ID, *in.Body.UUID); err != nil {
+		if _, err := a.InstallOps.OverrideUUID(ctx, actor, s.ID, *in.Body.UUID); err != nil {
 			return nil, err
 		}
 	}
@@ -207,7 +207,7 @@ func (a *api) removeServer(ctx context.Context, in *ByRef) (*empty, error) {
 }
 
 func (a *api) probeServer(ctx context.Context, in *ByRef) (*body[client.Probed], error) {
-	p, err := a.Operations.Probe(ctx, access.Actor(ctx), in.Ref)
+	p, err := a.InstallOps.Probe(ctx, access.Actor(ctx), in.Ref)
 	out := client.Probed{Found: string(p.Found), Text: p.Text, Hint: p.Hint, HostKey: p.HostKey, Certificate: p.Certificate}
 	if !p.Facts.At.IsZero() {
 		out.Facts = toFacts(p.Facts)
@@ -236,12 +236,12 @@ func (a *api) recoverUUID(ctx context.Context, in *struct {
 	if in.Body != nil {
 		uuid = in.Body.UUID
 	}
-	o, err := a.Operations.RecoverUUID(ctx, access.Actor(ctx), in.Ref, uuid)
+	o, err := a.InstallOps.RecoverUUID(ctx, access.Actor(ctx), in.Ref, uuid)
 	return a.operationResponse(ctx, o, err)
 }
 
 func (a *api) bootServer(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
-	o, err := a.Operations.BootFromDisk(ctx, access.Actor(ctx), in.Ref)
+	o, err := a.InstallOps.BootFromDisk(ctx, access.Actor(ctx), in.Ref)
 	return a.operationResponse(ctx, o, err)
 }
 
@@ -250,12 +250,12 @@ func (a *api) authorizeSSHKey(ctx context.Context, in *struct {
 	Body client.PublicKey
 },
 ) (*body[client.SSHAccess], error) {
-	target, err := a.Operations.AuthorizeSSHKey(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
+	target, err := a.InstallOps.AuthorizeSSHKey(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
 	return respond(client.SSHAccess{User: "root", Address: target.Address, Port: target.Port, HostKey: target.HostKey}, err)
 }
 
 func (a *api) rescueServer(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
-	o, err := a.Operations.Rescue(ctx, access.Actor(ctx), in.Ref)
+	o, err := a.InstallOps.Rescue(ctx, access.Actor(ctx), in.Ref)
 	return a.operationResponse(ctx, o, err)
 }
 

@@ -55,7 +55,7 @@ func (in *uploadInput) Resolve(c huma.Context) []error {
 }
 
 func (a *api) uploadSnapshot(ctx context.Context, in *uploadInput) (*body[client.EtcdSnapshot], error) {
-	s, err := a.Operations.ImportSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
+	s, err := a.ClusterOps.ImportSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
 	return respond(toSnapshot(s), err)
 }
 
@@ -64,7 +64,7 @@ func (a *api) downloadSnapshot(ctx context.Context, in *struct {
 	ByID
 },
 ) (*huma.StreamResponse, error) {
-	s, data, err := a.Operations.ReadSnapshot(ctx, access.Actor(ctx), in.Ref, in.ID)
+	s, data, err := a.ClusterOps.ReadSnapshot(ctx, access.Actor(ctx), in.Ref, in.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -244,11 +244,11 @@ func (a *App) newHandler(o Options) http.Handler {
 		mux.HandleFunc("GET "+path, refuseKubernetesClient)
 	}
 	mux.Handle("GET /metrics", a.Access.RequireAuth(http.HandlerFunc(a.handleMetrics), refuseMetrics))
-	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
+	deps := api.Deps{Version: o.Version, Core: a.Core, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	deps.RotateSealKey = a.RotateSealKey
 	api.Routes(mux, deps)
 	web.Routes(mux, web.Deps{
-		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Cloud: a.Cloud, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
+		Version: o.Version, Core: a.Core, RestoreTests: a.RestoreTests, Access: a.Access,
 		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Audit: a.Audit, Logs: a.Logs, Mirror: a.Mirror,
 	})
 	return mux

@@ -50,7 +50,7 @@ func newLabWithNodes(t *testing.T, names ...string) *lab {
 	logins, err := access.New(t.Context(), nodes.Store, password, "")
 	must(t, err)
 	log, mux := slog.New(slog.DiscardHandler), http.NewServeMux()
-	web.Routes(mux, web.Deps{Version: "test", Manager: nodes.Manager, Operations: nodes.Ops, Cloud: nodes.Cloud, Reconciler: nodes.Reconciler, Access: logins, Log: log})
+	web.Routes(mux, web.Deps{Version: "test", Core: nodes.Core, Access: logins, Log: log})
 
 	l := &lab{nodes: nodes, sim: nodes.Sim, store: nodes.Store, logins: logins, server: httptest.NewServer(httpd.WithBrowserSecurity(mux))}
 	t.Cleanup(l.server.Close)

@@ -144,7 +144,7 @@ func benchName(path string) string {
 // newMux returns the lab's routes, for requests without a network.
 func (l *lab) newMux() *http.ServeMux {
 	mux := http.NewServeMux()
-	web.Routes(mux, web.Deps{Version: "test", Manager: l.app.Manager, Operations: l.app.Operations, Reconciler: l.app.Reconciler, Access: l.app.Access, RescueKey: l.app.RescueKey})
+	web.Routes(mux, web.Deps{Version: "test", Core: l.app.Core, Access: l.app.Access, RescueKey: l.app.RescueKey})
 	return mux
 }
 

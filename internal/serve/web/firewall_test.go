@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -111,7 +111,7 @@ func TestTheFirewallsTabFollowsItsUpdate(t *testing.T) {
 	l.get(t, tab+"/on", http.StatusOK).assertNoText(t, "Open the web ports")
 
 	events := l.openStream(t, p)
-	op := l.addOperation(t, fleet.Operation{Kind: verb.Firewall.Kind, ClusterID: c.ID, Actor: operation.FirewallActor}, workflow.Change{State: fleet.Running, Step: ptr("give the nodes their rules"), Release: true})
+	op := l.addOperation(t, fleet.Operation{Kind: verb.Firewall.Kind, ClusterID: c.ID, Actor: firewalls.Actor}, workflow.Change{State: fleet.Running, Step: ptr("give the nodes their rules"), Release: true})
 	waitForEvent(t, events, "patch", "On, being updated")
 	l.updateOperation(t, op.ID, workflow.Change{State: fleet.Failed, Error: ptr("worker-1 does not answer with the new rules"), Finished: ptr(time.Now()), Release: true})
 	p = l.get(t, tab, http.StatusOK)

@@ -51,7 +51,7 @@ type site struct {
 
 func newSite(deps Deps) *site {
 	r := records.New(deps)
-	ops := progress.New(r.Site, deps.Operations)
+	ops := progress.New(r.Site, deps.Operations, deps.InstallOps)
 	return &site{
 		Site: r, home: home.New(r, ops), servers: servers.New(r, ops), clusters: clusters.New(r, ops), configs: configs.New(r),
 		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r), verbs: actions.New(r),

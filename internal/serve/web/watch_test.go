@@ -26,7 +26,7 @@ func TestAnOperationIsStreamedToMany(t *testing.T) {
 	cluster := l.addWebCluster(t, 1)
 	id := l.addInstall(t, "web-0", cluster, time.Now(), 5)
 	var looks atomic.Int64
-	server := httptest.NewServer(web.LiveOperations(web.Deps{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
+	server := httptest.NewServer(web.LiveOperations(web.Deps{Core: l.app.Core, Log: l.app.Manager.Log}, &looks))
 	defer server.Close()
 
 	var ready, over sync.WaitGroup
@@ -96,7 +96,7 @@ func TestAWatchEndsWithItsLastStream(t *testing.T) {
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now(), 5)
 	var looks atomic.Int64
-	server := httptest.NewServer(web.LiveOperations(web.Deps{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
+	server := httptest.NewServer(web.LiveOperations(web.Deps{Core: l.app.Core, Log: l.app.Manager.Log}, &looks))
 	for range 2 {
 		if err := readLogStream(server.Client(), server.URL+"/live/operations/"+id, 0, func() {}); err != nil {
 			t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/node"
 	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
@@ -36,7 +37,10 @@ type Options struct {
 // Core is a manager without listeners.
 type Core struct {
 	Manager    *manage.Manager
-	Operations *install.Operations
+	Operations *operation.Runner // starts, retries and cancels operations of any kind
+	InstallOps *install.Operations
+	ClusterOps *cluster.Operations
+	Firewalls  *firewalls.Operations
 	Cloud      *cloud.Operations
 	Reconciler *reconcile.Reconciler
 	Engine     *workflow.Engine
@@ -50,17 +54,18 @@ func New(o Options) (*Core, error) {
 	o.Env.Drivers = o.Drivers
 	o.Env.Renderer = patches.NewRenderer(o.Env.Store, o.Env.Factory, patches.DefaultCacheBytes)
 	r := operation.New(o.Env)
-	node.New(r)
 
-	c := &Core{}
+	c := &Core{Operations: r, Firewalls: firewalls.New(r)}
 	c.Manager = &manage.Manager{
 		Layers: patches.New(r.Renderer), Drivers: o.Drivers, Factory: r.Factory, Images: r.Images,
 		Log: r.Log, Now: r.Now, ScratchDir: o.ScratchDir, QuickSecrets: o.QuickSecrets,
 	}
-	c.Operations = install.New(cluster.New(r))
-	c.Cloud = cloud.New(r, c.Manager, c.Operations)
+	node.New(r, c.Firewalls)
+	c.ClusterOps = cluster.New(r, c.Firewalls)
+	c.InstallOps = install.New(r, c.ClusterOps, c.Firewalls)
+	c.Cloud = cloud.New(r, c.Manager, c.InstallOps)
 	c.Reconciler = &reconcile.Reconciler{
-		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Log: r.Log, Now: r.Now,
+		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Firewalls: c.Firewalls, Log: r.Log, Now: r.Now,
 		Send: func(ctx context.Context, n fleet.Notifier, begun, resolved []fleet.Notice) error {
 			return o.Sender.Send(ctx, n, notify.Message{Begun: begun, Resolved: resolved})
 		},

@@ -24,7 +24,7 @@ func (s *Site) bulkRescue() bulkAction {
 			}
 		},
 		start: func(r *http.Request, actor, id string) (fleet.Operation, error) {
-			return s.Operations.Rescue(r.Context(), actor, id)
+			return s.InstallOps.Rescue(r.Context(), actor, id)
 		},
 	}
 }
@@ -124,7 +124,7 @@ func (s *Site) bulkVSwitch() bulkAction {
 			}
 		},
 		start: func(r *http.Request, actor, id string) (fleet.Operation, error) {
-			return s.Operations.SetVSwitch(r.Context(), actor, id, r.PostFormValue("vswitch"))
+			return s.InstallOps.SetVSwitch(r.Context(), actor, id, r.PostFormValue("vswitch"))
 		},
 	}
 }

@@ -45,7 +45,7 @@ func (s *Site) AdoptCluster(w http.ResponseWriter, r *http.Request) error {
 	} else {
 		o.Secrets = string(text)
 	}
-	result, err := s.Operations.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
+	result, err := s.ClusterOps.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
 	if err != nil && (o.Confirmed || len(result.Skipped) == 0) { // otherwise the page asks to confirm the differences
 		return s.RejectForm(w, r, s.LoadAdoptClusterPage, err)
 	}

@@ -44,7 +44,7 @@ func (s *Site) LoadBootstrapPage(r *http.Request) (page.View, error) {
 }
 
 func (s *Site) BootstrapCluster(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.Bootstrap(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	op, err := s.ClusterOps.Bootstrap(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadBootstrapPage, err)
 	}

@@ -33,7 +33,7 @@ func (s *Site) LoadEndpointPage(r *http.Request) (page.View, error) {
 
 func (s *Site) ChangeEndpoint(w http.ResponseWriter, r *http.Request) error {
 	options := cluster.EndpointOptions{Endpoint: r.PostFormValue("endpoint"), InvalidateTokens: r.PostFormValue("tokens") != ""}
-	op, err := s.Operations.SetEndpoint(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), options)
+	op, err := s.ClusterOps.SetEndpoint(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), options)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadEndpointPage, err)
 	}

@@ -33,7 +33,7 @@ func (s *Site) LoadFirewallPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	report, err := s.Operations.FirewallReport(ctx, f.Cluster.ID, nil)
+	report, err := s.Firewalls.Report(ctx, f.Cluster.ID, nil)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -89,9 +89,9 @@ func (s *Site) loadFirewallState(ctx context.Context, f frame, report client.Fir
 
 // loadFirewallRefusal returns the problem of the saved settings with its buttons. A report has its remedies only as text.
 func (s *Site) loadFirewallRefusal(ctx context.Context, clusterID string, problem client.Problem) page.Notice {
-	plan, err := s.Operations.LoadFirewallPlan(ctx, clusterID)
+	plan, err := s.Firewalls.LoadPlan(ctx, clusterID)
 	if err == nil {
-		err = s.Operations.CheckFirewallPlan(ctx, plan)
+		err = s.Firewalls.CheckPlan(ctx, plan)
 	}
 	if fleet.KindOf(err) != fleet.Refused {
 		return page.Notice{Tone: page.Broken, Text: page.Capitalize(problem.Text), Hint: problem.Hint}

@@ -15,7 +15,7 @@ func (s *Site) CheckFirewall(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	check, err := s.Operations.CheckFirewall(r.Context(), c.ID)
+	check, err := s.Firewalls.Check(r.Context(), c.ID)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadFirewallPage, err)
 	}

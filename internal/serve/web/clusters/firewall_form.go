@@ -110,7 +110,7 @@ func (s *Site) LoadFirewallFormPage(r *http.Request) (page.View, error) {
 	if page.IsPreview(r) && !r.URL.Query().Has("edit") {
 		return s.loadFirewallPreviewPage(r, c)
 	}
-	saved, err := s.Operations.FirewallReport(ctx, c.ID, nil)
+	saved, err := s.Firewalls.Report(ctx, c.ID, nil)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -165,7 +165,7 @@ func (s *Site) SetFirewall(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Site) saveFirewall(w http.ResponseWriter, r *http.Request, settings fleet.FirewallSettings, form page.Loader) error {
-	op, err := s.Operations.SetFirewall(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), settings)
+	op, err := s.Firewalls.Set(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), settings)
 	if err != nil {
 		return s.RejectForm(w, r, form, err)
 	}

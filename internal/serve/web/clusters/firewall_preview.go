@@ -50,14 +50,14 @@ func describeServiceChange(s client.FirewallService, before []client.FirewallSer
 
 // loadFirewallPreview looks at the cluster. It returns an error if the settings are refused.
 func (s *Site) loadFirewallPreview(ctx context.Context, c fleet.Cluster, settings fleet.FirewallSettings) (p firewallPreview, err error) {
-	if p.After, err = s.Operations.FirewallReport(ctx, c.ID, new(client.FirewallSettings(settings))); err != nil {
+	if p.After, err = s.Firewalls.Report(ctx, c.ID, new(client.FirewallSettings(settings))); err != nil {
 		return p, err
 	}
 	if problem := p.After.Problem; problem != nil {
-		_, err := s.Operations.PreviewFirewall(ctx, c.ID, settings) // its error has the remedies that become buttons
+		_, err := s.Firewalls.Preview(ctx, c.ID, settings) // its error has the remedies that become buttons
 		return p, cmp.Or[error](err, fleet.Errorf(fleet.Refused, "%s", problem.Text).WithHint("%s", problem.Hint))
 	}
-	saved, err := s.Operations.FirewallReport(ctx, c.ID, nil)
+	saved, err := s.Firewalls.Report(ctx, c.ID, nil)
 	p.Before, p.Saved = saved.Services, saved.Settings
 	return p, err
 }

@@ -37,12 +37,12 @@ func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdS
 	if file == nil {
 		return kept, fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
 	}
-	return s.Operations.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), file)
+	return s.ClusterOps.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, file.FileName(), file)
 }
 
 // DownloadSnapshot sends a stored etcd snapshot.
 func (s *Site) DownloadSnapshot(w http.ResponseWriter, r *http.Request) error {
-	kept, data, err := s.Operations.ReadSnapshot(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PathValue("id"))
+	kept, data, err := s.ClusterOps.ReadSnapshot(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (s *Site) ProbeAddedServer(w http.ResponseWriter, r *http.Request) error {
 
 // probeAndRedirect probes v. It redirects to the server if Talos can be installed on it, and to the instructions otherwise.
 func (s *Site) probeAndRedirect(w http.ResponseWriter, r *http.Request, v fleet.Server, prefix string) error {
-	found, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), v.ID)
+	found, err := s.InstallOps.Probe(r.Context(), access.Actor(r.Context()), v.ID)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAddServerPage, err)
 	}

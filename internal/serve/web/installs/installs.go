@@ -122,7 +122,7 @@ func (s *Site) loadCards(ctx context.Context, d *installsData, all []fleet.Opera
 			return err
 		}
 		run.Recovery.BackURL = progress.InstallsURL(d.Chosen...)
-		if run.Recovery.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+		if run.Recovery.Checksum, err = s.InstallOps.SuspectChecksum(ctx, op); err != nil {
 			return err
 		}
 		d.Cards = append(d.Cards, installCard{Op: op, Run: run, Row: rows[i], Phases: summarizePhases(op)})

@@ -42,7 +42,7 @@ func (s *Site) loadServerDisks(ctx context.Context, selected selection, c fleet.
 		return d, err
 	}
 
-	choices, err := s.Operations.DiskChoices(ctx, c, v, options)
+	choices, err := s.InstallOps.DiskChoices(ctx, c, v, options)
 	for _, choice := range choices {
 		d.Disks = append(d.Disks, newDiskOption(choice, v.Facts.Disks))
 	}

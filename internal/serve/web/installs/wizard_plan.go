@@ -165,13 +165,13 @@ func (s *Site) loadPlan(ctx context.Context, d *planData) (err error) {
 		if v.ID != d.DryRun {
 			continue
 		}
-		preview, err := s.Operations.DryRunInstallOn(ctx, servers[i], d.Options)
+		preview, err := s.InstallOps.DryRunInstallOn(ctx, servers[i], d.Options)
 		if err != nil {
 			return err
 		}
 		d.Preview = &preview
 	}
-	d.Plan, err = s.Operations.PlanInstallsOn(ctx, servers, d.Options)
+	d.Plan, err = s.InstallOps.PlanInstallsOn(ctx, servers, d.Options)
 	return err
 }
 

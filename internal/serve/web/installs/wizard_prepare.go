@@ -154,7 +154,7 @@ func (s *Site) assignServers(r *http.Request, c fleet.Cluster, servers []fleet.S
 func (s *Site) readDisks(r *http.Request, servers []fleet.Server, wanted func(fleet.Server) bool) records.BulkResult {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(v fleet.Server) bool { return !wanted(v) })
 	return s.ForEachServer(r, records.ServerIDs(servers), func(v fleet.Server) error {
-		_, err := s.Operations.Rescue(r.Context(), access.Actor(r.Context()), v.ID)
+		_, err := s.InstallOps.Rescue(r.Context(), access.Actor(r.Context()), v.ID)
 		return err
 	})
 }

@@ -94,5 +94,5 @@ func (s *Site) startInstall(ctx context.Context, v fleet.Server, disk diskOption
 		}
 	}
 	options.Confirmed = disk.Confirmation
-	return s.Operations.Install(ctx, access.Actor(ctx), v.ID, options)
+	return s.InstallOps.Install(ctx, access.Actor(ctx), v.ID, options)
 }

@@ -105,7 +105,7 @@ func (s *Site) estimateTimeLeft(ctx context.Context, all []fleet.Operation) (str
 	defer s.ends.mu.Unlock()
 	now := time.Now()
 	if now.Sub(s.ends.at) > forecastTTL {
-		ends, err := s.Operations.ForecastInstallEnds(rights.Unscoped(ctx)) // all viewers share it
+		ends, err := s.InstallOps.ForecastInstallEnds(rights.Unscoped(ctx)) // all viewers share it
 		if err != nil {
 			return "", err
 		}

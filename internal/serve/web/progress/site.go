@@ -3,6 +3,7 @@
 package progress
 
 import (
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -10,11 +11,12 @@ import (
 // Site loads the data that pages show about operations.
 type Site struct {
 	*page.Site
-	Operations *install.Operations
+	Operations *operation.Runner
+	InstallOps *install.Operations
 	rates      *rateTracker
 	ends       *endTimeCache
 }
 
-func New(p *page.Site, ops *install.Operations) *Site {
-	return &Site{Site: p, Operations: ops, rates: &rateTracker{}, ends: &endTimeCache{}}
+func New(p *page.Site, ops *operation.Runner, installs *install.Operations) *Site {
+	return &Site{Site: p, Operations: ops, InstallOps: installs, rates: &rateTracker{}, ends: &endTimeCache{}}
 }

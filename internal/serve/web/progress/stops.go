@@ -236,7 +236,7 @@ func (s *Site) loadOwnRecovery(ctx context.Context, op fleet.Operation, back str
 			return rec, err
 		}
 	}
-	rec.Checksum, err = s.Operations.SuspectChecksum(ctx, op)
+	rec.Checksum, err = s.InstallOps.SuspectChecksum(ctx, op)
 	return rec, err
 }
 

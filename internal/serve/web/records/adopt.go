@@ -12,7 +12,7 @@ import (
 // AdoptAndRedirect takes over nodes of a cluster and redirects to the result page.
 func (s *Site) AdoptAndRedirect(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
 	options := cluster.AdoptOptions{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
-	adoption, err := s.Operations.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
+	adoption, err := s.ClusterOps.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
 	if err == nil && len(servers) == 1 {
 		err = adoption.Nodes[0].Err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -64,7 +64,7 @@ func (s *Site) loadOperationEntries(ctx context.Context, f HistoryFilter) (entri
 		return nil, err
 	}
 	ops = slices.DeleteFunc(ops, func(op fleet.Operation) bool { // scheduled backups, and the upkeep of firewalls
-		return op.State == fleet.Succeeded && (op.Actor == fleet.PolicyActor && verb.ByKind(op.Kind).ReadOnly || op.Actor == operation.FirewallActor)
+		return op.State == fleet.Succeeded && (op.Actor == fleet.PolicyActor && verb.ByKind(op.Kind).ReadOnly || op.Actor == firewalls.Actor)
 	})
 	ops = ops[:min(len(ops), f.Limit)]
 

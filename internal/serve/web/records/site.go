@@ -13,22 +13,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/manage/audit"
-	"github.com/talos-manager/talos-manager/internal/operation/cloud"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
-	"github.com/talos-manager/talos-manager/internal/operation/reconcile"
 	"github.com/talos-manager/talos-manager/internal/operation/restoretest"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/serve/app/core"
 	"github.com/talos-manager/talos-manager/internal/serve/logs"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 // Deps holds the dependencies of the pages.
 type Deps struct {
+	*core.Core
 	Version      string // version of this program
-	Manager      *manage.Manager
-	Operations   *install.Operations
-	Cloud        *cloud.Operations
-	Reconciler   *reconcile.Reconciler
 	RestoreTests *restoretest.Runner
 	Access       *access.Access
 	RescueKey    ssh.Signer // for rescue systems; only the public key is shown
@@ -42,16 +37,13 @@ type Deps struct {
 // Site is the base that each area's own Site embeds.
 type Site struct {
 	*page.Site
-	Manager    *manage.Manager
-	Operations *install.Operations
-	Cloud      *cloud.Operations
-	Rollouts   *rollout.Controller
-	Reconciler *reconcile.Reconciler
-	RescueKey  ssh.Signer
-	Settings   AppSettings
-	Audit      *audit.Forwarder
-	Logs       *logs.Receiver
-	Mirror     *mirror.Mirror
+	*core.Core
+	Rollouts  *rollout.Controller
+	RescueKey ssh.Signer
+	Settings  AppSettings
+	Audit     *audit.Forwarder
+	Logs      *logs.Receiver
+	Mirror    *mirror.Mirror
 
 	releases releaseCache
 }
@@ -65,7 +57,7 @@ func New(deps Deps) *Site {
 		CheckMayContinue: deps.Operations.CheckMayContinue,
 	})
 	return &Site{
-		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Cloud: deps.Cloud, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
+		Site: frame, Core: deps.Core, Rollouts: rollout.New(deps.Operations),
 		RescueKey: deps.RescueKey, Settings: deps.Settings, Audit: deps.Audit, Logs: deps.Logs, Mirror: deps.Mirror,
 	}
 }

@@ -80,7 +80,7 @@ func describeProbe(t actionTarget) actionData {
 
 // ProbeServer checks what responds at the address of a manually added server.
 func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	p, err := s.InstallOps.Probe(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeProbe), err)
 	}

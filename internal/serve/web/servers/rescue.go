@@ -37,7 +37,7 @@ func rescueBootSteps(s fleet.Server) []string {
 
 // RescueServer boots the server into the rescue system.
 func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.Rescue(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	op, err := s.InstallOps.Rescue(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeRescue), err)
 	}
@@ -56,7 +56,7 @@ func describeBoot(t actionTarget) actionData {
 
 // LeaveRescue reboots the server from the rescue system into the system on its disks.
 func (s *Site) LeaveRescue(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	op, err := s.InstallOps.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeBoot), err)
 	}

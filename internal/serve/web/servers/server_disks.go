@@ -28,7 +28,7 @@ func (s *Site) LoadDisksPage(r *http.Request) (page.View, error) {
 	}
 	d := disksData{serverHeaderData: header}
 	d.Server.Facts = d.Server.CurrentFacts()
-	if d.DiskForecast, err = s.Operations.ForecastDisks(r.Context(), d.Server); err != nil {
+	if d.DiskForecast, err = s.InstallOps.ForecastDisks(r.Context(), d.Server); err != nil {
 		return page.View{}, err
 	}
 

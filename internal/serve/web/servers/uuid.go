@@ -29,7 +29,7 @@ func describeUUIDOverride(t actionTarget) actionData {
 
 // OverrideUUID sets the UUID that the next install gives Talos.
 func (s *Site) OverrideUUID(w http.ResponseWriter, r *http.Request) error {
-	v, err := s.Operations.OverrideUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
+	v, err := s.InstallOps.OverrideUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeUUIDOverride), err)
 	}
@@ -59,7 +59,7 @@ func describeUUIDRecovery(t actionTarget) actionData {
 
 // RecoverUUID writes the UUID that Talos previously ran with into META.
 func (s *Site) RecoverUUID(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.RecoverUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
+	op, err := s.InstallOps.RecoverUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeUUIDRecovery), err)
 	}

@@ -50,7 +50,7 @@ func (s *Site) vswitchOptions(ctx context.Context, v fleet.Server) ([]page.Optio
 
 // MoveToVSwitch moves the server into a vSwitch, or out of all.
 func (s *Site) MoveToVSwitch(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
+	op, err := s.InstallOps.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
 	if err != nil {
 		return s.RejectForm(w, r, s.loadVSwitchPage, err)
 	}

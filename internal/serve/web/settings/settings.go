@@ -44,7 +44,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	}
 
 	if page.WantsFreshQuery(r) && page.May(r.Context(), "check-address", rights.Everywhere) {
-		d.AddressChecks = s.Operations.CheckPublicAddress(r.Context())
+		d.AddressChecks = s.InstallOps.CheckPublicAddress(r.Context())
 		v.Address = "/settings?ask=now"
 	}
 	return v, nil

@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"context"
@@ -9,24 +9,25 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // ObserveClusterNetwork asks Kubernetes for the facts that a cluster's firewall depends on. It records nothing.
-func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (fleet.ClusterNetwork, error) {
-	members, err := r.firewallMembers(ctx, c)
+func (o *Operations) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (fleet.ClusterNetwork, error) {
+	members, err := o.firewallMembers(ctx, c)
 	if err != nil {
 		return fleet.ClusterNetwork{}, err
 	}
 	if c.BootstrappedAt.IsZero() {
-		balancer, err := r.isBehindBalancer(ctx, c, record, members)
+		balancer, err := o.isBehindBalancer(ctx, c, record, members)
 		return fleet.ClusterNetwork{Balancer: balancer}, err
 	}
-	gone, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
+	gone, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return fleet.ClusterNetwork{}, err
 	}
-	k, err := r.Kubernetes(ctx, c.ID)
+	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return fleet.ClusterNetwork{}, err
 	}
@@ -50,13 +51,13 @@ func (r *Runner) ObserveClusterNetwork(ctx context.Context, c fleet.Cluster, rec
 		}
 	}
 	record.Network.Strangers = n.Strangers
-	n.Balancer, err = r.isBehindBalancer(ctx, c, record, members)
+	n.Balancer, err = o.isBehindBalancer(ctx, c, record, members)
 	return n, err
 }
 
 // isBehindBalancer reports whether the Kubernetes API is limited to some networks, and its endpoint is no server of the cluster. A
 // server that is dead, has left or is not installed yet is no balancer: the firewall must go on while it is replaced.
-func (r *Runner) isBehindBalancer(ctx context.Context, c fleet.Cluster, record fleet.Firewall, members []FirewallMember) (bool, error) {
+func (o *Operations) isBehindBalancer(ctx context.Context, c fleet.Cluster, record fleet.Firewall, members []Member) (bool, error) {
 	if !record.Settings.On || len(record.Settings.Kubernetes) == 0 {
 		return false, nil
 	}
@@ -71,38 +72,38 @@ func (r *Runner) isBehindBalancer(ctx context.Context, c fleet.Cluster, record f
 		return false, nil
 	}
 
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	for _, s := range servers {
 		if s.Assignment.ClusterID == c.ID || s.Installed.ClusterID == c.ID {
-			addresses = append(addresses, (&FirewallMember{Server: s}).collectAddresses()...)
+			addresses = append(addresses, (&Member{Server: s}).collectAddresses()...)
 		}
 	}
 	return len(addresses) > 0 && leadsElsewhere(ctx, c.Endpoint, addresses, record.Network.Balancer), err
 }
 
-// CheckFirewallAllowsEndpoint refuses a new endpoint that the cluster's firewall would shut out.
-func (r *Runner) CheckFirewallAllowsEndpoint(ctx context.Context, c fleet.Cluster, endpoint string) error {
-	record, err := r.Store.Firewall(ctx, c.ID)
+// CheckAllowsEndpoint refuses a new endpoint that the cluster's firewall would shut out.
+func (o *Operations) CheckAllowsEndpoint(ctx context.Context, c fleet.Cluster, endpoint string) error {
+	record, err := o.Store.Firewall(ctx, c.ID)
 	if err != nil || !record.Settings.On {
 		return err
 	}
-	members, err := r.firewallMembers(ctx, c)
+	members, err := o.firewallMembers(ctx, c)
 	if err != nil {
 		return err
 	}
 	c.Endpoint, record.Network.Balancer = endpoint, false
-	if record.Network.Balancer, err = r.isBehindBalancer(ctx, c, record, members); err != nil {
+	if record.Network.Balancer, err = o.isBehindBalancer(ctx, c, record, members); err != nil {
 		return err
 	}
 	return firewall.CheckBalancer(record.Settings, firewall.Facts{Cluster: c.Name, Network: record.Network})
 }
 
 // publishedPorts returns the ports of the nodes that services and pods listen on. That is too costly to keep in the records.
-func (r *Runner) publishedPorts(ctx context.Context, c fleet.Cluster) ([]fleet.PublishedPort, error) {
+func (o *Operations) publishedPorts(ctx context.Context, c fleet.Cluster) ([]fleet.PublishedPort, error) {
 	if c.BootstrappedAt.IsZero() {
 		return nil, nil
 	}
-	k, err := r.Kubernetes(ctx, c.ID)
+	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +134,7 @@ func leadsElsewhere(ctx context.Context, endpoint string, networks []netip.Prefi
 	if err != nil {
 		return known
 	}
-	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
 	defer cancel()
 	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
 	if err != nil {

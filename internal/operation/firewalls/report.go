@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 const namedNodes = 5 // in a sentence about a group of nodes
@@ -23,9 +22,9 @@ const (
 	onAllNodes      = "all nodes"
 )
 
-// FirewallReport describes a cluster's firewall. Without unsaved settings it reads only records. With them it looks at the cluster,
+// Report describes a cluster's firewall. Without unsaved settings it reads only records. With them it looks at the cluster,
 // and reports what they would do. Settings that are refused are no error: the report has the reason.
-func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsaved *client.FirewallSettings) (client.Firewall, error) {
+func (o *Operations) Report(ctx context.Context, clusterRef string, unsaved *client.FirewallSettings) (client.Firewall, error) {
 	c, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return client.Firewall{}, err
@@ -44,7 +43,7 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 		r.Services, r.Manager, r.Notes = firewallServices(plan.Plan), managerNetworks(plan.Facts.Manager), firewallNotes(plan)
 		r.Nodes, r.Warnings = unfilteredNodes(plan), publishedPortWarnings(plan)
 	}
-	var providers []operation.ProviderFirewall
+	var providers []ProviderFirewall
 	if refusal == nil {
 		if providers, refusal = o.ProviderFirewalls(ctx, plan); refusal != nil && fleet.KindOf(refusal) != fleet.Refused {
 			return r, refusal
@@ -66,12 +65,12 @@ func (o *Operations) FirewallReport(ctx context.Context, clusterRef string, unsa
 }
 
 // addLockout corrects the report of a manager that is locked out: the plan's rules for the Talos API are not in effect.
-func addLockout(r *client.Firewall, plan operation.FirewallPlan) {
+func addLockout(r *client.Firewall, plan Plan) {
 	address := plan.Lockout()
 	if !address.IsValid() {
 		return
 	}
-	err := operation.LockoutError(address)
+	err := lockoutError(address)
 	r.Summary, r.Manager, r.Notes = "the manager is locked out", []string{address.String()}, nil
 	r.Problem = &client.Problem{Text: err.Error(), Hint: fleet.HintOf(err), Kind: client.Kind(fleet.Refused)}
 	if r.Operation == "" {
@@ -90,27 +89,27 @@ func addLockout(r *client.Firewall, plan operation.FirewallPlan) {
 }
 
 // planForReport returns a plan that has the settings also if they are refused.
-func (o *Operations) planForReport(ctx context.Context, c fleet.Cluster, unsaved *client.FirewallSettings) (operation.FirewallPlan, error) {
+func (o *Operations) planForReport(ctx context.Context, c fleet.Cluster, unsaved *client.FirewallSettings) (Plan, error) {
 	if unsaved == nil {
-		plan, err := o.LoadFirewallPlan(ctx, c.ID)
+		plan, err := o.LoadPlan(ctx, c.ID)
 		if err != nil || !plan.IsOn() {
 			return plan, err
 		}
-		return plan, o.CheckFirewallPlan(ctx, plan)
+		return plan, o.CheckPlan(ctx, plan)
 	}
 
 	settings, err := firewall.Normalize(fleet.FirewallSettings(*unsaved))
 	if err != nil {
-		return operation.FirewallPlan{}, err
+		return Plan{}, err
 	}
-	plan, err := o.PreviewFirewall(ctx, c.ID, settings)
+	plan, err := o.Preview(ctx, c.ID, settings)
 	plan.Record.Settings = settings
 	return plan, err
 }
 
 // addFirewallProgress says how far the saved settings are in effect.
-func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall, plan operation.FirewallPlan, providers []operation.ProviderFirewall) error {
-	last, err := o.LastFirewallUpdate(ctx, plan.Cluster.ID)
+func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall, plan Plan, providers []ProviderFirewall) error {
+	last, err := o.LastUpdate(ctx, plan.Cluster.ID)
 	if err != nil {
 		return err
 	}
@@ -177,7 +176,7 @@ func managerNetworks(m firewall.Manager) (all []string) {
 }
 
 // unfilteredNodes groups the nodes that get none of Talos' rules by the reason.
-func unfilteredNodes(plan operation.FirewallPlan) (groups []client.FirewallNodes) {
+func unfilteredNodes(plan Plan) (groups []client.FirewallNodes) {
 	byReason := map[string][]string{}
 	for _, m := range plan.Members {
 		if reason := plan.Misfit(m); reason != "" {
@@ -192,7 +191,7 @@ func unfilteredNodes(plan operation.FirewallPlan) (groups []client.FirewallNodes
 }
 
 // firewallNotes returns the notes of a plan, and names the nodes on which more may be open than it says.
-func firewallNotes(plan operation.FirewallPlan) []string {
+func firewallNotes(plan Plan) []string {
 	var foreign, patched []string
 	for _, m := range plan.Members {
 		if m.IsUnadopted() {
@@ -216,7 +215,7 @@ func firewallNotes(plan operation.FirewallPlan) []string {
 }
 
 // groupProviderFirewalls returns each set of rules once, with its servers.
-func groupProviderFirewalls(all []operation.ProviderFirewall) (groups []client.ProviderFirewall) {
+func groupProviderFirewalls(all []ProviderFirewall) (groups []client.ProviderFirewall) {
 	providers := map[fleet.Provider]string{fleet.HetznerRobot: "Robot's firewall", fleet.HetznerCloud: "The Cloud's firewall"}
 	roles := map[fleet.Role]string{fleet.ControlPlane: onControlPlanes, fleet.Worker: onWorkers}
 	for _, f := range all {

@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"cmp"
@@ -20,35 +20,35 @@ const measureInterval = time.Hour
 
 // MeasureManager records the addresses from which this replica connects to a cluster. It records its own address before it asks a
 // node, so that another replica can let it in. It also runs without a firewall: an address that changes must be known beforehand.
-func (r *Runner) MeasureManager(ctx context.Context, c fleet.Cluster) error {
-	known, err := r.Store.ManagerAddresses(ctx, c.ID)
+func (o *Operations) MeasureManager(ctx context.Context, c fleet.Cluster) error {
+	known, err := o.Store.ManagerAddresses(ctx, c.ID)
 	if err != nil {
 		return err
 	}
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
 
 	for _, s := range oneServerPerPath(servers) {
-		local := r.localAddress(ctx, s)
+		local := o.localAddress(ctx, s)
 		isFresh := func(proven bool) bool {
-			return slices.ContainsFunc(firewall.AddressesInUse(known, r.Now()), func(a fleet.ManagerAddress) bool {
-				return a.Host == r.Host && a.Local == local && (a.Seen.IsValid() || !proven) && r.Now().Sub(a.LastAt) < measureInterval
+			return slices.ContainsFunc(firewall.AddressesInUse(known, o.Now()), func(a fleet.ManagerAddress) bool {
+				return a.Host == o.Host && a.Local == local && (a.Seen.IsValid() || !proven) && o.Now().Sub(a.LastAt) < measureInterval
 			})
 		}
 		if !local.IsValid() || isFresh(true) {
 			continue
 		}
 		if !isFresh(false) {
-			if err := r.RecordManagerAddress(ctx, c.ID, local, netip.Addr{}); err != nil {
+			if err := o.RecordManagerAddress(ctx, c.ID, local, netip.Addr{}); err != nil {
 				return err
 			}
 		}
 		if !s.IsNode() {
 			continue
 		}
-		if err := r.measureAt(ctx, c, s); err != nil && fleet.KindOf(err) != fleet.Unavailable {
+		if err := o.measureAt(ctx, c, s); err != nil && fleet.KindOf(err) != fleet.Unavailable {
 			return err
 		}
 	}
@@ -74,8 +74,8 @@ func oneServerPerPath(servers []fleet.Server) (chosen []fleet.Server) {
 }
 
 // localAddress returns this host's source address towards a server. To connect a UDP socket sends nothing.
-func (r *Runner) localAddress(ctx context.Context, s fleet.Server) netip.Addr {
-	conn, err := r.Dial(ctx, "udp", net.JoinHostPort(s.Address(), strconv.Itoa(firewall.TalosPort)))
+func (o *Operations) localAddress(ctx context.Context, s fleet.Server) netip.Addr {
+	conn, err := o.Dial(ctx, "udp", net.JoinHostPort(s.Address(), strconv.Itoa(firewall.TalosPort)))
 	if err != nil {
 		return netip.Addr{}
 	}
@@ -84,24 +84,24 @@ func (r *Runner) localAddress(ctx context.Context, s fleet.Server) netip.Addr {
 	return local.Addr().Unmap()
 }
 
-func (r *Runner) measureAt(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
-	node, err := r.ConnectWith(ctx, &c, s)
+func (o *Operations) measureAt(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
+	node, err := o.ConnectWith(ctx, &c, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		local, seen, err := AddressSeenBy(ctx, node)
+		local, seen, err := addressSeenBy(ctx, node)
 		if err != nil || !seen.IsValid() {
 			return err
 		}
-		return r.RecordManagerAddress(ctx, c.ID, local, seen)
+		return o.RecordManagerAddress(ctx, c.ID, local, seen)
 	})
 }
 
-// AddressSeenBy returns our address in the connection to a node, and the address that the node sees instead. That is invalid if
+// addressSeenBy returns our address in the connection to a node, and the address that the node sees instead. That is invalid if
 // NAT has changed the port too, and the node has several callers.
-func AddressSeenBy(ctx context.Context, node *talos.Node) (local, seen netip.Addr, err error) {
+func addressSeenBy(ctx context.Context, node *talos.Node) (local, seen netip.Addr, err error) {
 	own, callers, err := node.Callers(ctx)
 	if err != nil || !own.IsValid() {
 		return local, seen, err
@@ -121,10 +121,10 @@ func AddressSeenBy(ctx context.Context, node *talos.Node) (local, seen netip.Add
 }
 
 // RecordManagerAddress records that this replica has the address local, and that a node sees it as seen, if that is valid.
-func (r *Runner) RecordManagerAddress(ctx context.Context, clusterID string, local, seen netip.Addr) error {
-	a := fleet.ManagerAddress{ClusterID: clusterID, Host: r.Host, Local: local, Seen: seen, LastAt: r.Now()}
-	if r.HostNetwork {
+func (o *Operations) RecordManagerAddress(ctx context.Context, clusterID string, local, seen netip.Addr) error {
+	a := fleet.ManagerAddress{ClusterID: clusterID, Host: o.Host, Local: local, Seen: seen, LastAt: o.Now()}
+	if o.HostNetwork {
 		a.Unstable = unstableAddressReason(local)
 	}
-	return r.Store.RecordManagerAddress(ctx, a, r.Now().Add(-firewall.AddressHistory))
+	return o.Store.RecordManagerAddress(ctx, a, o.Now().Add(-firewall.AddressHistory))
 }

@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"bytes"
@@ -12,13 +12,13 @@ import (
 )
 
 // BlockedAddress returns a new address of the manager that the rules on a node do not admit, or an invalid one.
-func (p *FirewallPlan) BlockedAddress(m FirewallMember) netip.Addr {
+func (p *Plan) BlockedAddress(m Member) netip.Addr {
 	return firewall.BlockedAddress(p.unproven, m.Server, p.Record.Ingress)
 }
 
 // Lockout returns the address at which the nodes' rules lock the manager out. It is invalid while the health check
 // reaches a control plane.
-func (p *FirewallPlan) Lockout() netip.Addr {
+func (p *Plan) Lockout() netip.Addr {
 	for _, m := range p.Members {
 		if a := p.BlockedAddress(m); a.IsValid() && p.Cluster.Health.Talos.Failing() {
 			return a
@@ -27,23 +27,23 @@ func (p *FirewallPlan) Lockout() netip.Addr {
 	return netip.Addr{}
 }
 
-// LockoutError explains why the manager reaches no node from an address.
-func LockoutError(address netip.Addr) error {
+// lockoutError explains why the manager reaches no node from an address.
+func lockoutError(address netip.Addr) error {
 	return fleet.Errorf(fleet.Refused, "the firewall rules on the nodes do not admit %s, a new address of the manager", address).
 		WithHint(`run the manager at an address that they admit, or see "Get back in" in docs/firewall.md`)
 }
 
 // CheckAdmitsManager refuses to install a server whose ingress rules would close the Talos API to this replica.
-func (r *Runner) CheckAdmitsManager(ctx context.Context, s fleet.Server) error {
-	record, err := r.Store.Firewall(ctx, s.Assignment.ClusterID)
+func (o *Operations) CheckAdmitsManager(ctx context.Context, s fleet.Server) error {
+	record, err := o.Store.Firewall(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
 	}
 	if record.Settings.On {
-		return r.checkFirewallAdmitsManager(ctx, s, record)
+		return o.checkFirewallAdmitsManager(ctx, s, record)
 	}
 
-	cfg, err := r.Renderer.MachineConfig(ctx, s)
+	cfg, err := o.Renderer.MachineConfig(ctx, s)
 	if fleet.KindOf(err) == fleet.Invalid { // it needs facts that the install reads later
 		return nil
 	}
@@ -51,7 +51,7 @@ func (r *Runner) CheckAdmitsManager(ctx context.Context, s fleet.Server) error {
 	if err != nil || isBeingTurnedOff || !bytes.Contains(cfg.YAML, []byte("kind: Network")) {
 		return err
 	}
-	source, err := r.sourceAddress(ctx, s)
+	source, err := o.sourceAddress(ctx, s)
 	if err != nil || !machineconfig.BlocksTalosAPI(cfg.YAML, source) {
 		return err
 	}
@@ -63,30 +63,30 @@ func (r *Runner) CheckAdmitsManager(ctx context.Context, s fleet.Server) error {
 		WithHint("correct the patch, or let the manager generate the rules: %s", fleet.Command("cluster firewall", cfg.Cluster.Name, "on"))
 }
 
-func (r *Runner) checkFirewallAdmitsManager(ctx context.Context, s fleet.Server, record fleet.Firewall) error {
-	source, err := r.sourceAddress(ctx, s)
+func (o *Operations) checkFirewallAdmitsManager(ctx context.Context, s fleet.Server, record fleet.Firewall) error {
+	source, err := o.sourceAddress(ctx, s)
 	if err != nil || !source.IsValid() {
 		return err
 	}
 	if hasRules := record.Ingress.ControlPlanes.Hash != ""; hasRules && firewall.AdmitsManager(record.Ingress, source) {
 		return nil
 	}
-	plan, err := r.LoadFirewallPlan(ctx, record.ClusterID)
+	plan, err := o.LoadPlan(ctx, record.ClusterID)
 	switch {
 	case err != nil || plan.Allows(s.Assignment.Role, fleet.TCP, firewall.TalosPort, source):
 		return err
 	case len(record.Settings.Manager) > 0:
-		return ShutOutError(plan.Cluster, source.String())
+		return shutOutError(plan.Cluster, source.String())
 	}
-	return r.MeasureManager(ctx, plan.Cluster) // the install then waits for rules with the new address
+	return o.MeasureManager(ctx, plan.Cluster) // the install then waits for rules with the new address
 }
 
 // sourceAddress returns the address at which a server sees this replica. It is invalid if NAT may hide it.
-func (r *Runner) sourceAddress(ctx context.Context, s fleet.Server) (netip.Addr, error) {
-	known, err := r.Store.ManagerAddresses(ctx, s.Assignment.ClusterID)
-	local := r.localAddress(ctx, s)
-	for _, a := range slices.Backward(firewall.AddressesInUse(known, r.Now())) {
-		if a.Host == r.Host && a.Local == local && a.Seen.IsValid() {
+func (o *Operations) sourceAddress(ctx context.Context, s fleet.Server) (netip.Addr, error) {
+	known, err := o.Store.ManagerAddresses(ctx, s.Assignment.ClusterID)
+	local := o.localAddress(ctx, s)
+	for _, a := range slices.Backward(firewall.AddressesInUse(known, o.Now())) {
+		if a.Host == o.Host && a.Local == local && a.Seen.IsValid() {
 			return a.Seen, nil
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"cmp"
@@ -92,12 +92,12 @@ func TestProvidersGetTheirRulesAndTheOriginalsBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, on := newMixedCluster(t, operationtest.CrashingEngineOptions()), fleet.FirewallSettings{On: true}
-		plan, err := l.Ops.PreviewFirewall(t.Context(), "prod", on)
+		plan, err := l.Firewalls.Preview(t.Context(), "prod", on)
 		if err != nil || !strings.Contains(strings.Join(plan.Notes, ""), "rules at Robot of worker-1 are replaced") {
 			t.Errorf("the preview says %q, %v", plan.Notes, err)
 		}
 		l.Sim.Robot.Inject(hetzner.Fault{Path: "/firewall/*", Status: 403, Code: "FORBIDDEN"})
-		_, err = l.Ops.SetFirewall(t.Context(), "test", "prod", on)
+		_, err = l.Firewalls.Set(t.Context(), "test", "prod", on)
 		operationtest.WantError(t, "a user without the right", err, "firewall of worker-1", "--talos-only")
 
 		l.Sim.Robot.Inject(hetzner.Fault{Method: "POST", Path: "/firewall/*", Body: hetzner.Dropped})

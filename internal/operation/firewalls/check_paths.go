@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (c *firewallCheck) tryPaths(ctx context.Context) (paths []*checkedPath) {
 
 // isSettled reports whether a node answers, and has the plan's rules and no others that close ports.
 func (c *firewallCheck) isSettled(n *checkedNode) bool {
-	return n.answers && !c.refused && !c.plan.IsBehind(n.FirewallMember) && (c.plan.IsOn() || !n.Running.Blocks && n.Running.OtherRules == 0)
+	return n.answers && !c.refused && !c.plan.IsBehind(n.Member) && (c.plan.IsOn() || !n.Running.Blocks && n.Running.OtherRules == 0)
 }
 
 // derivePath relies on the plan, which lets in all that nodes need of each other.

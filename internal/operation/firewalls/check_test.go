@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"context"
@@ -23,7 +23,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -34,7 +34,7 @@ import (
 type checkLab struct {
 	*operationtest.Lab
 	t   *testing.T
-	ops *cluster.Operations
+	ops *firewalls.Operations
 
 	mu     sync.Mutex
 	dialed []string
@@ -50,7 +50,7 @@ func newCheckLab(t *testing.T, dedicated, cloud []string) *checkLab {
 	env.Dial, env.Renderer = l.dial, nil
 	runner := operation.New(env)
 	runner.Renderer = l.Ops.Renderer
-	l.ops = cluster.New(runner)
+	l.ops = firewalls.New(runner)
 	return l
 }
 
@@ -83,7 +83,7 @@ func (l *checkLab) want(lines ...string) {
 	l.t.Helper()
 	l.dialed = nil
 	start := time.Now()
-	check, err := l.ops.CheckFirewall(l.t.Context(), "prod")
+	check, err := l.ops.Check(l.t.Context(), "prod")
 	if took := time.Since(start); err != nil || took > 10*time.Second && l.slow == "" {
 		l.t.Fatalf("after %s: %v", took, err)
 	}
@@ -149,11 +149,11 @@ func TestACheckComparesMeasurementsWithTheRules(t *testing.T) {
 		l.must(l.Clientset(t).Core.Nodes().Create(t.Context(), stranger, metav1.CreateOptions{}))
 		nodePort := corev1.ServiceSpec{Type: corev1.ServiceTypeNodePort, Ports: []corev1.ServicePort{{Port: 80, NodePort: 30080}}}
 		l.must(l.Clientset(t).Core.Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Spec: nodePort}, metav1.CreateOptions{}))
-		preview, err := l.Ops.PreviewFirewall(t.Context(), "prod", fleet.FirewallSettings{On: true})
+		preview, err := l.Firewalls.Preview(t.Context(), "prod", fleet.FirewallSettings{On: true})
 		if n := preview.Record.Network; err != nil || fmt.Sprint(n.Published) != "[{service default/shop tcp 30080}]" || !slices.Equal(n.CNIs, []fleet.CNI{{Name: fleet.Flannel, TunnelPort: 4789}}) {
 			t.Errorf("the preview has found %+v, %v", n, err)
 		}
-		op, err := l.Ops.SetFirewall(t.Context(), "test", "prod", fleet.FirewallSettings{On: true, TalosOnly: true, Talos: []string{"198.51.100.7"}, Ports: []string{"web"}})
+		op, err := l.Firewalls.Set(t.Context(), "test", "prod", fleet.FirewallSettings{On: true, TalosOnly: true, Talos: []string{"198.51.100.7"}, Ports: []string{"web"}})
 		l.must(nil, err)
 		l.WaitSuccess(t, op.ID)
 		time.Sleep(time.Second)
@@ -167,7 +167,7 @@ func TestACheckComparesMeasurementsWithTheRules(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 10 {
 			wg.Go(func() {
-				if check, err := l.ops.CheckFirewall(t.Context(), "prod"); err != nil || len(check.Ports) == 0 {
+				if check, err := l.ops.Check(t.Context(), "prod"); err != nil || len(check.Ports) == 0 {
 					t.Error(check, err)
 				}
 			})
@@ -178,7 +178,7 @@ func TestACheckComparesMeasurementsWithTheRules(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
-		if _, err := l.ops.CheckFirewall(ctx, "prod"); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > time.Second {
+		if _, err := l.ops.Check(ctx, "prod"); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > time.Second {
 			t.Errorf("a cancelled check ends after %s with %v", time.Since(start), err)
 		}
 
@@ -195,7 +195,7 @@ func TestACheckComparesMeasurementsWithTheRules(t *testing.T) {
 		}
 		l.must(l.Store.SyncServers(t.Context(), listed[0].AccountID, listed, nil, l.Now()))
 		l.dialed = nil
-		l.must(l.ops.CheckFirewall(t.Context(), "prod"))
+		l.must(l.ops.Check(t.Context(), "prod"))
 		l.wantDialed(nodes[:4]...)
 	})
 }

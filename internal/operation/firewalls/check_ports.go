@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"cmp"
@@ -120,7 +120,7 @@ func (c *firewallCheck) reportPortFaults() {
 	var faults groups[portFault]
 	for _, n := range c.nodes {
 		if c.isLockedOut(n) {
-			err := operation.LockoutError(c.plan.BlockedAddress(n.FirewallMember))
+			err := lockoutError(c.plan.BlockedAddress(n.Member))
 			c.addFault(fleet.AdviceOf(err), "%v", err)
 			continue
 		}
@@ -216,8 +216,8 @@ func (c *firewallCheck) followsFor(n *checkedNode, p checkedPort, from netip.Add
 		return client.CheckUnknown
 	case allows:
 		return client.PortOpen
-	case c.plan.Misfit(n.FirewallMember) != "":
-		c.addNote("Talos filters nothing on some nodes, so at most the provider's firewall closes their ports: %s.", c.plan.Misfit(n.FirewallMember))
+	case c.plan.Misfit(n.Member) != "":
+		c.addNote("Talos filters nothing on some nodes, so at most the provider's firewall closes their ports: %s.", c.plan.Misfit(n.Member))
 		return client.CheckUnknown
 	}
 	return client.PortClosed

@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"fmt"
@@ -37,7 +37,7 @@ func TestAManagerAtANewAddress(t *testing.T) {
 
 		const cause = "do not admit 192.0.2.30"
 		l.moveManager("192.0.2.30")
-		l.must(nil, l.Ops.MeasureManager(ctx, l.ClusterRecord(t)))
+		l.must(nil, l.Firewalls.MeasureManager(ctx, l.ClusterRecord(t)))
 		for range 5 {
 			l.ClockOffset.Add(int64(time.Minute))
 			l.must(nil, l.Reconciler.ReconcileNodes(ctx))
@@ -45,7 +45,7 @@ func TestAManagerAtANewAddress(t *testing.T) {
 		wantLockout := func() {
 			t.Helper()
 			l.want("fault: the firewall rules on the nodes "+cause, "Get back in", "tcp 50000: no answer, manager closed")
-			r, err := l.Ops.FirewallReport(ctx, "prod", nil)
+			r, err := l.Firewalls.Report(ctx, "prod", nil)
 			if err != nil || r.Problem == nil || !strings.Contains(r.Problem.Text, cause) || !strings.HasPrefix(r.Services[1].From, "192.0.2.20") {
 				t.Errorf("the report is %+v, %v", r, err)
 			}
@@ -71,7 +71,7 @@ func TestAManagerAtANewAddress(t *testing.T) {
 			ClusterID: l.ClusterRecord(t).ID, Host: "old", Local: strangerAddress, Seen: strangerAddress, LastAt: l.Now(),
 		}
 		l.must(nil, l.Store.RecordManagerAddress(ctx, elsewhere, time.Time{}))
-		_, err = l.Ops.PreviewFirewall(ctx, "prod", fleet.FirewallSettings{On: true, Manager: []string{"192.0.2.0/24"}})
+		_, err = l.Firewalls.Preview(ctx, "prod", fleet.FirewallSettings{On: true, Manager: []string{"192.0.2.0/24"}})
 		operationtest.WantError(t, "the address of another host", err, "it expires at", "")
 	})
 }
@@ -99,7 +99,7 @@ func TestCopiedRulesLockNoManagerOut(t *testing.T) {
 		}
 		l.SetPatch(t, "taken-over", copiedRules)
 		s := l.Server(t, "control-plane-1")
-		l.must(nil, l.Ops.CheckAdmitsManager(ctx, s))
+		l.must(nil, l.Firewalls.CheckAdmitsManager(ctx, s))
 		for address, reason := range map[string]string{"192.0.2.30": "50000 to 192.0.2.30", "192.168.1.5": "another manager"} {
 			l.moveManager(address)
 			_, err := l.TryStart(t, verb.Install.Kind, s.Name, "{}")
@@ -123,7 +123,7 @@ func TestCopiedRulesLockNoManagerOut(t *testing.T) {
 		}
 
 		l.WaitSuccess(t, startFirewallUpdate(t, l.Lab, "test", talosOnly).ID)
-		l.must(nil, l.Ops.CheckAdmitsManager(ctx, s))
+		l.must(nil, l.Firewalls.CheckAdmitsManager(ctx, s))
 		l.WaitSuccess(t, startFirewallUpdate(t, l.Lab, "test", fleet.FirewallSettings{}).ID)
 		if strings.Contains(render(s), "kind: Network") {
 			t.Error("the copy is back while the firewall is off")

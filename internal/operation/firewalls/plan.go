@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"cmp"
@@ -14,20 +14,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// FirewallPlan is the firewall that a cluster should have, by the records.
-type FirewallPlan struct {
+// Plan is the firewall that a cluster should have, by the records.
+type Plan struct {
 	firewall.Plan
 	Cluster fleet.Cluster
 	Record  fleet.Firewall
 	Facts   firewall.Facts
-	Members []FirewallMember
+	Members []Member
 	Ingress fleet.ClusterIngress // the plan, compiled for Talos
 
 	unproven []netip.Addr // the manager's addresses that have reached no node
 }
 
-// FirewallMember is a server that the firewall lets in and protects.
-type FirewallMember struct {
+// Member is a server that the firewall lets in and protects.
+type Member struct {
 	fleet.Server
 	Operation fleet.Operation   // the active one; zero if there is none
 	Wanted    fleet.NodeNetwork // by its settings
@@ -35,63 +35,63 @@ type FirewallMember struct {
 	Addresses []netip.Prefix
 }
 
-// LoadFirewallPlan returns the plan for a cluster's saved settings.
-func (r *Runner) LoadFirewallPlan(ctx context.Context, clusterID string) (FirewallPlan, error) {
-	c, err := r.Store.Cluster(ctx, clusterID)
+// LoadPlan returns the plan for a cluster's saved settings.
+func (o *Operations) LoadPlan(ctx context.Context, clusterID string) (Plan, error) {
+	c, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil {
-		return FirewallPlan{}, err
+		return Plan{}, err
 	}
-	record, err := r.Store.Firewall(ctx, c.ID)
+	record, err := o.Store.Firewall(ctx, c.ID)
 	if err != nil {
-		return FirewallPlan{}, err
+		return Plan{}, err
 	}
-	return r.PlanFirewall(ctx, c, record)
+	return o.PlanFor(ctx, c, record)
 }
 
-// PlanFirewall returns the plan for a firewall, which need not be saved. It queries no node. If it refuses the settings, the result
+// PlanFor returns the plan for a firewall, which need not be saved. It queries no node. If it refuses the settings, the result
 // still has its facts and members.
-func (r *Runner) PlanFirewall(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (p FirewallPlan, err error) {
+func (o *Operations) PlanFor(ctx context.Context, c fleet.Cluster, record fleet.Firewall) (p Plan, err error) {
 	p.Cluster, p.Record = c, record
-	if p.Members, err = r.firewallMembers(ctx, c); err != nil {
+	if p.Members, err = o.firewallMembers(ctx, c); err != nil {
 		return p, err
 	}
-	addresses, err := r.Store.ManagerAddresses(ctx, c.ID)
+	addresses, err := o.Store.ManagerAddresses(ctx, c.ID)
 	if err != nil {
 		return p, err
 	}
 
-	gone, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
+	gone, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Problem: fleet.ProblemGone, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return p, err
 	}
 
 	p.collectFacts(gone)
-	p.unproven = firewall.UnprovenAddresses(addresses, r.Now())
-	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, r.Now())
+	p.unproven = firewall.UnprovenAddresses(addresses, o.Now())
+	p.Facts.Manager = firewall.LocateManager(record.Settings, addresses, o.Now())
 	p.Plan, err = firewall.NewPlan(record.Settings, p.Facts)
 	p.Ingress = p.Plan.Ingress()
 	p.keepRulesOnOldTalos()
 	return p, err
 }
 
-func (r *Runner) firewallMembers(ctx context.Context, c fleet.Cluster) (members []FirewallMember, err error) {
-	active, err := r.ActiveOperationsByServer(ctx, c.ID) // first: an install that ends meanwhile has made its server a node
+func (o *Operations) firewallMembers(ctx context.Context, c fleet.Cluster) (members []Member, err error) {
+	active, err := o.activeOperationsByServer(ctx, c.ID) // first: an install that ends meanwhile has made its server a node
 	if err != nil {
 		return nil, err
 	}
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
 
 	for _, s := range servers {
-		m := FirewallMember{Server: s, Operation: active[s.ID]}
+		m := Member{Server: s, Operation: active[s.ID]}
 		if !m.belongs() {
 			continue
 		}
-		cfg, err := r.Renderer.CollectInput(ctx, s)
+		cfg, err := o.Renderer.CollectInput(ctx, s)
 		if err == nil {
-			m.Wanted, err = r.Renderer.Cache.NetworkOf(ctx, cfg.Input)
+			m.Wanted, err = o.Renderer.Cache.NetworkOf(ctx, cfg.Input)
 		}
 		if err != nil && fleet.KindOf(err) != fleet.Invalid {
 			return nil, err
@@ -108,9 +108,9 @@ func (r *Runner) firewallMembers(ctx context.Context, c fleet.Cluster) (members 
 	return members, nil
 }
 
-// ActiveOperationsByServer returns the unfinished operations on the servers of a cluster.
-func (r *Runner) ActiveOperationsByServer(ctx context.Context, clusterID string) (map[string]fleet.Operation, error) {
-	all, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Active: true})
+// activeOperationsByServer returns the unfinished operations on the servers of a cluster.
+func (o *Operations) activeOperationsByServer(ctx context.Context, clusterID string) (map[string]fleet.Operation, error) {
+	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Active: true})
 	byServer := map[string]fleet.Operation{}
 	for _, op := range all {
 		if op.ServerID != "" {
@@ -122,7 +122,7 @@ func (r *Runner) ActiveOperationsByServer(ctx context.Context, clusterID string)
 
 // belongs reports whether the server is a node, may run as one, or is becoming one. The provider gives the address of a server that
 // is gone to its next customer. One that was Ready after it went missing has only moved to another account.
-func (m *FirewallMember) belongs() bool {
+func (m *Member) belongs() bool {
 	if !m.MissingAt.IsZero() && m.State != fleet.Ready && m.StateSince.Sub(m.MissingAt) < time.Hour {
 		return false
 	}
@@ -130,10 +130,10 @@ func (m *FirewallMember) belongs() bool {
 }
 
 // IsObserved reports whether Running comes from the node.
-func (m *FirewallMember) IsObserved() bool { return m.Observed != nil && m.Observed.Network != nil }
+func (m *Member) IsObserved() bool { return m.Observed != nil && m.Observed.Network != nil }
 
 // collectAddresses returns the addresses in the server's record, in its settings, and on its node. They differ while one changes.
-func (m *FirewallMember) collectAddresses() (all []netip.Prefix) {
+func (m *Member) collectAddresses() (all []netip.Prefix) {
 	if p, err := netip.ParsePrefix(m.IPv6Net); err == nil {
 		all = append(all, p)
 	}
@@ -154,7 +154,7 @@ func routableAddresses(addresses []netip.Addr) (all []netip.Prefix) {
 	return all
 }
 
-func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
+func (p *Plan) collectFacts(gone []fleet.Server) {
 	f := firewall.Facts{Cluster: p.Cluster.Name, Network: p.Record.Network, Balancer: p.Cluster.LoadBalancer}
 	if private, err := netip.ParsePrefix(p.Cluster.PrivateNetwork); err == nil {
 		f.Private = private.Masked()
@@ -187,7 +187,7 @@ func (p *FirewallPlan) collectFacts(gone []fleet.Server) {
 
 // isTunneled reports whether all traffic between nodes takes KubeSpan. The tunnels must have been seen to work once; a node that is
 // down later does not open the other ports again.
-func (p *FirewallPlan) isTunneled() bool {
+func (p *Plan) isTunneled() bool {
 	for _, m := range p.Members {
 		if !m.Wanted.Tunneled || !m.Running.Tunneled || !p.Record.Ingress.Tunneled && !m.Running.PeersUp {
 			return false
@@ -197,12 +197,12 @@ func (p *FirewallPlan) isTunneled() bool {
 }
 
 // Misfit returns why a node gets none of Talos' rules, or "".
-func (p *FirewallPlan) Misfit(m FirewallMember) string {
+func (p *Plan) Misfit(m Member) string {
 	return machineconfig.IngressMisfit(p.Ingress.Of(m.Assignment.Role), m.Running, cmp.Or(m.TalosVersion, p.Cluster.TalosVersion))
 }
 
 // IsBehind reports whether a node is not known to have the plan's rules.
-func (p *FirewallPlan) IsBehind(m FirewallMember) bool {
+func (p *Plan) IsBehind(m Member) bool {
 	wanted := p.Ingress.Of(m.Assignment.Role).Hash
 	switch {
 	case wanted == "" || p.Misfit(m) != "":
@@ -216,12 +216,12 @@ func (p *FirewallPlan) IsBehind(m FirewallMember) bool {
 }
 
 // IsStored reports whether the machine configs have the plan's rules.
-func (p *FirewallPlan) IsStored() bool {
+func (p *Plan) IsStored() bool {
 	stored := p.Record.Ingress
 	return stored.ControlPlanes.Hash == p.Ingress.ControlPlanes.Hash && stored.Workers.Hash == p.Ingress.Workers.Hash
 }
 
 // MustAnswer reports whether nothing explains a silence of the node. Other nodes get their rules when they are back.
-func (m *FirewallMember) MustAnswer() bool {
+func (m *Member) MustAnswer() bool {
 	return (m.State == fleet.Ready || m.AwaitsCNI()) && m.Operation.ID == ""
 }

@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ const (
 type ingressUpdate struct {
 	*Operations
 	run     *workflow.Run
-	plan    operation.FirewallPlan
+	plan    Plan
 	skipped map[string]string
 	isBusy  func(serverID string) bool
 	insists bool // it waits for healthy nodes that do not answer
@@ -41,7 +41,7 @@ func (o *Operations) updateRemainingNodes(ctx context.Context, run *workflow.Run
 // updateIngress gives the rules to one worker on trial, then to all other workers, then to each control plane on trial. The rules of
 // a role become part of the machine configs only after its first node has kept them.
 func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run, insist bool) error {
-	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
+	plan, err := o.LoadPlan(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
 	}
@@ -60,16 +60,16 @@ func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run, insis
 
 func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	hash := u.plan.Ingress.Of(role).Hash
-	pending := slices.DeleteFunc(slices.Clone(u.plan.Members), func(m operation.FirewallMember) bool {
+	pending := slices.DeleteFunc(slices.Clone(u.plan.Members), func(m Member) bool {
 		skipped, ok := u.skipped[m.ID]
 		isDue := u.plan.IsBehind(m) || m.State == fleet.Broken // one whose install has stopped may run, even in etcd
 		return m.Assignment.Role != role || !isDue || ok && skipped == hash && !u.waitsFor(m)
 	})
-	slices.SortStableFunc(pending, func(a, b operation.FirewallMember) int { return trialRank(a) - trialRank(b) })
+	slices.SortStableFunc(pending, func(a, b Member) int { return trialRank(a) - trialRank(b) })
 
 	// Rules are stored untried if no node has answered, as happens to a replica that is not let in yet.
 	isTried := u.plan.Record.Ingress.Of(role).Hash == hash &&
-		slices.ContainsFunc(u.plan.Members, func(m operation.FirewallMember) bool { return m.IsObserved() && m.Running.Ingress == hash })
+		slices.ContainsFunc(u.plan.Members, func(m Member) bool { return m.IsObserved() && m.Running.Ingress == hash })
 	for done, total := 0, len(pending); len(pending) > 0; {
 		size := operation.MaxParallelQueries
 		onTrial := role == fleet.ControlPlane || !isTried
@@ -94,10 +94,10 @@ func (u *ingressUpdate) updateRole(ctx context.Context, role fleet.Role) error {
 	return u.store(ctx, role)
 }
 
-func (u *ingressUpdate) waitsFor(m operation.FirewallMember) bool { return u.insists && m.MustAnswer() }
+func (u *ingressUpdate) waitsFor(m Member) bool { return u.insists && m.MustAnswer() }
 
 // trialRank puts healthy nodes first: a trial on them says most.
-func trialRank(m operation.FirewallMember) int {
+func trialRank(m Member) int {
 	if m.MustAnswer() {
 		return 0
 	}
@@ -117,7 +117,7 @@ func (u *ingressUpdate) store(ctx context.Context, role fleet.Role) error {
 }
 
 // updateBatch updates nodes in parallel, and reports whether any of them has the rules now.
-func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.FirewallMember, onTrial bool) (updated bool, err error) {
+func (u *ingressUpdate) updateBatch(ctx context.Context, batch []Member, onTrial bool) (updated bool, err error) {
 	errs := make([]error, len(batch))
 	err = u.WithConfigsLocked(ctx, u.run, func(isBusy func(string) bool) error {
 		u.isBusy = isBusy
@@ -150,11 +150,11 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []operation.Firew
 }
 
 // silentNodePause waits for a healthy node. Without the new rules it would shut out a node that joins.
-func (u *ingressUpdate) silentNodePause(m operation.FirewallMember, err error) error {
+func (u *ingressUpdate) silentNodePause(m Member, err error) error {
 	hint := fleet.Advicef("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s",
 		fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
 	if address := u.plan.Lockout(); address.IsValid() { // another replica may still reach it
-		err = operation.LockoutError(address)
+		err = lockoutError(address)
 		hint = fleet.AdviceOf(err)
 	}
 	return workflow.Wait("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")", u.Paced(ingressPollInterval)).WithTimeout(u.Paced(ingressNodeTimeout)).

@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"fmt"
@@ -9,10 +9,9 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
-func planWithPorts(t *testing.T, ports ...string) (plan operation.FirewallPlan) {
+func planWithPorts(t *testing.T, ports ...string) (plan Plan) {
 	t.Helper()
 	facts := firewall.Facts{Manager: firewall.Manager{Networks: firewall.Everywhere()}, Members: []firewall.Member{{Role: fleet.Worker}}}
 	var err error
@@ -53,7 +52,7 @@ func TestNodesWithOtherRulesThanThePlanAreNamed(t *testing.T) {
 	plan := planWithPorts(t)
 	plan.Record.Network.Strangers = []fleet.KubernetesNode{{Name: "scaled"}}
 	for name, rules := range map[string]int{"plain": 0, "patched": 1} {
-		plan.Members = append(plan.Members, operation.FirewallMember{Server: fleet.Server{Name: name, TalosVersion: "v1.13.9"}, Running: fleet.NodeNetwork{OtherRules: rules}})
+		plan.Members = append(plan.Members, Member{Server: fleet.Server{Name: name, TalosVersion: "v1.13.9"}, Running: fleet.NodeNetwork{OtherRules: rules}})
 	}
 	if notes := firewallNotes(plan)[len(plan.Notes):]; len(notes) != 2 || !strings.HasSuffix(notes[0], ": scaled.") || !strings.HasSuffix(notes[1], "on patched.") {
 		t.Errorf("got %q", notes)
@@ -64,7 +63,7 @@ func TestThreeHundredNodesWithoutRulesAreOneSentence(t *testing.T) {
 	t.Parallel()
 	plan := planWithPorts(t)
 	for i := range 301 {
-		plan.Members = append(plan.Members, operation.FirewallMember{
+		plan.Members = append(plan.Members, Member{
 			Server: fleet.Server{Name: fmt.Sprint("w-", i), TalosVersion: "v1.13.8"}, Running: fleet.NodeNetwork{OtherRules: 8},
 		})
 	}

@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"fmt"
@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -37,7 +38,7 @@ func (l guardedLab) must(err error) {
 
 func (l guardedLab) open(ports ...string) fleet.Operation {
 	l.t.Helper()
-	op, err := l.Ops.SetFirewall(l.t.Context(), "test", "prod", fleet.FirewallSettings{On: true, TalosOnly: true, Kubernetes: []string{"nobody"}, Ports: ports})
+	op, err := l.Firewalls.Set(l.t.Context(), "test", "prod", fleet.FirewallSettings{On: true, TalosOnly: true, Kubernetes: []string{"nobody"}, Ports: ports})
 	l.must(err)
 	return op
 }
@@ -46,7 +47,7 @@ func (l guardedLab) open(ports ...string) fleet.Operation {
 func (l guardedLab) keep() fleet.Operation {
 	l.t.Helper()
 	l.must(l.Reconciler.KeepFirewalls(l.t.Context()))
-	op, err := l.Ops.LastFirewallUpdate(l.t.Context(), l.ClusterRecord(l.t).ID)
+	op, err := l.Firewalls.LastUpdate(l.t.Context(), l.ClusterRecord(l.t).ID)
 	l.must(err)
 	return op
 }
@@ -75,7 +76,7 @@ func TestOtherOperationsMeetTheFirewall(t *testing.T) {
 		if _, known := l.Ops.KubeletCertificateExpiry(t.Context(), l.Server(t, "worker-1")); !known {
 			t.Error("the end of the kubelet's certificate is not known")
 		}
-		_, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://203.0.113.250:6443"})
+		_, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://203.0.113.250:6443"})
 		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes everywhere")
 
 		l.must(l.Ops.RecordTrial(t.Context(), l.ServerID(t, "worker-1"), operation.Trial{Until: l.Now().Add(time.Hour), ByFirewall: true}))
@@ -128,9 +129,9 @@ func (l guardedLab) checkNoOldTalosGetsManyRules() {
 	_, err := l.TryStart(t, verb.Rollback.Kind, "worker-1", `{"yes": true}`)
 	operationtest.WantError(t, "a rollback", err, "would hang in its boot", "switch the cluster's firewall off")
 
-	plan, err := l.Ops.LoadFirewallPlan(t.Context(), l.ClusterRecord(t).ID)
+	plan, err := l.Firewalls.LoadPlan(t.Context(), l.ClusterRecord(t).ID)
 	l.must(err)
-	upgraded := plan.Members[slices.IndexFunc(plan.Members, func(m operation.FirewallMember) bool { return m.Name == "worker-1" })]
+	upgraded := plan.Members[slices.IndexFunc(plan.Members, func(m firewalls.Member) bool { return m.Name == "worker-1" })]
 	upgraded.Running.Ingress = ""
 	afterwards := plan.IsBehind(upgraded)
 	if upgraded.Operation.ID = "upgrade"; plan.IsBehind(upgraded) || !afterwards {
@@ -200,12 +201,12 @@ func TestABalancerIsFoundBeforeTheFirstInstall(t *testing.T) {
 		l := guardedLab{operationtest.New(t), t}
 		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
 		settings := fleet.FirewallSettings{On: true, TalosOnly: true, Kubernetes: []string{"nobody"}}
-		_, err := l.Ops.PreviewFirewall(t.Context(), "prod", settings)
+		_, err := l.Firewalls.Preview(t.Context(), "prod", settings)
 		l.must(err)
 
 		c.Endpoint = "https://203.0.113.250:6443"
 		l.must(l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
-		_, err = l.Ops.PreviewFirewall(t.Context(), "prod", settings)
+		_, err = l.Firewalls.Preview(t.Context(), "prod", settings)
 		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes everywhere")
 	})
 }

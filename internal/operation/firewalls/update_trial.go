@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"bytes"
@@ -32,7 +32,7 @@ type ingressChange struct {
 }
 
 // updateNode changes the rules in a node's config, and nothing else: saved settings that nobody has applied stay out.
-func (u *ingressUpdate) updateNode(ctx context.Context, m operation.FirewallMember, onTrial bool) error {
+func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) error {
 	if _, trying, err := u.ActiveTrial(ctx, m.ID); err != nil {
 		return err
 	} else if trying || u.isBusy(m.ID) {
@@ -67,7 +67,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m operation.FirewallMemb
 	return err
 }
 
-func (u *ingressUpdate) prepareChange(ctx context.Context, m operation.FirewallMember, c *ingressChange) error {
+func (u *ingressUpdate) prepareChange(ctx context.Context, m Member, c *ingressChange) error {
 	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		version, err := c.node.Version(ctx)
 		c.version = version.Tag
@@ -118,25 +118,25 @@ func (c ingressChange) checkSurvivesRollback(ctx context.Context) error {
 }
 
 // checkManagerAllowed asks the node for the manager's address, and stops before rules that leave it out.
-func (u *ingressUpdate) checkManagerAllowed(ctx context.Context, m operation.FirewallMember, node *talos.Node) (known bool, err error) {
+func (u *ingressUpdate) checkManagerAllowed(ctx context.Context, m Member, node *talos.Node) (known bool, err error) {
 	if !u.plan.IsOn() || u.plan.Facts.Manager.Unknown != "" {
 		return true, nil
 	}
-	local, seen, err := operation.AddressSeenBy(ctx, node)
+	local, seen, err := addressSeenBy(ctx, node)
 	switch {
 	case err != nil || !seen.IsValid():
 		return false, err
 	case u.plan.Allows(m.Assignment.Role, fleet.TCP, firewall.TalosPort, seen):
 		return true, nil
 	case len(u.plan.Record.Settings.Manager) > 0:
-		return false, operation.ShutOutError(u.plan.Cluster, seen.String())
+		return false, shutOutError(u.plan.Cluster, seen.String())
 	}
 	return false, cmp.Or[error](u.RecordManagerAddress(ctx, u.plan.Cluster.ID, local, seen), workflow.Wait("new rules, because "+m.Name+" sees the manager at "+seen.String(), time.Millisecond))
 }
 
 // tryRules has a node keep the rules only if a new connection reaches it. If the manager is killed meanwhile, Talos takes them back.
 // Any call but a trial ends a trial and leaves its config running, so a staged config can stay staged.
-func (u *ingressUpdate) tryRules(ctx context.Context, m operation.FirewallMember, c ingressChange) error {
+func (u *ingressUpdate) tryRules(ctx context.Context, m Member, c ingressChange) error {
 	if err := talos.WithProbeTimeout(ctx, c.node.EnsurePersistentConfig); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (u *ingressUpdate) tryRules(ctx context.Context, m operation.FirewallMember
 }
 
 // connectAnew returns nil if a new connection reaches a node that runs the new rules. Existing connections prove nothing.
-func (u *ingressUpdate) connectAnew(ctx context.Context, m operation.FirewallMember, c ingressChange) error {
+func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChange) error {
 	for attempt := range trialConnections {
 		select {
 		case <-ctx.Done():

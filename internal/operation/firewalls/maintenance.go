@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"context"
@@ -19,14 +19,14 @@ type PushSource struct {
 
 // LimitsMaintenanceMode reports whether an install must limit the server's Talos API to its PushSource. The plan relies on
 // certificates if it opens that API to everyone, and maintenance mode checks none.
-func (p *FirewallPlan) LimitsMaintenanceMode(s fleet.Server) bool {
+func (p *Plan) LimitsMaintenanceMode(s fleet.Server) bool {
 	return s.Provider == fleet.HetznerCloud && !p.Record.Settings.TalosOnly && p.IsTalosAPIPublic()
 }
 
 // pushSourceOf returns an invalid address if the operation has stored none.
-func (r *Runner) pushSourceOf(ctx context.Context, operationID string) (netip.Addr, error) {
+func (o *Operations) pushSourceOf(ctx context.Context, operationID string) (netip.Addr, error) {
 	var source PushSource
-	data, err := r.Store.OperationValue(ctx, operationID, PushSourceKey)
+	data, err := o.Store.OperationValue(ctx, operationID, PushSourceKey)
 	if len(data) > 0 {
 		err = json.Unmarshal(data, &source)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"cmp"
@@ -39,11 +39,11 @@ func (o *Operations) clearProviderRules(ctx context.Context, run *workflow.Run) 
 	}
 
 	if record.Settings.On && !record.Settings.TalosOnly {
-		err = o.TakeBackProviderFirewalls(ctx, records)
+		err = o.takeBackProviderFirewalls(ctx, records)
 	} else {
 		err = o.RestoreProviderFirewalls(ctx, records)
 	}
-	if err != nil && !operation.IsPause(err) { // Talos' rules need not wait for a provider; the later step tries again
+	if err != nil && !isPause(err) { // Talos' rules need not wait for a provider; the later step tries again
 		run.Warn(ctx, "%v", err)
 		return nil
 	}
@@ -56,7 +56,7 @@ func (o *Operations) takeBackProviderRules(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
-	return o.TakeBackProviderFirewalls(ctx, records)
+	return o.takeBackProviderFirewalls(ctx, records)
 }
 
 // providerRecords returns the records of the servers that have the cluster's rules.
@@ -67,22 +67,22 @@ func (o *Operations) providerRecords(ctx context.Context, run *workflow.Run) ([]
 
 // updateProviderRules changes one batch of servers at a time.
 func (o *Operations) updateProviderRules(ctx context.Context, run *workflow.Run) error {
-	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
+	plan, err := o.LoadPlan(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
 	}
-	all, obsolete, err := o.CompareProviderFirewalls(ctx, plan)
+	all, obsolete, err := o.compareProviderFirewalls(ctx, plan)
 	if err != nil {
 		return err
 	}
-	pending := slices.DeleteFunc(slices.Clone(all), func(f operation.ProviderFirewall) bool { return f.InEffect })
+	pending := slices.DeleteFunc(slices.Clone(all), func(f ProviderFirewall) bool { return f.InEffect })
 	run.Progress(ctx, int64(len(all)-len(pending)), int64(len(all)), "servers")
 
 	// A member's obsolete record is in the way of its rules. Those of other servers are left to the reconciler.
 	obsolete = slices.DeleteFunc(obsolete, func(record store.ProviderFirewall) bool {
-		return !slices.ContainsFunc(pending, func(f operation.ProviderFirewall) bool { return f.Member.ID == record.ServerID })
+		return !slices.ContainsFunc(pending, func(f ProviderFirewall) bool { return f.Member.ID == record.ServerID })
 	})
-	changing := slices.DeleteFunc(slices.Clone(pending), func(f operation.ProviderFirewall) bool { return f.Record.Change == nil })
+	changing := slices.DeleteFunc(slices.Clone(pending), func(f ProviderFirewall) bool { return f.Record.Change == nil })
 	switch {
 	case len(pending) == 0:
 		reportProviderRules(ctx, run, all)
@@ -99,32 +99,32 @@ func (o *Operations) updateProviderRules(ctx context.Context, run *workflow.Run)
 
 // nextBatch returns servers of one account that get the same rules. A node goes alone if it is a control plane, or the first to get
 // its rules. Workers go before control planes, and healthy nodes first, because their answer says most.
-func nextBatch(pending, all []operation.ProviderFirewall) []operation.ProviderFirewall {
-	isPlane := func(f operation.ProviderFirewall) bool {
+func nextBatch(pending, all []ProviderFirewall) []ProviderFirewall {
+	isPlane := func(f ProviderFirewall) bool {
 		return f.Member.IsNode() && f.Member.Assignment.Role == fleet.ControlPlane
 	}
-	rank := func(f operation.ProviderFirewall) int {
+	rank := func(f ProviderFirewall) int {
 		if isPlane(f) {
 			return 2 + trialRank(f.Member)
 		}
 		return trialRank(f.Member)
 	}
-	first := slices.MinFunc(pending, func(a, b operation.ProviderFirewall) int { return rank(a) - rank(b) })
-	isTried := slices.ContainsFunc(all, func(f operation.ProviderFirewall) bool { return f.InEffect && f.Hash == first.Hash })
+	first := slices.MinFunc(pending, func(a, b ProviderFirewall) int { return rank(a) - rank(b) })
+	isTried := slices.ContainsFunc(all, func(f ProviderFirewall) bool { return f.InEffect && f.Hash == first.Hash })
 	if isPlane(first) || first.Member.IsNode() && !isTried {
-		return []operation.ProviderFirewall{first}
+		return []ProviderFirewall{first}
 	}
 
-	batch := slices.DeleteFunc(slices.Clone(pending), func(f operation.ProviderFirewall) bool {
+	batch := slices.DeleteFunc(slices.Clone(pending), func(f ProviderFirewall) bool {
 		return f.Hash != first.Hash || f.Member.AccountID != first.Member.AccountID || isPlane(f) || f.Member.IsNode() && !isTried
 	})
 	if first.Member.Provider == fleet.HetznerRobot {
-		return batch[:min(len(batch), operation.MaxRobotBatch)]
+		return batch[:min(len(batch), maxRobotBatch)]
 	}
 	return batch[:min(len(batch), maxCloudBatch)]
 }
 
-func groupOf(batch []operation.ProviderFirewall, clusterID string) (g operation.FirewallGroup) {
+func groupOf(batch []ProviderFirewall, clusterID string) (g providerGroup) {
 	for _, f := range batch {
 		f.Record.ServerID, f.Record.ClusterID = f.Member.ID, clusterID
 		g.Servers, g.Records = append(g.Servers, f.Member.Server), append(g.Records, f.Record)
@@ -133,15 +133,15 @@ func groupOf(batch []operation.ProviderFirewall, clusterID string) (g operation.
 }
 
 // beginChange records what the servers have, and whether they answer. It sends nothing.
-func (o *Operations) beginChange(ctx context.Context, run *workflow.Run, batch []operation.ProviderFirewall) error {
+func (o *Operations) beginChange(ctx context.Context, run *workflow.Run, batch []ProviderFirewall) error {
 	g := groupOf(batch, run.Operation().ClusterID)
-	states, err := o.ReadProviderFirewalls(ctx, g)
+	states, err := o.readProviderFirewalls(ctx, g)
 	if err != nil {
 		return err
 	}
 	for _, state := range states {
 		if state.Pending { // Robot does not say whether it is being switched on or off
-			return o.WithProviderTimeout(o.ProviderFirewallPause(g))
+			return o.withProviderTimeout(o.providerFirewallPause(g))
 		}
 	}
 
@@ -149,7 +149,7 @@ func (o *Operations) beginChange(ctx context.Context, run *workflow.Run, batch [
 	for i, f := range batch {
 		record, state := g.Records[i], states[f.Member.ProviderID]
 		if record.Revision == 0 && g.IsRobot() {
-			if record.Original = state.Firewall; operation.IsPeoplesFirewall(state.Firewall) {
+			if record.Original = state.Firewall; isPeoplesFirewall(state.Firewall) {
 				run.Warn(ctx, "%s has rules of its own at Robot. They are replaced, and come back when the firewall is switched off", f.Member.Name)
 			} else if state.On { // a manager's, whose record is lost
 				record.Original = provider.Firewall{}
@@ -165,25 +165,25 @@ func (o *Operations) beginChange(ctx context.Context, run *workflow.Run, batch [
 }
 
 // finishChange sends the recorded rules, and keeps them on the servers that answer a new connection.
-func (o *Operations) finishChange(ctx context.Context, run *workflow.Run, c fleet.Cluster, changing []operation.ProviderFirewall) error {
+func (o *Operations) finishChange(ctx context.Context, run *workflow.Run, c fleet.Cluster, changing []ProviderFirewall) error {
 	first, change := changing[0].Member, *changing[0].Record.Change
 	hash := change.New.Hash()
-	batch := slices.DeleteFunc(changing, func(f operation.ProviderFirewall) bool {
+	batch := slices.DeleteFunc(changing, func(f ProviderFirewall) bool {
 		other := f.Record.Change
 		return f.Member.AccountID != first.AccountID || other.TakenBack != change.TakenBack || other.InEffectAt.IsZero() != change.InEffectAt.IsZero() || other.New.Hash() != hash
 	})
 	g := groupOf(batch, c.ID)
-	isProof := func(f operation.ProviderFirewall) bool { return f.Record.Change.Answered && f.Member.MustAnswer() }
+	isProof := func(f ProviderFirewall) bool { return f.Record.Change.Answered && f.Member.MustAnswer() }
 	switch {
 	case change.TakenBack:
-		return o.TakeBackProviderFirewalls(ctx, g.Records)
+		return o.takeBackProviderFirewalls(ctx, g.Records)
 	case change.InEffectAt.IsZero():
 		return o.sendChange(ctx, g)
 	case g.IsRobot() && slices.ContainsFunc(batch, isProof) && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay):
-		return o.ProviderFirewallPause(g)
+		return o.providerFirewallPause(g)
 	}
 
-	var silent []operation.ProviderFirewall
+	var silent []ProviderFirewall
 	for i, answers := range o.findAnswering(ctx, batch) {
 		record := g.Records[i]
 		if !answers && record.Change.Answered {
@@ -206,9 +206,9 @@ func (o *Operations) finishChange(ctx context.Context, run *workflow.Run, c flee
 	return o.handleSilence(ctx, run, c, silent)
 }
 
-func (o *Operations) sendChange(ctx context.Context, g operation.FirewallGroup) error {
-	if err := o.SendProviderFirewall(ctx, g, g.Records[0].Change.New); err != nil {
-		return o.WithProviderTimeout(err)
+func (o *Operations) sendChange(ctx context.Context, g providerGroup) error {
+	if err := o.sendProviderFirewall(ctx, g, g.Records[0].Change.New); err != nil {
+		return o.withProviderTimeout(err)
 	}
 	for _, record := range g.Records {
 		record.Change.InEffectAt = o.Now()
@@ -224,7 +224,7 @@ func (o *Operations) sendChange(ctx context.Context, g operation.FirewallGroup) 
 
 // handleSilence stops the update, unless the servers may still answer. A server that an operation may have restarted gets its old
 // rules and a second try.
-func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []operation.ProviderFirewall) error {
+func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []ProviderFirewall) error {
 	g, change := groupOf(silent, c.ID), silent[0].Record.Change
 	if o.Now().Sub(change.InEffectAt) < o.PacedTimeout(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
 		return workflow.Wait(g.Names()+" to answer a new connection", o.Paced(answerPollInterval))
@@ -242,12 +242,12 @@ func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fle
 		}
 		tried[f.Member.ID] = hash
 	}
-	pause := o.TakeBackProviderFirewalls(ctx, g.Records)
+	pause := o.takeBackProviderFirewalls(ctx, g.Records)
 	return cmp.Or(run.Set(ctx, secondTryKey, tried), pause)
 }
 
 // findAnswering reports for each server whether a new connection reaches Talos, or else SSH if its rules leave that open.
-func (o *Operations) findAnswering(ctx context.Context, batch []operation.ProviderFirewall) []bool {
+func (o *Operations) findAnswering(ctx context.Context, batch []ProviderFirewall) []bool {
 	answers := make([]bool, len(batch))
 	operation.ForEachParallel(len(batch), func(i int) {
 		s := batch[i].Member.Server
@@ -257,7 +257,7 @@ func (o *Operations) findAnswering(ctx context.Context, batch []operation.Provid
 }
 
 // reportProviderRules logs what the providers cannot express, each sentence once.
-func reportProviderRules(ctx context.Context, run *workflow.Run, all []operation.ProviderFirewall) {
+func reportProviderRules(ctx context.Context, run *workflow.Run, all []ProviderFirewall) {
 	said := map[string]bool{}
 	for _, f := range all {
 		for _, note := range f.Notes {

@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"fmt"
@@ -117,7 +117,7 @@ func (w *firewallWatch) sync() {
 func (w *firewallWatch) install(names ...string) {
 	var installs []fleet.Operation
 	for _, name := range names {
-		op, err := w.Ops.Install(w.t.Context(), "test", name, install.Options{Wipe: true})
+		op, err := w.InstallOps.Install(w.t.Context(), "test", name, install.Options{Wipe: true})
 		if err != nil {
 			w.t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 // address, and with TalosOnly.
 type ProviderFirewall struct {
 	firewall.ProviderRules
-	Member   FirewallMember
+	Member   Member
 	Phase    firewall.Phase
 	InEffect bool // the provider was last seen to have these rules
 
@@ -29,19 +29,19 @@ type ProviderFirewall struct {
 }
 
 // ProviderFirewalls returns the provider's firewall of each member, in the order of plan.Members. It calls no provider.
-func (r *Runner) ProviderFirewalls(ctx context.Context, plan FirewallPlan) ([]ProviderFirewall, error) {
-	all, _, err := r.CompareProviderFirewalls(ctx, plan)
+func (o *Operations) ProviderFirewalls(ctx context.Context, plan Plan) ([]ProviderFirewall, error) {
+	all, _, err := o.compareProviderFirewalls(ctx, plan)
 	return all, err
 }
 
-// CompareProviderFirewalls is like ProviderFirewalls. It also returns the records of the servers that must get their original
+// compareProviderFirewalls is like ProviderFirewalls. It also returns the records of the servers that must get their original
 // firewall back.
-func (r *Runner) CompareProviderFirewalls(ctx context.Context, plan FirewallPlan) (all []ProviderFirewall, obsolete []store.ProviderFirewall, err error) {
-	records, err := r.Store.ProviderFirewalls(ctx, plan.Cluster.ID)
+func (o *Operations) compareProviderFirewalls(ctx context.Context, plan Plan) (all []ProviderFirewall, obsolete []store.ProviderFirewall, err error) {
+	records, err := o.Store.ProviderFirewalls(ctx, plan.Cluster.ID)
 	if err != nil {
 		return nil, nil, err
 	}
-	stopped, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: plan.Cluster.ID, Latest: true, StillRelevant: true})
+	stopped, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: plan.Cluster.ID, Latest: true, StillRelevant: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,7 +58,7 @@ func (r *Runner) CompareProviderFirewalls(ctx context.Context, plan FirewallPlan
 		situation := situationOf(m.Server, m.phase(latest[m.ID]))
 		if situation.Phase == firewall.Installing && plan.LimitsMaintenanceMode(m.Server) {
 			// The server of a stopped install may still wait in maintenance mode.
-			if situation.PushFrom, err = r.pushSourceOf(ctx, cmp.Or(m.Operation.ID, latest[m.ID].ID)); err != nil {
+			if situation.PushFrom, err = o.pushSourceOf(ctx, cmp.Or(m.Operation.ID, latest[m.ID].ID)); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -94,7 +94,7 @@ func situationOf(s fleet.Server, phase firewall.Phase) providerSituation {
 	return situation
 }
 
-func (p *FirewallPlan) compileFor(s providerSituation) (f ProviderFirewall, err error) {
+func (p *Plan) compileFor(s providerSituation) (f ProviderFirewall, err error) {
 	if !p.Record.Settings.TalosOnly {
 		f.ProviderRules, err = p.ForProvider(s.provider, s.Situation)
 	}
@@ -107,7 +107,7 @@ func (p *FirewallPlan) compileFor(s providerSituation) (f ProviderFirewall, err 
 const maxDetectionDelay = 10 * time.Minute
 
 // phase decides who needs SSH. A rescue for people opens it to them at once, so that they can log in when it is over.
-func (m *FirewallMember) phase(latest fleet.Operation) firewall.Phase {
+func (m *Member) phase(latest fleet.Operation) firewall.Phase {
 	sinceRescue := m.StateSince.Sub(latest.FinishedAt)
 	isBack := m.State == fleet.Ready && sinceRescue > 0 || m.State == fleet.Unhealthy && sinceRescue > maxDetectionDelay
 	switch kind := m.Operation.Kind; {
@@ -124,8 +124,8 @@ func (m *FirewallMember) phase(latest fleet.Operation) firewall.Phase {
 // robotRulePrefix marks the manager's rules at Robot, which has no labels.
 const robotRulePrefix = "tm-"
 
-// IsPeoplesFirewall reports whether a firewall at Robot is switched on and has rules that no manager wrote.
-func IsPeoplesFirewall(f provider.Firewall) bool {
+// isPeoplesFirewall reports whether a firewall at Robot is switched on and has rules that no manager wrote.
+func isPeoplesFirewall(f provider.Firewall) bool {
 	isPeoples := func(r provider.FirewallRule) bool { return !strings.HasPrefix(r.Name, robotRulePrefix) }
 	return f.On && (len(f.In) == 0 || slices.ContainsFunc(f.In, isPeoples))
 }
@@ -170,8 +170,8 @@ func robotRule(rule provider.FirewallRule, r firewall.ProviderRule) provider.Fir
 
 // areProviderFirewallsCurrent reports, from the records, whether the providers have the plan's rules for all servers. A server that
 // has left the cluster does not count: KeepProviderFirewalls gives it its firewall back.
-func (r *Runner) areProviderFirewallsCurrent(ctx context.Context, plan FirewallPlan) (bool, error) {
-	all, err := r.ProviderFirewalls(ctx, plan)
+func (o *Operations) areProviderFirewallsCurrent(ctx context.Context, plan Plan) (bool, error) {
+	all, err := o.ProviderFirewalls(ctx, plan)
 	if fleet.KindOf(err) == fleet.Refused {
 		return false, nil
 	}
@@ -180,14 +180,14 @@ func (r *Runner) areProviderFirewallsCurrent(ctx context.Context, plan FirewallP
 
 // checkProviderFirewalls refuses a plan that a provider's firewall cannot hold. For a cluster without members, it looks at the
 // servers that will be the first.
-func (r *Runner) checkProviderFirewalls(ctx context.Context, plan FirewallPlan) error {
+func (o *Operations) checkProviderFirewalls(ctx context.Context, plan Plan) error {
 	if len(plan.Members) == 0 {
-		servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: plan.Cluster.ID, WithoutFacts: true})
+		servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: plan.Cluster.ID, WithoutFacts: true})
 		if err != nil {
 			return err
 		}
 		for _, s := range servers {
-			plan.Members = append(plan.Members, FirewallMember{Server: s})
+			plan.Members = append(plan.Members, Member{Server: s})
 		}
 	}
 

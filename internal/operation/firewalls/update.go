@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"context"
@@ -81,7 +81,7 @@ func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) 
 	if err != nil {
 		return err
 	}
-	if err := run.Set(ctx, operation.FirewallSettingsKey, record.Settings); err != nil || !record.Settings.On {
+	if err := run.Set(ctx, settingsKey, record.Settings); err != nil || !record.Settings.On {
 		return err
 	}
 
@@ -91,7 +91,7 @@ func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) 
 			return err
 		}
 	case record.Ingress.ControlPlanes.Hash == "":
-		return operation.UnknownNetworkError(c, err)
+		return unknownNetworkError(c, err)
 	default:
 		run.Log(ctx, "Kubernetes does not answer, so the CNI and the nodes count as they were last seen")
 	}
@@ -99,17 +99,17 @@ func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) 
 		return err
 	}
 
-	plan, err := o.LoadFirewallPlan(ctx, c.ID)
+	plan, err := o.LoadPlan(ctx, c.ID)
 	if err != nil {
 		return err
 	}
-	o.ObserveNewMembers(ctx, plan)
-	return o.CheckFirewallPlan(ctx, plan)
+	o.observeNewMembers(ctx, plan)
+	return o.CheckPlan(ctx, plan)
 }
 
 // reportFirewall logs the result, and what is more open than people may expect.
 func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) error {
-	plan, err := o.LoadFirewallPlan(ctx, run.Operation().ClusterID)
+	plan, err := o.LoadPlan(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) erro
 		}
 	}
 	if address := plan.Lockout(); address.IsValid() && len(behind) > 0 {
-		return operation.LockoutError(address)
+		return lockoutError(address)
 	}
 
 	for _, g := range unfilteredNodes(plan) {

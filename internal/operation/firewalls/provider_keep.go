@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"context"
@@ -18,8 +18,8 @@ const providerCheckInterval = time.Hour
 
 // KeepProviderFirewalls does what no update of a cluster's firewall does. It restores the firewalls of servers that are members no
 // more, goes on taking back changes of updates that have stopped, and notices rules that were changed by hand.
-func (r *Runner) KeepProviderFirewalls(ctx context.Context) error {
-	records, err := r.Store.ProviderFirewalls(ctx, "")
+func (o *Operations) KeepProviderFirewalls(ctx context.Context) error {
+	records, err := o.Store.ProviderFirewalls(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -30,12 +30,12 @@ func (r *Runner) KeepProviderFirewalls(ctx context.Context) error {
 
 	var former, unfinished, settled []store.ProviderFirewall
 	for clusterID, records := range byCluster {
-		if last, err := r.LastFirewallUpdate(ctx, clusterID); err != nil {
+		if last, err := o.LastUpdate(ctx, clusterID); err != nil {
 			return err
 		} else if last.ID != "" && !last.State.IsFinal() {
 			continue
 		}
-		members, err := r.firewallMemberIDs(ctx, clusterID)
+		members, err := o.firewallMemberIDs(ctx, clusterID)
 		if err != nil {
 			return err
 		}
@@ -51,49 +51,49 @@ func (r *Runner) KeepProviderFirewalls(ctx context.Context) error {
 		}
 	}
 
-	errs := []error{r.RestoreProviderFirewalls(ctx, former), r.TakeBackProviderFirewalls(ctx, unfinished), r.checkDueFirewalls(ctx, settled)}
-	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return IsPause(err) || fleet.KindOf(err) == fleet.Conflict })...)
+	errs := []error{o.RestoreProviderFirewalls(ctx, former), o.takeBackProviderFirewalls(ctx, unfinished), o.checkDueFirewalls(ctx, settled)}
+	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return isPause(err) || fleet.KindOf(err) == fleet.Conflict })...)
 }
 
 // firewallMemberIDs returns the IDs of a cluster's members. It renders no config, and finds none in a cluster that is gone.
-func (r *Runner) firewallMemberIDs(ctx context.Context, clusterID string) (map[string]bool, error) {
-	active, err := r.ActiveOperationsByServer(ctx, clusterID)
+func (o *Operations) firewallMemberIDs(ctx context.Context, clusterID string) (map[string]bool, error) {
+	active, err := o.activeOperationsByServer(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, WithoutFacts: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, WithoutFacts: true})
 	ids := map[string]bool{}
 	for _, s := range servers {
-		m := FirewallMember{Server: s, Operation: active[s.ID]}
+		m := Member{Server: s, Operation: active[s.ID]}
 		ids[s.ID] = m.belongs()
 	}
 	return ids, err
 }
 
-func (r *Runner) checkDueFirewalls(ctx context.Context, records []store.ProviderFirewall) error {
+func (o *Operations) checkDueFirewalls(ctx context.Context, records []store.ProviderFirewall) error {
 	interval := max(providerCheckInterval, time.Duration(len(records))*time.Minute)
-	due := slices.DeleteFunc(records, func(f store.ProviderFirewall) bool { return r.Now().Sub(f.CheckedAt) < r.Paced(interval) })
-	groups, err := r.GroupFirewalls(ctx, due, func(store.ProviderFirewall) string { return "" })
+	due := slices.DeleteFunc(records, func(f store.ProviderFirewall) bool { return o.Now().Sub(f.CheckedAt) < o.Paced(interval) })
+	groups, err := o.groupFirewalls(ctx, due, func(store.ProviderFirewall) string { return "" })
 	errs := []error{err}
 	for _, g := range groups {
 		if g.IsRobot() {
-			g = FirewallGroup{g.Servers[:1], g.Records[:1]}
+			g = providerGroup{g.Servers[:1], g.Records[:1]}
 		}
-		errs = append(errs, r.checkFirewalls(ctx, g))
+		errs = append(errs, o.checkFirewalls(ctx, g))
 	}
 	return errors.Join(errs...)
 }
 
 // checkFirewalls marks the servers whose rules differ, so that an update follows. It claims the check first: other replicas then
 // skip it, and a provider that refuses is not asked again at once.
-func (r *Runner) checkFirewalls(ctx context.Context, g FirewallGroup) error {
+func (o *Operations) checkFirewalls(ctx context.Context, g providerGroup) error {
 	for i := range g.Records {
-		g.Records[i].CheckedAt = r.Now()
-		if err := r.Store.SaveProviderFirewall(ctx, &g.Records[i]); err != nil {
+		g.Records[i].CheckedAt = o.Now()
+		if err := o.Store.SaveProviderFirewall(ctx, &g.Records[i]); err != nil {
 			return err
 		}
 	}
-	states, err := r.ReadProviderFirewalls(ctx, g)
+	states, err := o.readProviderFirewalls(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -106,11 +106,11 @@ func (r *Runner) checkFirewalls(ctx context.Context, g FirewallGroup) error {
 		}
 		if f.Others = state.Others; state.Hash() != f.Hash {
 			f.Hash = ""
-			if err := r.Audit(ctx, FirewallActor, "server.firewall", "server", s.ID, "the firewall of "+s.Name+" was changed at its provider, and is put right"); err != nil {
+			if err := o.Audit(ctx, Actor, "server.firewall", "server", s.ID, "the firewall of "+s.Name+" was changed at its provider, and is put right"); err != nil {
 				return err
 			}
 		}
-		if err := r.Store.SaveProviderFirewall(ctx, &f); err != nil {
+		if err := o.Store.SaveProviderFirewall(ctx, &f); err != nil {
 			return err
 		}
 	}
@@ -119,27 +119,27 @@ func (r *Runner) checkFirewalls(ctx context.Context, g FirewallGroup) error {
 
 // restoreIfNoMember pauses until a server is rid of rules that no update will open: those of a cluster that it is no member of, or
 // whose firewall is off. They would keep the manager out of its rescue system.
-func (r *Runner) restoreIfNoMember(ctx context.Context, op fleet.Operation) error {
-	f, err := r.Store.ProviderFirewall(ctx, op.ServerID)
+func (o *Operations) restoreIfNoMember(ctx context.Context, op fleet.Operation) error {
+	f, err := o.Store.ProviderFirewall(ctx, op.ServerID)
 	if err != nil || f.Revision == 0 {
 		return err
 	}
-	s, err := r.Store.Server(ctx, op.ServerID)
+	s, err := o.Store.Server(ctx, op.ServerID)
 	if err != nil {
 		return err
 	}
-	if m := (FirewallMember{Server: s, Operation: op}); m.belongs() && s.Assignment.ClusterID == f.ClusterID {
-		if record, err := r.Store.Firewall(ctx, f.ClusterID); err != nil || record.Settings.On {
+	if m := (Member{Server: s, Operation: op}); m.belongs() && s.Assignment.ClusterID == f.ClusterID {
+		if record, err := o.Store.Firewall(ctx, f.ClusterID); err != nil || record.Settings.On {
 			return err
 		}
 	}
-	return r.RestoreProviderFirewalls(ctx, []store.ProviderFirewall{f})
+	return o.RestoreProviderFirewalls(ctx, []store.ProviderFirewall{f})
 }
 
 // previewRobotFirewalls looks at some of the dedicated servers that the plan changes for the first time. It refuses the plan if the
 // account may not read firewalls, and notes whose own rules would be replaced.
-func (r *Runner) previewRobotFirewalls(ctx context.Context, plan *FirewallPlan) error {
-	all, err := r.ProviderFirewalls(ctx, *plan)
+func (o *Operations) previewRobotFirewalls(ctx context.Context, plan *Plan) error {
+	all, err := o.ProviderFirewalls(ctx, *plan)
 	if err != nil {
 		return err
 	}
@@ -147,20 +147,20 @@ func (r *Runner) previewRobotFirewalls(ctx context.Context, plan *FirewallPlan) 
 		return !f.IsOn() || f.Member.Provider != fleet.HetznerRobot || f.Record.Revision > 0
 	})
 
-	asked := all[:min(len(all), MaxRobotBatch)]
+	asked := all[:min(len(all), maxRobotBatch)]
 	if !rights.May(ctx, rights.Level{Role: rights.Administrator}, plan.Cluster.ID) { // a rollback may need Robot's few calls
 		asked = nil
 	}
 	var names []string
 	for _, f := range asked {
-		states, err := r.ReadProviderFirewalls(ctx, FirewallGroup{[]fleet.Server{f.Member.Server}, []store.ProviderFirewall{{ClusterID: plan.Cluster.ID}}})
+		states, err := o.readProviderFirewalls(ctx, providerGroup{[]fleet.Server{f.Member.Server}, []store.ProviderFirewall{{ClusterID: plan.Cluster.ID}}})
 		if fleet.KindOf(err) == fleet.Forbidden {
 			return fleet.Errorf(fleet.Refused, "%w", err).WithHint("%s", fleet.AdviceOf(err))
 		}
 		if err != nil { // the update waits for Robot, and says so
 			break
 		}
-		if IsPeoplesFirewall(states[f.Member.ProviderID].Firewall) {
+		if isPeoplesFirewall(states[f.Member.ProviderID].Firewall) {
 			names = append(names, f.Member.Name)
 		}
 	}

@@ -1,4 +1,4 @@
-package operation
+package firewalls
 
 import (
 	"slices"
@@ -10,8 +10,8 @@ import (
 
 // keepRulesOnOldTalos leaves the ports of optional features closed if opening them would cost a node all its rules,
 // because its Talos loads only a few. No user confirms those ports. It never closes one that is open already.
-func (p *FirewallPlan) keepRulesOnOldTalos() {
-	losesRules := func(m FirewallMember) bool { return m.Running.Ingress != "" && p.Misfit(m) != "" }
+func (p *Plan) keepRulesOnOldTalos() {
+	losesRules := func(m Member) bool { return m.Running.Ingress != "" && p.Misfit(m) != "" }
 	if !slices.ContainsFunc(p.Members, losesRules) {
 		return
 	}
@@ -19,7 +19,7 @@ func (p *FirewallPlan) keepRulesOnOldTalos() {
 	lean.Facts.HostDNS, lean.Facts.ControlPlaneListeners, lean.Facts.WorkerListeners = false, nil, nil
 	lean.Plan, _ = firewall.NewPlan(p.Record.Settings, lean.Facts) // these facts cause no refusal
 	lean.Ingress = lean.Plan.Ingress()
-	i := slices.IndexFunc(p.Members, func(m FirewallMember) bool { return losesRules(m) && lean.Misfit(m) == "" })
+	i := slices.IndexFunc(p.Members, func(m Member) bool { return losesRules(m) && lean.Misfit(m) == "" })
 	if i < 0 {
 		return
 	}

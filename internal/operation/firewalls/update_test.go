@@ -1,4 +1,4 @@
-package cluster_test
+package firewalls_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -30,7 +31,7 @@ var talosOnly = fleet.FirewallSettings{On: true, TalosOnly: true}
 
 func startFirewallUpdate(t *testing.T, l *operationtest.Lab, actor string, settings fleet.FirewallSettings) fleet.Operation {
 	t.Helper()
-	op, err := l.Ops.SetFirewall(t.Context(), actor, "prod", settings)
+	op, err := l.Firewalls.Set(t.Context(), actor, "prod", settings)
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
@@ -44,7 +45,7 @@ func settleFirewall(t *testing.T, l *operationtest.Lab) (updates int) {
 		if err := l.Reconciler.KeepFirewalls(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		op, err := l.Ops.LastFirewallUpdate(t.Context(), l.ClusterRecord(t).ID)
+		op, err := l.Firewalls.LastUpdate(t.Context(), l.ClusterRecord(t).ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +126,7 @@ func TestTheManagerNeverShutsItselfOut(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1", "worker-2")
 		settings := talosOnly
 		settings.Manager = []string{"192.0.2.200"}
-		_, err := l.Ops.SetFirewall(t.Context(), "test", "prod", settings)
+		_, err := l.Firewalls.Set(t.Context(), "test", "prod", settings)
 		operationtest.WantError(t, "a wrong address", err, "nodes see it at 192.0.2.1", "--manager measured")
 
 		// The address changes at the moment at which the first node has its rules.
@@ -185,7 +186,7 @@ func TestASecondReplicaIsLetInByTheFirst(t *testing.T) {
 		measure := func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if err := replica.MeasureManager(ctx, l.ClusterRecord(t)); err != nil {
+			if err := firewalls.New(replica).MeasureManager(ctx, l.ClusterRecord(t)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -198,7 +199,7 @@ func TestASecondReplicaIsLetInByTheFirst(t *testing.T) {
 		wantOpenPorts(t, l, strangerAddress, "worker-1", "")
 
 		l.ClockOffset.Add(int64(8 * 24 * time.Hour))
-		if err := l.Ops.RecordManagerAddress(t.Context(), l.ClusterRecord(t).ID, managerAddress, managerAddress); err != nil {
+		if err := l.Firewalls.RecordManagerAddress(t.Context(), l.ClusterRecord(t).ID, managerAddress, managerAddress); err != nil {
 			t.Fatal(err)
 		}
 		settleFirewall(t, l)

@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"fmt"
@@ -10,13 +10,12 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
-	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 const namedPublishers = 10 // the others are counted
 
 // publishedPortWarnings returns a warning for each service or pod that listens on a port of the nodes which no rule opens.
-func publishedPortWarnings(plan operation.FirewallPlan) (warnings []client.FirewallWarning) {
+func publishedPortWarnings(plan Plan) (warnings []client.FirewallWarning) {
 	services := slices.Concat(plan.Workers, plan.ControlPlanes)
 	closed := map[string][]fleet.PublishedPort{}
 	for _, p := range plan.Record.Network.Published {
@@ -69,7 +68,7 @@ func newPortName(owner string, taken map[string]bool) string {
 }
 
 // accessWarnings says who loses access to the APIs of a cluster.
-func accessWarnings(plan operation.FirewallPlan) (warnings []client.FirewallWarning) {
+func accessWarnings(plan Plan) (warnings []client.FirewallWarning) {
 	s, manager := plan.Record.Settings, managerNetworks(plan.Facts.Manager)
 	if !plan.IsOn() || len(manager) == 0 { // both APIs stay open to all
 		return nil

@@ -1,4 +1,4 @@
-package cluster
+package firewalls
 
 import (
 	"cmp"
@@ -32,9 +32,9 @@ type checkQueue struct {
 	last     client.FirewallCheck // guarded by turn
 }
 
-// CheckFirewall tries the ports of a cluster's nodes and the paths between them. It changes nothing, and connects only to the
+// Check tries the ports of a cluster's nodes and the paths between them. It changes nothing, and connects only to the
 // addresses in the records of those nodes. Callers that come while a check runs get its result, and must not modify it.
-func (o *Operations) CheckFirewall(ctx context.Context, clusterRef string) (client.FirewallCheck, error) {
+func (o *Operations) Check(ctx context.Context, clusterRef string) (client.FirewallCheck, error) {
 	c, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return client.FirewallCheck{}, err
@@ -63,7 +63,7 @@ func (o *Operations) CheckFirewall(ctx context.Context, clusterRef string) (clie
 // firewallCheck is one run of a check.
 type firewallCheck struct {
 	*Operations
-	plan    operation.FirewallPlan
+	plan    Plan
 	refused bool // the settings give no plan, so nothing follows from the rules
 	nodes   []*checkedNode
 	result  client.FirewallCheck
@@ -71,7 +71,7 @@ type firewallCheck struct {
 
 // checkedNode is a node and what was measured of it.
 type checkedNode struct {
-	operation.FirewallMember
+	Member
 	public, private netip.Addr // private is invalid if it has none
 
 	conn    *talos.Node
@@ -86,12 +86,12 @@ func (n *checkedNode) isControlPlane() bool { return n.Assignment.Role == fleet.
 
 // isLockedOut reports whether the rules that a node has explain why it does not answer the manager.
 func (c *firewallCheck) isLockedOut(n *checkedNode) bool {
-	return c.plan.BlockedAddress(n.FirewallMember).IsValid() &&
+	return c.plan.BlockedAddress(n.Member).IsValid() &&
 		!slices.ContainsFunc(c.nodes, func(other *checkedNode) bool { return other.answers })
 }
 
 func (o *Operations) runCheck(ctx context.Context, cluster fleet.Cluster) (client.FirewallCheck, error) {
-	plan, err := o.LoadFirewallPlan(ctx, cluster.ID)
+	plan, err := o.LoadPlan(ctx, cluster.ID)
 	if err != nil && fleet.KindOf(err) != fleet.Refused {
 		return client.FirewallCheck{}, err
 	}
@@ -129,13 +129,13 @@ func (o *Operations) runCheck(ctx context.Context, cluster fleet.Cluster) (clien
 }
 
 // checkableNodes leaves out servers that the provider no longer lists: their addresses may belong to its next customer.
-func checkableNodes(plan operation.FirewallPlan) (nodes []*checkedNode) {
+func checkableNodes(plan Plan) (nodes []*checkedNode) {
 	for _, m := range plan.Members {
 		public, err := netip.ParseAddr(m.Address())
 		if err != nil || !m.IsNode() || !m.MissingAt.IsZero() {
 			continue
 		}
-		n := &checkedNode{FirewallMember: m, public: public}
+		n := &checkedNode{Member: m, public: public}
 		for _, a := range m.Running.Addresses {
 			if a.String() == m.Assignment.PrivateIP || !n.private.IsValid() && plan.Facts.Private.Contains(a) {
 				n.private = a
@@ -166,7 +166,7 @@ func probeAll[T any](ctx context.Context, items []T, parallel int, probe func(co
 func queryNode(ctx context.Context, n *checkedNode) {
 	n.answers = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		if n.links, n.peers, err = n.conn.Links(ctx, n.isControlPlane()); err == nil {
-			_, n.seen, _ = operation.AddressSeenBy(ctx, n.conn) // without it, less follows from the rules
+			_, n.seen, _ = addressSeenBy(ctx, n.conn) // without it, less follows from the rules
 		}
 		return err
 	}) == nil
