@@ -12,12 +12,12 @@ type BackupPlan struct {
 	To        string `json:"to,omitempty" doc:"a folder on the manager's machine, or https://HOST/BUCKET/FOLDER of S3-compatible storage; empty: no backups"`
 	Region    string `json:"region,omitempty" doc:"region of the storage, if it needs one"`
 	KeyID     string `json:"keyId,omitempty" doc:"ID of the access key of the storage"`
-	Secret    string `json:"secret,omitempty" doc:"secret of the access key. It is never shown; if absent, the previous one is kept"`
+	Secret    string `json:"secret,omitempty" flag:"-" doc:"secret of the access key. It is never shown; if absent, the previous one is kept"`
 	Recipient string `json:"recipient,omitempty" doc:"who can read the backups: the public key of age-keygen, or an SSH key"`
 	Every     string `json:"every,omitempty" doc:"interval between backups, such as 6h or 1d; empty: only on request"`
 	Keep      int    `json:"keep,omitempty" minimum:"0" doc:"number of backups to keep; 0: all"`
 	KeepFor   string `json:"keepFor,omitempty" doc:"how long to keep a backup, such as 90d; empty: no limit. The newest is always kept"`
-	Warning   string `json:"warning,omitempty" readOnly:"true" doc:"what you must ensure so that all backups are available when needed"`
+	Warning   string `json:"warning,omitempty" flag:"-" readOnly:"true" doc:"what you must ensure so that all backups are available when needed"`
 }
 
 // Backup is an encrypted file with everything needed to restore a cluster. Only its recipient can decrypt it.

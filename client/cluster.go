@@ -121,7 +121,7 @@ func (c *Client) ReplaceSecrets(ctx context.Context, ref, secrets string) (Clust
 
 // ClusterEndpoint is the request for SetClusterEndpoint.
 type ClusterEndpoint struct {
-	Endpoint         string `json:"endpoint" doc:"https://HOST:6443, where HOST is a load balancer, a DNS name or a control plane"`
+	Endpoint         string `json:"endpoint" flag:"-" doc:"https://HOST:6443, where HOST is a load balancer, a DNS name or a control plane"`
 	InvalidateTokens bool   `json:"invalidateTokens,omitempty" doc:"accept that pods lose their tokens until they restart; a new endpoint needs this before Talos 1.14"`
 }
 

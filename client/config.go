@@ -37,8 +37,8 @@ type LayerContents struct {
 // Patch is a named machine config patch. Role, Architecture and Provider restrict it to some servers; if they are empty, it
 // applies to all.
 type Patch struct {
-	Name         string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'; unique in its list"`
-	Text         string `json:"text" doc:"strategic merge or RFC 6902, YAML or JSON"`
+	Name         string `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'; unique in its list"`
+	Text         string `json:"text" flag:"-" doc:"strategic merge or RFC 6902, YAML or JSON"`
 	Role         string `json:"role,omitempty" enum:"controlplane,worker" doc:"only for servers of this role"`
 	Architecture string `json:"architecture,omitempty" enum:"amd64,arm64" doc:"only for servers of this architecture"`
 	Provider     string `json:"provider,omitempty" enum:"hetzner_cloud,hetzner_robot" doc:"only for servers of this provider"`
@@ -154,7 +154,7 @@ type RuleUpdate struct {
 	Labels  *map[string]string `json:"labels,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
 	Taints  *[]Taint           `json:"taints,omitempty" doc:"the complete set; omitted entries are removed from the rule"`
 	Name    *string            `json:"name,omitempty" doc:"new name; absent: unchanged"`
-	Off     *bool              `json:"off,omitempty" doc:"switches it off or on; nodes lose what a rule that is off had set"`
+	Off     *bool              `json:"off,omitempty" flag:"-" doc:"switches it off or on; nodes lose what a rule that is off had set"`
 }
 
 // UpdateRule changes a rule, given by name or ID, and keeps its position. Nodes lose the labels and taints that no rule sets any more.

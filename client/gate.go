@@ -25,11 +25,11 @@ type Gate struct {
 type NewGate struct {
 	Check      string `json:"check,omitempty" enum:"nodes,pods,etcd,object,http" doc:"all nodes are Ready; no more pods are unready than before; etcd has its quorum and no alarm; an expression is true of objects; an address answers. Absent: derived from the other fields, or from the name of the gate"`
 	Kind       string `json:"kind,omitempty" doc:"kind of the objects, with the API version as in manifests: apps/v1/Deployment"`
-	Namespace  string `json:"namespace,omitempty" doc:"namespace of the objects; absent: all namespaces, or default if an object is named"`
+	Namespace  string `json:"namespace,omitempty" short:"n" doc:"namespace of the objects; absent: all namespaces, or default if an object is named"`
 	Object     string `json:"object,omitempty" doc:"name of the object; absent: all objects that match the selector"`
-	Selector   string `json:"selector,omitempty" doc:"label selector for the objects: app=web"`
+	Selector   string `json:"selector,omitempty" short:"l" doc:"label selector for the objects: app=web"`
 	Expression string `json:"expression,omitempty" doc:"CEL expression that must be true for each object: object.status.readyReplicas == object.spec.replicas"`
-	URL        string `json:"url,omitempty" doc:"http or https, at a public address or at one of the cluster's nodes"`
+	URL        string `json:"url,omitempty" flag:"address" doc:"http or https, at a public address or at one of the cluster's nodes"`
 	Status     int    `json:"status,omitempty" doc:"expected HTTP status; absent: 200"`
 	For        string `json:"for,omitempty" doc:"how long it must pass without interruption; absent: 30s"`
 	Within     string `json:"within,omitempty" doc:"how long a roll-out waits for it before it asks a person; absent: 15m"`

@@ -21,12 +21,12 @@ type Notifier struct {
 
 // NewNotifier is the request for AddNotifier.
 type NewNotifier struct {
-	Name       string   `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
+	Name       string   `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Kind       string   `json:"kind" enum:"slack,email,ntfy,webhook" doc:"slack is also for Mattermost, Rocket.Chat, and Discord with /slack appended to its address"`
 	Address    string   `json:"address" writeOnly:"true" doc:"webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses, comma-separated"`
-	Quiet      []string `json:"quiet,omitempty" doc:"times when only urgent alerts are sent: daily 22:00-07:00"`
-	TimeZone   string   `json:"timeZone,omitempty" doc:"time zone of quiet, like Europe/Berlin; absent: UTC"`
-	UrgentOnly bool     `json:"urgentOnly,omitempty" doc:"send only urgent alerts"`
+	Quiet      []string `json:"quiet,omitempty" split:"true" doc:"times when only urgent alerts are sent: daily 22:00-07:00"`
+	TimeZone   string   `json:"timeZone,omitempty" form:"zone" doc:"time zone of quiet, like Europe/Berlin; absent: UTC"`
+	UrgentOnly bool     `json:"urgentOnly,omitempty" form:"urgent" doc:"send only urgent alerts"`
 }
 
 // NotifierUpdate is a partial update of a notifier. Nil fields stay unchanged. A new address must accept a test message before
@@ -34,7 +34,7 @@ type NewNotifier struct {
 type NotifierUpdate struct {
 	Name       *string   `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Address    *string   `json:"address,omitempty" writeOnly:"true" doc:"new address; the kind cannot change"`
-	Quiet      *[]string `json:"quiet,omitempty" doc:"times when only urgent alerts are sent: daily 22:00-07:00; empty: never"`
+	Quiet      *[]string `json:"quiet,omitempty" split:"true" doc:"times when only urgent alerts are sent: daily 22:00-07:00; empty: never"`
 	TimeZone   *string   `json:"timeZone,omitempty" doc:"time zone of quiet, like Europe/Berlin; empty: UTC"`
 	UrgentOnly *bool     `json:"urgentOnly,omitempty" doc:"send only urgent alerts"`
 }

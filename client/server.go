@@ -162,10 +162,10 @@ type Probed struct {
 
 // ServerChange is a partial update of a server. Nil fields stay unchanged.
 type ServerChange struct {
-	Name    *string `json:"name,omitempty" doc:"new name, a DNS label"`
-	VSwitch *string `json:"vSwitch,omitempty" doc:"id of the vSwitch to move a dedicated server into; empty takes it out"`
+	Name    *string `json:"name,omitempty" flag:"-" doc:"new name, a DNS label"`
+	VSwitch *string `json:"vSwitch,omitempty" flag:"-" doc:"id of the vSwitch to move a dedicated server into; empty takes it out"`
 	Address *string `json:"address,omitempty" doc:"for a server that was added by hand: IP address, with the port of SSH unless it is 22"`
-	UUID    *string `json:"uuidOverride,omitempty" doc:"UUID that the next install writes to META, to override the board's; empty: the board's"`
+	UUID    *string `json:"uuidOverride,omitempty" flag:"-" doc:"UUID that the next install writes to META, to override the board's; empty: the board's"`
 	HostKey *string `json:"hostKey,omitempty" doc:"for a server that was added by hand: fingerprints of its rescue system's host keys, SHA256:…; empty: none is known"`
 }
 

@@ -6,10 +6,13 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 // AddNotifier stores a notifier after a test message has been delivered to it.
-func (m *Manager) AddNotifier(ctx context.Context, actor string, n fleet.Notifier) (fleet.Notifier, error) {
+func (m *Manager) AddNotifier(ctx context.Context, actor string, settings client.NewNotifier) (fleet.Notifier, error) {
+	n := field.Convert[fleet.Notifier](settings)
+	n.QuietHours = settings.Quiet
 	if err := n.Validate(); err != nil {
 		return n, err
 	}

@@ -399,9 +399,9 @@ func (b *fleetBuilder) addRules() {
 // addNotifiers gives each name the same kind in every fleet, because that cannot change.
 func (b *fleetBuilder) addNotifiers() {
 	for _, kind := range pickSome(b, "alert channels", 2, fleet.NotifierKinds...) {
-		n := fleet.Notifier{
-			Name: "by-" + string(kind), Kind: kind, Address: "https://chat.example.com/" + b.secret(), UrgentOnly: b.flip("urgent only"),
-			QuietHours: pickSome(b, "quiet", 2, "daily 22:00-07:00", "Sat-Sun 00:00-24:00"), TimeZone: pick(b, "zone", "", "Europe/Berlin"),
+		n := client.NewNotifier{
+			Name: "by-" + string(kind), Kind: string(kind), Address: "https://chat.example.com/" + b.secret(), UrgentOnly: b.flip("urgent only"),
+			Quiet: pickSome(b, "quiet", 2, "daily 22:00-07:00", "Sat-Sun 00:00-24:00"), TimeZone: pick(b, "zone", "", "Europe/Berlin"),
 		}
 		if kind == "email" {
 			n.Address = b.secret() + "@example.com, ops@example.com"

@@ -30,10 +30,7 @@ func (a *api) listNotifiers(ctx context.Context, _ *empty) (*body[client.List[cl
 }
 
 func (a *api) addNotifier(ctx context.Context, in *body[client.NewNotifier]) (*body[client.Notifier], error) {
-	b := in.Body
-	n, err := a.Manager.AddNotifier(ctx, access.Actor(ctx), fleet.Notifier{
-		Name: b.Name, Kind: fleet.NotifierKind(b.Kind), Address: b.Address, QuietHours: b.Quiet, TimeZone: b.TimeZone, UrgentOnly: b.UrgentOnly,
-	})
+	n, err := a.Manager.AddNotifier(ctx, access.Actor(ctx), in.Body)
 	return respond(toNotifier(n), err)
 }
 

@@ -31,8 +31,11 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 		{client.AssignmentChange{}, server + "/assign", []string{server + "/assign"}},
 		{client.ConfigContents{}, "/configs/" + config.ID + "/plan", []string{"/configs/" + config.ID + "/settings"}},
 		{client.NewAccount{}, "/accounts", []string{"/accounts"}},
+		{client.NewGate{}, cluster + "/gates", []string{cluster + "/settings"}},
+		{client.NewNotifier{}, "/notifiers", []string{"/notifiers"}},
 	} {
-		inputs := []string{"", "nextInstall", "modernise"} // none, and two buttons that appear after a refusal
+		// No input, two buttons that appear after a refusal, and a gate's check, which its other fields imply.
+		inputs := []string{"", "nextInstall", "modernise", "check"}
 		for _, path := range c.pages {
 			inputs = append(inputs, l.get(t, path, http.StatusOK).inputNames(c.action)...)
 		}

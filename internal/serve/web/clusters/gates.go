@@ -3,11 +3,11 @@ package clusters
 import (
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
@@ -78,19 +78,12 @@ func (s *Site) SetGate(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, settingsURL(g.ClusterID), "Roll-outs wait until "+g.Description())
 }
 
-func readGate(r *http.Request) (g fleet.Gate, err error) {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	settings := client.NewGate{
-		Check: value("check"), Kind: value("kind"), Namespace: value("namespace"), Object: value("object"),
-		Selector: value("selector"), Expression: value("expression"), URL: value("url"),
-		For: value("for"), Within: value("within"),
+func readGate(r *http.Request) (fleet.Gate, error) {
+	settings, err := field.ReadForm[client.NewGate](r.PostForm)
+	if err != nil {
+		return fleet.Gate{}, err
 	}
-	if status := value("status"); status != "" {
-		if settings.Status, err = strconv.Atoi(status); err != nil {
-			return g, fleet.Errorf(fleet.Invalid, "%q is not an HTTP status", status).WithHint("write 200, for example")
-		}
-	}
-	return manage.NewGate(value("name"), settings)
+	return manage.NewGate(strings.TrimSpace(r.PostFormValue("name")), settings)
 }
 
 func (s *Site) RemoveGate(w http.ResponseWriter, r *http.Request) error {

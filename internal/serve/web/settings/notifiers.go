@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -76,32 +77,26 @@ func describeSchedule(n fleet.Notifier) string {
 
 // AddNotifier sends a test message and stores the notifier if it is accepted.
 func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
-	n := parseNotifierForm(r)
-	n.Kind = fleet.NotifierKind(r.PostFormValue("kind"))
-	n, err := s.Manager.AddNotifier(r.Context(), access.Actor(r.Context()), n)
+	settings, err := field.ReadForm[client.NewNotifier](r.PostForm)
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	n, err := s.Manager.AddNotifier(r.Context(), access.Actor(r.Context()), settings)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
 	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and gets alerts from now on")
 }
 
-func parseNotifierForm(r *http.Request) fleet.Notifier {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	n := fleet.Notifier{Name: value("name"), Address: value("address"), TimeZone: value("zone"), UrgentOnly: value("urgent") == "true"}
-	for text := range strings.SplitSeq(value("quiet"), ",") {
-		if text = strings.TrimSpace(text); text != "" {
-			n.QuietHours = append(n.QuietHours, text)
-		}
-	}
-	return n
-}
-
 // UpdateNotifier updates a notifier. An empty address field keeps the current address.
 func (s *Site) UpdateNotifier(w http.ResponseWriter, r *http.Request) error {
-	n := parseNotifierForm(r)
-	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.QuietHours, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
-	if n.Address != "" {
-		change.Address = &n.Address
+	settings, err := field.ReadForm[client.NewNotifier](r.PostForm)
+	if err != nil {
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
+	}
+	change := field.Convert[client.NotifierUpdate](settings) // sets every field: browsers omit an unchecked box
+	if settings.Address == "" {
+		change.Address = nil
 	}
 	n, err := s.Manager.ChangeNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
