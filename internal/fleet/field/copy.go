@@ -4,6 +4,8 @@ import "reflect"
 
 // Copy sets each field of the struct *dst to the field of src with the same Go name and Kind. It skips nil pointers in src, so copying a
 // change onto a record changes only the fields that were given.
+//
+// Fields without a counterpart are skipped. TestCopySkipsOnlyListedFields in test/archtest checks them for every call.
 func Copy(dst, src any) {
 	targets := map[string]Field{}
 	for _, f := range Of(dst) {
