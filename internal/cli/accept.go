@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverAccept() *cobra.Command {
@@ -41,7 +42,7 @@ To change the nodes instead, use "server apply".`,
 			if len(all.Items) == 0 {
 				return errors.Join(problems...)
 			}
-			return errors.Join(append(problems, p.show(all, func(t *table) {
+			return errors.Join(append(problems, p.show(all, func(t *term.Table) {
 				for _, accepted := range all.Items {
 					p.writeAccepted(t, accepted, dryRun)
 				}
@@ -54,17 +55,17 @@ To change the nodes instead, use "server apply".`,
 	return cmd
 }
 
-func (p *program) writeAccepted(t *table, accepted client.Accepted, dryRun bool) {
-	t.field("server", accepted.Server.Name)
-	t.block("its node differs", strings.Join(accepted.Settings, "\n"))
-	t.block("differences that remain", strings.Join(accepted.Left, "\n"))
+func (p *program) writeAccepted(t *term.Table, accepted client.Accepted, dryRun bool) {
+	t.Field("server", accepted.Server.Name)
+	t.Block("its node differs", strings.Join(accepted.Settings, "\n"))
+	t.Block("differences that remain", strings.Join(accepted.Left, "\n"))
 	switch {
 	case len(accepted.Patches) > 0:
 	case len(accepted.Left) > 0:
-		t.field("accepted", "nothing")
+		t.Field("accepted", "nothing")
 		return
 	default:
-		t.field("accepted", "nothing: it runs what its settings say")
+		t.Field("accepted", "nothing: it runs what its settings say")
 		return
 	}
 
@@ -76,11 +77,11 @@ func (p *program) writeAccepted(t *table, accepted client.Accepted, dryRun bool)
 	if dryRun {
 		label = "would be saved in"
 	}
-	t.field(label, layer.LayerRef.String()+suffix)
+	t.Field(label, layer.LayerRef.String()+suffix)
 	for _, other := range accepted.Layers[1:] {
-		t.field("or in", other.LayerRef.String()+" (--layer "+other.Scope+")")
+		t.Field("or in", other.LayerRef.String()+" (--layer "+other.Scope+")")
 	}
 	for _, patch := range accepted.Patches {
-		t.block("patch "+patch.Name, patch.Text)
+		t.Block("patch "+patch.Name, patch.Text)
 	}
 }

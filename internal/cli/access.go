@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -32,13 +33,13 @@ func (p *program) accessList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "talosconfigs or kubeconfigs", "talos-manager cluster talosconfig "+args[0]+" --role os:reader --lasts 30d")
-			return p.show(l, func(t *table) {
+			p.NoteIfEmpty(len(l.Items), "talosconfigs or kubeconfigs", "talos-manager cluster talosconfig "+args[0]+" --role os:reader --lasts 30d")
+			return p.show(l, func(t *term.Table) {
 				for i, a := range l.Items {
 					if i == 0 {
-						t.row("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
+						t.Row("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
 					}
-					t.row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(a.Until), a.By)
+					t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(a.Until), a.By)
 				}
 			})
 		}),
@@ -66,8 +67,8 @@ func (p *program) accessInfo() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(all, func(t *table) {
-				t.row("CONTEXT", "OPENS", "USER", "AS", "ENDS", "AT")
+			return p.show(all, func(t *term.Table) {
+				t.Row("CONTEXT", "OPENS", "USER", "AS", "ENDS", "AT")
 				for _, identity := range all {
 					name, until := identity.Context, identity.UnknownReason
 					if identity.Current {
@@ -76,7 +77,7 @@ func (p *program) accessInfo() *cobra.Command {
 					if until == "" {
 						until = formatExpiry(identity.NotAfter)
 					}
-					t.row(name, string(identity.API), identity.Name, strings.Join(identity.Roles, ", "), until, strings.Join(identity.Endpoints, ", "))
+					t.Row(name, string(identity.API), identity.Name, strings.Join(identity.Roles, ", "), until, strings.Join(identity.Endpoints, ", "))
 				}
 			})
 		},
@@ -90,7 +91,7 @@ func (p *program) readCredentialContexts(file string) ([]machineconfig.ContextId
 	}
 	all, err := machineconfig.ParseIdentities(incoming.Normalize(text))
 	if _, asItIs := machineconfig.ParseIdentities(text); err == nil && asItIs != nil {
-		p.notef("warning: talosctl and kubectl cannot read %s as it is: %v", file, asItIs)
+		p.Notef("warning: talosctl and kubectl cannot read %s as it is: %v", file, asItIs)
 	}
 	return all, withFileName(file, err)
 }
@@ -105,7 +106,7 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cluster, file := args[0], inputPath(args[1])
 			if file == stdinName {
-				return &usageError{text: "cluster access renew: it changes the file in place, so it cannot read stdin", hint: "name the file"}
+				return &term.UsageError{Text: "cluster access renew: it changes the file in place, so it cannot read stdin", Hint: "name the file"}
 			}
 			all, err := p.readCredentialContexts(file)
 			if err != nil {
@@ -152,7 +153,7 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if err := savePrivateFile(file, text, true); err != nil {
 				return err
 			}
-			p.notef("%s opens %s with a new certificate", file, cluster)
+			p.Notef("%s opens %s with a new certificate", file, cluster)
 			return nil
 		}),
 	}

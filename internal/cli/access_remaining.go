@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -32,8 +33,8 @@ It also lists former holders of read-only Talos certificates. They could read th
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "access that lasts longer than 30 minutes", "")
-			if err := p.show(l, func(t *table) { writeRemainingAccess(t, l.Items) }); err != nil || p.output != "table" {
+			p.NoteIfEmpty(len(l.Items), "access that lasts longer than 30 minutes", "")
+			if err := p.show(l, func(t *term.Table) { writeRemainingAccess(t, l.Items) }); err != nil || p.Output != "table" {
 				return err
 			}
 			p.suggestRotation(slices.DeleteFunc(l.Items, func(a client.RemainingAccess) bool { // nothing has to end for those who are still here
@@ -46,10 +47,10 @@ It also lists former holders of read-only Talos certificates. They could read th
 	return cmd
 }
 
-func writeRemainingAccess(t *table, all []client.RemainingAccess) {
+func writeRemainingAccess(t *term.Table, all []client.RemainingAccess) {
 	for i, a := range all {
 		if i == 0 {
-			t.row("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
+			t.Row("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
 		}
 		through, until := "a file: "+a.As, a.Until.Local().Format(time.DateOnly)
 		switch {
@@ -64,7 +65,7 @@ func writeRemainingAccess(t *table, all []client.RemainingAccess) {
 		if len(a.Opens) > 1 {
 			opens = "both"
 		}
-		t.row(a.Cluster, a.Holder, opens, until, through)
+		t.Row(a.Cluster, a.Holder, opens, until, through)
 	}
 }
 
@@ -73,15 +74,15 @@ func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, per
 	l, err := c.RemainingAccess(ctx, client.RemainingAccessFilter{Person: person})
 	switch {
 	case err != nil:
-		p.notef("warning: it is unknown what access to clusters stays open: %v", err)
+		p.Notef("warning: it is unknown what access to clusters stays open: %v", err)
 	case len(l.Items) == 0:
-		p.notef("their access to clusters ends within 30 minutes")
+		p.Notef("their access to clusters ends within 30 minutes")
 	default:
-		p.notef("warning: this access to clusters may stay open:")
-		t := &table{w: newTableWriter(p.err)}
-		t.w.width = p.tableWidth()
+		p.Notef("warning: this access to clusters may stay open:")
+		t := term.NewTable(p.Err)
+		t.Width = p.TableWidth()
 		writeRemainingAccess(t, l.Items)
-		t.w.Flush() //nolint:errcheck // as for other notes
+		t.Flush() //nolint:errcheck // as for other notes
 		p.suggestRotation(l.Items)
 	}
 }
@@ -90,9 +91,9 @@ func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, per
 func (p *program) suggestRotation(all []client.RemainingAccess) {
 	rotatable := slices.DeleteFunc(slices.Clone(all), func(a client.RemainingAccess) bool { return a.Through == client.ThroughManifests })
 	if len(rotatable) < len(all) {
-		p.notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/security.md")
+		p.Notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/security.md")
 	}
 	for _, cluster := range slices.Compact(mapSlice(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
-		p.notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
+		p.Notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
@@ -37,7 +38,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		var n client.NewAccount
 		readStructFlags(cmd.Flags(), &n)
 		if n.Name == "" {
-			return &usageError{text: "account add: --name is missing", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "account add: --name is missing", Hint: cmd.UseLine()}
 		}
 		if err := in.read(ctx, p, &n, true); err != nil {
 			return err
@@ -46,7 +47,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		if err != nil {
 			return err
 		}
-		p.notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, formatCount(a.Servers, "server"), a.Name)
+		p.Notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, term.FormatCount(a.Servers, "server"), a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
@@ -82,19 +83,19 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 		return err
 	}
 	fillCredentialsFromEnv(account, os.Getenv)
-	if !p.isInteractive() {
+	if !p.IsInteractive() {
 		return nil
 	}
 
 	if account.Provider == client.HetznerCloud && account.Token == "" {
-		account.Token, err = p.promptSecret(ctx, "API token of the Cloud project: ")
+		account.Token, err = p.PromptSecret(ctx, "API token of the Cloud project: ")
 	}
 	if account.Provider == client.HetznerRobot && account.User == "" && askUser {
-		account.User, err = p.prompt(ctx, "Robot webservice user (#ws+…): ")
+		account.User, err = p.Prompt(ctx, "Robot webservice user (#ws+…): ")
 	}
 
 	if account.Provider == client.HetznerRobot && account.Password == "" && err == nil {
-		account.Password, err = p.promptSecret(ctx, "password of the Robot webservice user: ")
+		account.Password, err = p.PromptSecret(ctx, "password of the Robot webservice user: ")
 	}
 	return err
 }
@@ -124,7 +125,7 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		if a, err = c.RotateAccount(ctx, a.ID, field.Convert[client.Credentials](n)); err != nil {
 			return err
 		}
-		p.notef("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
+		p.Notef("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
 	in.addFlags(cmd)
@@ -150,13 +151,13 @@ func fillCredentialsFromEnv(account *client.NewAccount, getenv func(string) stri
 
 // showAccounts prints l as a table, or v as JSON or YAML.
 func (p *program) showAccounts(l client.List[client.Account], v any) error {
-	p.noteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
+	return p.show(v, func(t *term.Table) {
 		for i, a := range l.Items {
 			if i == 0 {
-				t.row("NAME", "PROVIDER", "SERVERS", "SYNCED", "PROBLEM")
+				t.Row("NAME", "PROVIDER", "SERVERS", "SYNCED", "PROBLEM")
 			}
-			t.row(a.Name, a.Provider, strconv.Itoa(a.Servers), t.age(a.SyncedAt), a.Problem)
+			t.Row(a.Name, a.Provider, strconv.Itoa(a.Servers), t.Age(a.SyncedAt), a.Problem)
 		}
 	})
 }
@@ -184,17 +185,17 @@ func (p *program) accountShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(a, func(t *table) {
-				t.field("name", a.Name)
-				t.field("id", a.ID)
-				t.field("provider", a.Provider)
-				t.field("user", a.User)
-				t.structFields(a)
-				t.field("servers", strconv.Itoa(a.Servers))
-				t.field("added", t.ago(a.CreatedAt))
-				t.field("checked", t.ago(a.CheckedAt))
-				t.field("synced", t.ago(a.SyncedAt))
-				t.field("problem", a.Problem)
+			return p.show(a, func(t *term.Table) {
+				t.Field("name", a.Name)
+				t.Field("id", a.ID)
+				t.Field("provider", a.Provider)
+				t.Field("user", a.User)
+				writeStructFields(t, a)
+				t.Field("servers", strconv.Itoa(a.Servers))
+				t.Field("added", t.Ago(a.CreatedAt))
+				t.Field("checked", t.Ago(a.CheckedAt))
+				t.Field("synced", t.Ago(a.SyncedAt))
+				t.Field("problem", a.Problem)
 			})
 		}),
 	}
@@ -240,7 +241,7 @@ func (p *program) accountRemove() *cobra.Command {
 			if err := c.RemoveAccount(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("account %s removed", args[0])
+			p.Notef("account %s removed", args[0])
 			return nil
 		}),
 	}

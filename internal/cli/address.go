@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -25,7 +26,7 @@ address does not work, or is not set. Installs work without HOST: the manager th
 			if err != nil {
 				return err
 			}
-			if err := p.show(l, func(t *table) { writeAddressTable(t, l.Items) }); err != nil {
+			if err := p.show(l, func(t *term.Table) { writeAddressTable(t, l.Items) }); err != nil {
 				return err
 			}
 			for _, c := range l.Items {
@@ -38,8 +39,8 @@ address does not work, or is not set. Installs work without HOST: the manager th
 	}
 }
 
-func writeAddressTable(t *table, all []client.AddressCheck) {
-	t.row("CHECK", "RESULT")
+func writeAddressTable(t *term.Table, all []client.AddressCheck) {
+	t.Row("CHECK", "RESULT")
 	for _, c := range all {
 		result := "ok"
 		switch {
@@ -48,7 +49,7 @@ func writeAddressTable(t *table, all []client.AddressCheck) {
 		case c.Problem != "":
 			result = "problem"
 		}
-		t.row(c.What, result)
+		t.Row(c.What, result)
 	}
 	for _, c := range all {
 		if c.Problem != "" {

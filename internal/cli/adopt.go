@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) clusterAdopt() *cobra.Command {
@@ -66,11 +67,11 @@ certificates of the cluster become its nodes.`,
 // adoptAndAsk takes a cluster over. At a terminal, the user may accept the differences that otherwise need --yes.
 func (p *program) adoptAndAsk(ctx context.Context, c *client.Client, cluster string, a client.Adopt) (client.Adoption, error) {
 	adoption, err := c.AdoptNodes(ctx, cluster, a)
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Way != "yes" || !p.isInteractive() {
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Way != "yes" || !p.IsInteractive() {
 		return adoption, err
 	}
-	p.notef("%s", stripControlChars(err.Error()))
-	if err := p.confirmYes(ctx, "No node changes by itself. Take it over?"); err != nil {
+	p.Notef("%s", term.StripControlChars(err.Error()))
+	if err := p.ConfirmYes(ctx, "No node changes by itself. Take it over?"); err != nil {
 		return adoption, err
 	}
 	a.Yes = true
@@ -98,7 +99,7 @@ in their machine configs become patches. No machine changes.`,
 					return err
 				}
 				if s.Assignment == nil {
-					return &usageError{text: "server adopt: server " + s.Name + " belongs to no cluster", hint: "name the one it runs in: --cluster NAME"}
+					return &term.UsageError{Text: "server adopt: server " + s.Name + " belongs to no cluster", Hint: "name the one it runs in: --cluster NAME"}
 				}
 				cluster = s.Assignment.Cluster.ID
 			}
@@ -133,15 +134,15 @@ func (p *program) showAdoption(adoption client.Adoption) error {
 	}
 	p.printList(title, adoption.TakenOver)
 	p.printList("nodes run this differently from the records", adoption.NotTakenOver)
-	if len(adopted) > 0 || p.output != "table" {
-		problems = append(problems, p.show(adoption, func(t *table) {
-			t.row("SERVER", "NODE", "ROLE", "TALOS", "FOUND")
+	if len(adopted) > 0 || p.Output != "table" {
+		problems = append(problems, p.show(adoption, func(t *term.Table) {
+			t.Row("SERVER", "NODE", "ROLE", "TALOS", "FOUND")
 			for _, n := range adopted {
 				found := "in an account"
 				if n.Added {
 					found = "added by its address"
 				}
-				t.row(n.Server.Name, n.Hostname, n.Role, n.TalosVersion, found)
+				t.Row(n.Server.Name, n.Hostname, n.Role, n.TalosVersion, found)
 			}
 		}))
 	}
@@ -151,6 +152,6 @@ func (p *program) showAdoption(adoption client.Adoption) error {
 // printList prints a title and indented items to stderr, unless there are no items.
 func (p *program) printList(title string, all []string) {
 	if len(all) > 0 {
-		p.notef("%s:\n  %s", title, strings.ReplaceAll(strings.Join(all, "\n"), "\n", "\n  "))
+		p.Notef("%s:\n  %s", title, strings.ReplaceAll(strings.Join(all, "\n"), "\n", "\n  "))
 	}
 }

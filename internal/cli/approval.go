@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -24,7 +25,7 @@ Who is alone goes on with a written reason, and all others are told. Switching a
 			var a client.Approval
 			switch {
 			case on && off:
-				return &usageError{text: "cluster approval: --on and --off contradict each other", hint: "leave out one of them"}
+				return &term.UsageError{Text: "cluster approval: --on and --off contradict each other", Hint: "leave out one of them"}
 			case on || off:
 				a, err = c.SetApproval(ctx, args[0], on)
 			default:
@@ -43,15 +44,15 @@ Who is alone goes on with a written reason, and all others are told. Switching a
 
 func (p *program) showApproval(a client.Approval) error {
 	for _, warning := range a.Warnings {
-		p.notef("%s", wrapText("warning: "+warning, maxTextWidth))
+		p.Notef("%s", term.WrapText("warning: "+warning, term.MaxTextWidth))
 	}
-	return p.show(a, func(t *table) {
+	return p.show(a, func(t *term.Table) {
 		if !a.Required {
-			t.field("second person", "not required")
+			t.Field("second person", "not required")
 			return
 		}
-		t.field("second person", "required")
-		t.field("administrators", strings.Join(a.Administrators, ", "))
+		t.Field("second person", "required")
+		t.Field("administrators", strings.Join(a.Administrators, ", "))
 	})
 }
 
@@ -70,7 +71,7 @@ func approvalHint(id string) string {
 func (p *program) announceApproval(o client.Operation) {
 	p.announcedApprovals = append(p.announcedApprovals, o.ID+o.Question)
 	text, _, _ := strings.Cut(o.Question, " To say yes, answer ")
-	p.notef("\n%s\n%s\nWaiting. If you stop this command, the operation goes on waiting.\n", stripControlChars(wrapText(text, maxTextWidth)), approvalHint(o.ID))
+	p.Notef("\n%s\n%s\nWaiting. If you stop this command, the operation goes on waiting.\n", term.StripControlChars(term.WrapText(text, term.MaxTextWidth)), approvalHint(o.ID))
 }
 
 func (p *program) isAnnounced(o client.Operation) bool {
@@ -80,7 +81,7 @@ func (p *program) isAnnounced(o client.Operation) bool {
 // continueAlone implements operation approve --alone.
 func (p *program) continueAlone(ctx context.Context, c *client.Client, ids []string, reason string, w waitFlags) error {
 	if len(ids) > 1 {
-		return &usageError{text: "operation approve: --alone takes one operation", hint: "give the reason for each"}
+		return &term.UsageError{Text: "operation approve: --alone takes one operation", Hint: "give the reason for each"}
 	}
 	w.single = true
 	return p.continueOperation(ctx, c, ids[0], w, func(ctx context.Context, id string) (client.Operation, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -83,7 +84,7 @@ control-plane, master or cp are control planes, all others workers.`,
 			p.printDefaultRoles(assigned.Items)
 		}
 		if len(assigned.Items) > 0 {
-			problems = append(problems, p.show(assigned, func(t *table) { writeServerTable(t, assigned.Items) }))
+			problems = append(problems, p.show(assigned, func(t *term.Table) { writeServerTable(t, assigned.Items) }))
 		}
 		return errors.Join(problems...)
 	})
@@ -102,7 +103,7 @@ func (p *program) printAssignmentNotes(s client.Server, change client.Assignment
 	a := s.Assignment
 	if a == nil {
 		if s.Condition != nil && s.Condition.Why != "" {
-			p.notef("note: %s: %s", s.Name, s.Condition.Why)
+			p.Notef("note: %s: %s", s.Name, s.Condition.Why)
 		}
 		return
 	}
@@ -112,16 +113,16 @@ func (p *program) printAssignmentNotes(s client.Server, change client.Assignment
 		p.printSchematicParts(own)
 	}
 	if a.HostnameNote != "" && !isNode(s) {
-		p.notef("note: %s", a.HostnameNote)
+		p.Notef("note: %s", a.HostnameNote)
 	}
 	if change.DiskPolicy != nil && isNode(s) {
-		p.notef("note: %s needs no apply for its disk policy, which counts from its next install on", s.Name)
+		p.Notef("note: %s needs no apply for its disk policy, which counts from its next install on", s.Name)
 	}
 	if change.PrivateIP != nil && a.PrivateIP != "" && isNode(s) {
-		p.notef("note: unless %s has that address already, it needs a patch with ${private_ip}", s.Name)
+		p.Notef("note: unless %s has that address already, it needs a patch with ${private_ip}", s.Name)
 	}
 	if a.SchematicNote != "" && change.Schematic != nil {
-		p.notef("note: %s", a.SchematicNote)
+		p.Notef("note: %s", a.SchematicNote)
 	}
 }
 
@@ -147,7 +148,7 @@ func (p *program) printOutdatedAssigned(ctx context.Context, c *client.Client, s
 // confirmUnassign asks before a running node is taken out of its cluster, which also deletes the server's own settings. It only
 // asks at a terminal, because scripts predate the question.
 func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref string) error {
-	if !p.isInteractive() {
+	if !p.IsInteractive() {
 		return nil
 	}
 	s, err := c.Server(ctx, ref)
@@ -158,7 +159,7 @@ func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref str
 		return nil
 	}
 	loss := "the place of node " + s.Assignment.Hostname + " in cluster " + s.Assignment.Cluster.Name + ", with its own variables and patches,"
-	return p.confirmLoss(ctx, false, loss, func(typed string) error { return checkTypedServer(ctx, c, typed, s.Name, s.ID) })
+	return p.ConfirmLoss(ctx, false, loss, func(typed string) error { return checkTypedServer(ctx, c, typed, s.Name, s.ID) })
 }
 
 // printDefaultRoles reports the roles that servers got without --role.
@@ -171,7 +172,7 @@ func (p *program) printDefaultRoles(servers []client.Server) {
 			}
 		}
 		if len(names) > 0 {
-			p.notef("note: role %s: %s; --role gives another one", role, summarizeNames(names))
+			p.Notef("note: role %s: %s; --role gives another one", role, term.SummarizeNames(names))
 		}
 	}
 }
@@ -181,7 +182,7 @@ func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (clie
 	var a client.AssignmentChange
 	readStructFlags(fs, &a)
 	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, NextInstall: a.NextInstall, Force: a.Force}) {
-		return a, &usageError{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
+		return a, &term.UsageError{Text: "server assign: no change is given", Hint: "--cluster NAME, --role controlplane, …; more with --help"}
 	}
 
 	for _, flag := range []string{"hostname", "private-ip", "disk", "ephemeral-disk", "patch"} {
@@ -189,7 +190,7 @@ func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (clie
 			continue // a rule is evaluated on each server
 		}
 		if serverCount > 1 && fs.Changed(flag) {
-			return a, &usageError{text: "server assign: --" + flag + " is for one server only", hint: "assign the servers one by one"}
+			return a, &term.UsageError{Text: "server assign: --" + flag + " is for one server only", Hint: "assign the servers one by one"}
 		}
 	}
 

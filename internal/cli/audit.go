@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/audit"
 )
@@ -25,7 +26,7 @@ func (p *program) auditListCommand() *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "Search the audit log, newest first",
 		Example: "  talos-manager audit list --cluster prod --since 24h\n  talos-manager audit list --person anna --result refused", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			f, err := flags.filter(p.now())
+			f, err := flags.filter(p.Now())
 			if err != nil {
 				return err
 			}
@@ -34,7 +35,7 @@ func (p *program) auditListCommand() *cobra.Command {
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "entries", "")
-			if err := p.show(l, func(t *table) { writeAuditRows(t, l.Items) }); err != nil {
+			if err := p.show(l, func(t *term.Table) { writeAuditRows(t, l.Items) }); err != nil {
 				return err
 			}
 			return noteOlderRecords(p, l, limit, auditNumber, func(string) (client.List[client.AuditEntry], error) {
@@ -50,11 +51,11 @@ func (p *program) auditListCommand() *cobra.Command {
 
 func auditNumber(e client.AuditEntry) string { return strconv.FormatInt(e.Seq, 10) }
 
-func writeAuditRows(t *table, entries []client.AuditEntry) {
+func writeAuditRows(t *term.Table, entries []client.AuditEntry) {
 	for i, e := range entries {
-		header := []string{"NUMBER", t.timeHeader("TIME"), "BY", "WHAT"}
-		row := []string{auditNumber(e), formatLocalTime(e.At, t.now, layoutToMinute), e.Person, e.Action}
-		if t.wide {
+		header := []string{"NUMBER", t.TimeHeader("TIME"), "BY", "WHAT"}
+		row := []string{auditNumber(e), term.FormatLocalTime(e.At, t.Now, term.LayoutToMinute), e.Person, e.Action}
+		if t.Wide {
 			header, row = append(header, "TOKEN", "WAY", "FROM", "CLUSTER"), append(row, e.Token, e.Way, e.Address, e.Cluster)
 		}
 		text := e.Text
@@ -72,10 +73,10 @@ func writeAuditRows(t *table, entries []client.AuditEntry) {
 		}
 
 		if i == 0 {
-			t.row(append(header, "TEXT")...)
+			t.Row(append(header, "TEXT")...)
 		}
-		t.row(append(row, text)...)
-		t.name(auditNumber(e))
+		t.Row(append(row, text)...)
+		t.Name(auditNumber(e))
 	}
 }
 
@@ -91,15 +92,15 @@ func (p *program) auditShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(e, func(t *table) { writeAuditEntry(t, e) })
+			return p.show(e, func(t *term.Table) { writeAuditEntry(t, e) })
 		}),
 	}
 }
 
-func writeAuditEntry(t *table, e client.AuditEntry) {
+func writeAuditEntry(t *term.Table, e client.AuditEntry) {
 	for _, f := range [][2]string{
 		{"Number", auditNumber(e)},
-		{"Time", t.ago(e.At)},
+		{"Time", t.Ago(e.At)},
 		{"Action", e.Action},
 		{"Result", e.Result},
 		{"Text", e.Text},
@@ -117,7 +118,7 @@ func writeAuditEntry(t *table, e client.AuditEntry) {
 		{"Program", e.Program},
 		{"Request", e.Request},
 	} {
-		t.field(f[0], strings.ReplaceAll(f[1], "\n", " ")) // a line break could pass for another field
+		t.Field(f[0], strings.ReplaceAll(f[1], "\n", " ")) // a line break could pass for another field
 	}
 
 	var lines []string
@@ -126,7 +127,7 @@ func writeAuditEntry(t *table, e client.AuditEntry) {
 		lines = append(lines, prefixLines("  - ", c.Before)...)
 		lines = append(lines, prefixLines("  + ", c.After)...)
 	}
-	t.block("Changes", strings.Join(lines, "\n"))
+	t.Block("Changes", strings.Join(lines, "\n"))
 }
 
 func prefixLines(prefix, text string) (lines []string) {
@@ -142,11 +143,11 @@ func (p *program) auditExportCommand() *cobra.Command {
 		Use: "export", Short: "Print the audit log as JSON lines, oldest first",
 		Example: "  talos-manager audit export --since 2026-01-01 > audit.jsonl", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			f, err := flags.filter(p.now())
+			f, err := flags.filter(p.Now())
 			if err != nil {
 				return err
 			}
-			return c.ExportAudit(ctx, f, p.out)
+			return c.ExportAudit(ctx, f, p.Out)
 		}),
 	}
 	flags.register(p, cmd)
@@ -193,7 +194,7 @@ func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
 	if age, err := time.ParseDuration(text); err == nil {
 		return now.Add(-age), nil
 	}
-	for _, layout := range []string{time.DateOnly, layoutToMinute, time.RFC3339} {
+	for _, layout := range []string{time.DateOnly, term.LayoutToMinute, time.RFC3339} {
 		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
 			return at, nil
 		}

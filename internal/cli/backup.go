@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
@@ -62,7 +63,7 @@ FILE "-" is stdin, as it is for backup check.`,
 					return err
 				}
 			}
-			file := app.BackupName(p.now(), settings)
+			file := app.BackupName(p.Now(), settings)
 			if len(args) > 0 {
 				file = args[0]
 			}
@@ -81,7 +82,7 @@ FILE "-" is stdin, as it is for backup check.`,
 			if err != nil {
 				return err
 			}
-			return p.show(b, func(t *table) { t.writeBackupSummary(b, cmd.Name()) })
+			return p.show(b, func(t *term.Table) { writeBackupSummary(t, b, cmd.Name()) })
 		}
 	}
 
@@ -90,43 +91,43 @@ FILE "-" is stdin, as it is for backup check.`,
 
 // streamBackup writes a backup to stdout and its summary to stderr.
 func (p *program) streamBackup(ctx context.Context, s app.Settings) error {
-	if terminalWidth(p.out) > 0 {
-		return &usageError{text: "backup create: a terminal cannot show a backup", hint: "send it to a file: talos-manager backup create - > today.db"}
+	if term.Width(p.Out) > 0 {
+		return &term.UsageError{Text: "backup create: a terminal cannot show a backup", Hint: "send it to a file: talos-manager backup create - > today.db"}
 	}
-	b, err := app.StreamBackup(ctx, s, p.out)
+	b, err := app.StreamBackup(ctx, s, p.Out)
 	if err != nil {
 		return err
 	}
-	p.out = p.err
-	return p.show(b, func(t *table) { t.writeBackupSummary(b, "create") })
+	p.Out = p.Err
+	return p.show(b, func(t *term.Table) { writeBackupSummary(t, b, "create") })
 }
 
-func (t *table) writeBackupSummary(b app.Backup, command string) {
+func writeBackupSummary(t *term.Table, b app.Backup, command string) {
 	what := map[string]string{"create": "written", "check": "whole", "restore": "restored"}[command]
-	t.field(filepath.Base(b.File), what)
-	t.field("clusters", fmt.Sprint(b.Clusters))
-	t.field("servers", fmt.Sprint(b.Servers))
-	t.field("accounts", fmt.Sprint(b.Accounts))
-	t.field("configs", fmt.Sprint(b.Configs))
+	t.Field(filepath.Base(b.File), what)
+	t.Field("clusters", fmt.Sprint(b.Clusters))
+	t.Field("servers", fmt.Sprint(b.Servers))
+	t.Field("accounts", fmt.Sprint(b.Accounts))
+	t.Field("configs", fmt.Sprint(b.Configs))
 	if b.Recipient != "" {
-		t.field("encrypted for", b.Recipient)
+		t.Field("encrypted for", b.Recipient)
 	}
 	if command == "restore" {
-		t.field("people", strings.Join(b.People, ", "))
-		t.field("tokens", strings.Join(b.Tokens, ", "))
-		t.field("access", "as when the backup was made: take away again what was taken since")
-		t.field("ended", "all sessions, logins and invitations")
+		t.Field("people", strings.Join(b.People, ", "))
+		t.Field("tokens", strings.Join(b.Tokens, ", "))
+		t.Field("access", "as when the backup was made: take away again what was taken since")
+		t.Field("ended", "all sessions, logins and invitations")
 	}
 	if len(b.PausedPools) > 0 {
-		t.field("paused pools", strings.Join(b.PausedPools, ", "))
-		t.field("to resume", "talos-manager cluster workers CLUSTER --group POOL --count N")
+		t.Field("paused pools", strings.Join(b.PausedPools, ", "))
+		t.Field("to resume", "talos-manager cluster workers CLUSTER --group POOL --count N")
 	}
 	switch {
 	case command == "create":
-		t.field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy elsewhere")
+		t.Field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy elsewhere")
 	case command == "restore" && b.Unfinished > 0:
-		t.field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
+		t.Field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
 	default:
-		t.field("key", b.KeyLocation+" opens its secrets")
+		t.Field("key", b.KeyLocation+" opens its secrets")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) accountBudgets() *cobra.Command {
@@ -32,22 +33,22 @@ itself. Operations that need more calls wait.`,
 				}
 				all.Items = append(all.Items, l.Items...)
 			}
-			p.noteIfEmpty(len(all.Items), "budgets", "only accounts at Hetzner have them: talos-manager account add --name NAME")
-			return p.show(all, func(t *table) { writeBudgetTable(t, all.Items) })
+			p.NoteIfEmpty(len(all.Items), "budgets", "only accounts at Hetzner have them: talos-manager account add --name NAME")
+			return p.show(all, func(t *term.Table) { writeBudgetTable(t, all.Items) })
 		}),
 	}
 }
 
-func writeBudgetTable(t *table, all []client.Budget) {
+func writeBudgetTable(t *term.Table, all []client.Budget) {
 	for i, b := range all {
 		if i == 0 {
-			t.row("ACCOUNT", "CALLS", "LEFT", "ALLOWED", "BACK", "GROUP")
+			t.Row("ACCOUNT", "CALLS", "LEFT", "ALLOWED", "BACK", "GROUP")
 		}
 		back := ""
 		if !b.BackAt.IsZero() {
-			back = "in " + formatDuration(b.BackAt.Sub(t.now))
+			back = "in " + term.FormatDuration(b.BackAt.Sub(t.Now))
 		}
-		allowed := fmt.Sprintf("%d in %s", b.Calls, formatDuration(time.Duration(b.WindowSeconds)*time.Second))
-		t.row(b.Account.Name, b.What, strconv.Itoa(b.Left), allowed, back, b.Group)
+		allowed := fmt.Sprintf("%d in %s", b.Calls, term.FormatDuration(time.Duration(b.WindowSeconds)*time.Second))
+		t.Row(b.Account.Name, b.What, strconv.Itoa(b.Left), allowed, back, b.Group)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -77,7 +78,7 @@ func (p *program) certificate(ctx context.Context, r certificateRequest) (keyPai
 		return pair, fmt.Errorf("no certificate for cluster %s: %w", r.cluster, p.addCertificateHint(err))
 	}
 	for _, warning := range pair.Warnings {
-		p.notef("warning: %s", stripControlChars(warning))
+		p.Notef("warning: %s", term.StripControlChars(warning))
 	}
 	return pair, nil
 }
@@ -94,11 +95,11 @@ func (p *program) addCertificateHint(err error) error {
 func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (keyPair, error) {
 	file, err := r.cacheFile()
 	cached := readKeyPair(file)
-	if cached.isFresh(p.now()) {
+	if cached.isFresh(p.Now()) {
 		return cached, nil
 	}
 	timeout := certificateTimeout
-	if cached.isUsable(p.now()) {
+	if cached.isUsable(p.Now()) {
 		timeout = renewalTimeout
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &client.Error{
@@ -118,7 +119,7 @@ func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (
 		return filelock.TryLock(lock), nil // after a timeout, the renewal reports it
 	})
 
-	if cached = readKeyPair(file); cached.isFresh(p.now()) {
+	if cached = readKeyPair(file); cached.isFresh(p.Now()) {
 		return cached, nil
 	}
 	return p.renewCertificate(ctx, r, file, cached)
@@ -130,15 +131,15 @@ func (p *program) renewCertificate(ctx context.Context, r certificateRequest, fi
 	switch {
 	case err == nil:
 		pruneCertificates(filepath.Dir(file))
-	case isRefusal(err) || !cached.isUsable(p.now()):
+	case isRefusal(err) || !cached.isUsable(p.Now()):
 		os.Remove(file)
 		os.Remove(file + talosconfigSuffix)
 		return pair, err
 	default:
-		p.notef("warning: %s", stripControlChars(err.Error()))
-		p.notef("warning: without it, your access to %s ends in %s", r.cluster, fleet.FormatDuration(cached.UsableUntil.Sub(p.now())))
+		p.Notef("warning: %s", term.StripControlChars(err.Error()))
+		p.Notef("warning: without it, your access to %s ends in %s", r.cluster, fleet.FormatDuration(cached.UsableUntil.Sub(p.Now())))
 		pair = cached
-		pair.RenewAt = p.now().Add(shortReuse)
+		pair.RenewAt = p.Now().Add(shortReuse)
 	}
 
 	text, err := json.Marshal(pair)
@@ -146,7 +147,7 @@ func (p *program) renewCertificate(ctx context.Context, r certificateRequest, fi
 		err = replaceFile(file, text)
 	}
 	if err != nil {
-		p.notef("warning: the certificate is not cached: %v", err)
+		p.Notef("warning: the certificate is not cached: %v", err)
 	}
 	return pair, nil
 }
@@ -169,13 +170,13 @@ func (p *program) fetchCertificate(ctx context.Context, r certificateRequest) (k
 		return keyPair{}, err
 	}
 
-	now := p.now()
+	now := p.Now()
 	cert, err := c.IssueCertificate(ctx, r.cluster, client.NewCertificate{Opens: string(r.api), PublicKey: public})
 	if err != nil {
 		return keyPair{}, err
 	}
 	if off := now.Sub(cert.At).Abs(); off > fleet.MaxClockSkew {
-		p.notef("warning: the clocks of this computer and the manager differ by %s", fleet.FormatDuration(off.Round(time.Minute)))
+		p.Notef("warning: the clocks of this computer and the manager differ by %s", fleet.FormatDuration(off.Round(time.Minute)))
 	}
 
 	if isRotating := len(fleet.CertificateFingerprints([]byte(cert.Authorities))) > 1; isRotating || len(cert.Warnings) > 0 {

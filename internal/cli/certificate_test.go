@@ -17,6 +17,7 @@ import (
 	clientauth "k8s.io/client-go/pkg/apis/clientauthentication/v1"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -69,7 +70,7 @@ func newCredentialLab(t *testing.T) *credentialLab {
 // credential runs the command on a computer whose clock is ahead. status is nil if it fails.
 func (l *credentialLab) credential(ahead time.Duration, url string) (status *clientauth.ExecCredentialStatus, stderr string) {
 	var out, errs bytes.Buffer
-	p := &program{in: strings.NewReader(""), out: &out, err: &errs, now: func() time.Time { return time.Now().Add(ahead) }}
+	p := &program{Terminal: term.Terminal{In: strings.NewReader(""), Out: &out, Err: &errs, Now: func() time.Time { return time.Now().Add(ahead) }}}
 	root := p.root()
 	root.SetArgs([]string{"cluster", "credential", "prod", "--url", url})
 	if p.reportError(l.Context(), root.ExecuteContext(l.Context())) != 0 {
@@ -185,7 +186,7 @@ func TestOnlyAMergedLoginKubeconfigHasTheBinarysPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	var stderr bytes.Buffer
-	p := &program{err: &stderr}
+	p := &program{Terminal: term.Terminal{Err: &stderr}}
 	if got := p.kubeconfigCommand(false); got != own || !strings.Contains(stderr.String(), "not in your PATH") {
 		t.Errorf("outside the PATH: %s, with the notes %q", got, &stderr)
 	}

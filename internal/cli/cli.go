@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -30,7 +31,10 @@ func Run(version string, args []string, in io.Reader, out, err io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once
-	p := &program{build: readBuildInfo(version), in: in, out: out, err: err, now: time.Now, args: args, interrupted: ctx.Done()}
+	p := &program{
+		Terminal: term.Terminal{In: in, Out: out, Err: err, Now: time.Now},
+		build:    readBuildInfo(version), args: args, interrupted: ctx.Done(),
+	}
 	root := p.root()
 	root.SetArgs(nounFirst(root, args))
 	root.SetIn(in)
@@ -45,15 +49,14 @@ func wrapFlagError(cmd *cobra.Command, err error) error {
 	if err == nil || !strings.HasPrefix(err.Error(), "required flag(s)") && !strings.Contains(err.Error(), "flags in the group") {
 		return err
 	}
-	return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
+	return &term.UsageError{Text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), Hint: cmd.CommandPath() + " --help"}
 }
 
 // program holds the state of one invocation.
 type program struct {
+	term.Terminal
+
 	build         buildInfo
-	in            io.Reader
-	out, err      io.Writer
-	now           func() time.Time
 	args          []string        // the command line as given
 	interrupted   <-chan struct{} // closed by Ctrl-C
 	cmd           *cobra.Command
@@ -61,16 +64,13 @@ type program struct {
 	chosenServers map[string]string // IDs that the user chose for ambiguous names
 	sharedAnswers []string          // answers that the user gave for all servers, such as "smallest"
 
-	announcedApprovals []string                  // operations, with their question, that the user knows to wait for a second person
-	stdinTaken         bool                      // by a text
-	abandonedLine      <-chan readResult[string] // the read of a prompt that was withdrawn
+	announcedApprovals []string // operations, with their question, that the user knows to wait for a second person
+	stdinTaken         bool     // by a text
 
 	agent string // replaces client.CommandAgent; set it before newClient
 
 	// Global flags.
 	url, token, context string
-	output              string // table, json, yaml or jsonpath
-	format              outputFormat
 
 	watch     *listWatch        // set during --watch
 	collected *client.List[any] // set while a show command gathers the JSON of several names
@@ -84,7 +84,7 @@ func (p *program) reportError(ctx context.Context, err error) int {
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
 		return 130 // the shell convention for SIGINT
 	}
-	if status, ok := errors.AsType[exitStatus](err); ok { // the reason has already been printed
+	if status, ok := errors.AsType[term.ExitStatus](err); ok { // the reason has already been printed
 		return int(status)
 	}
 	all := unjoin(err)
@@ -92,9 +92,9 @@ func (p *program) reportError(ctx context.Context, err error) int {
 		if slices.ContainsFunc(all[:i], func(earlier error) bool { return earlier.Error() == e.Error() && hintOf(earlier) == hintOf(e) }) {
 			continue // a wrong flag fails for each of several servers
 		}
-		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(stripControlChars(e.Error())))
+		fmt.Fprintf(p.Err, "error: %s\n", strings.TrimSpace(term.StripControlChars(e.Error())))
 		if hint := strings.TrimPrefix(hintOf(e)+p.suggestCommand(e), ": "); hint != "" {
-			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(hint))
+			fmt.Fprintf(p.Err, "hint: %s\n", term.StripControlChars(hint))
 		}
 	}
 	return exitCode(all[0])
@@ -126,16 +126,9 @@ func (p *program) suggestCommand(err error) string {
 func (p *program) commandLineWith(flags ...string) string {
 	words := []string{"talos-manager"}
 	for _, a := range slices.Concat(p.args, flags) {
-		words = append(words, quoteForShell(p.redactArg(a)))
+		words = append(words, term.QuoteForShell(p.redactArg(a)))
 	}
 	return strings.Join(words, " ")
-}
-
-func quoteForShell(word string) string {
-	if word == "" || strings.ContainsAny(word, " \t\n'\"\\$`{}[]()<>|&;*?#~!") {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return word
 }
 
 // redactArg replaces possibly secret texts in arg with a placeholder, which the user fills in again.
@@ -169,14 +162,9 @@ func unjoin(err error) []error {
 	return all
 }
 
-// usageError is a mistake in the command line.
-type usageError struct{ text, hint string }
-
-func (u *usageError) Error() string { return u.text }
-
 func hintOf(err error) string {
-	if u, ok := errors.AsType[*usageError](err); ok {
-		return u.hint
+	if u, ok := errors.AsType[*term.UsageError](err); ok {
+		return u.Hint
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		if strings.HasPrefix(e.Hint, "/openapi.json") { // that hint is for API clients
@@ -195,7 +183,7 @@ func hintOf(err error) string {
 
 // exitCode maps an error to its exit code. The help of talos-manager lists the same codes.
 func exitCode(err error) int {
-	if _, ok := errors.AsType[*usageError](err); ok {
+	if _, ok := errors.AsType[*term.UsageError](err); ok {
 		return 2
 	}
 	if _, ok := errors.AsType[*waitTimeoutError](err); ok {
@@ -244,12 +232,12 @@ func expectArgs(names ...string) cobra.PositionalArgs {
 				maxArgs = len(args)
 			}
 		}
-		u := &usageError{hint: cmd.UseLine() + "; more with --help"}
+		u := &term.UsageError{Hint: cmd.UseLine() + "; more with --help"}
 		switch {
 		case len(args) < minArgs:
-			u.text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(names[len(args)], "..."))
+			u.Text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(names[len(args)], "..."))
 		case len(args) > maxArgs:
-			u.text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[maxArgs])
+			u.Text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[maxArgs])
 		default:
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"regexp"
@@ -18,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -49,7 +51,7 @@ func TestScripts(t *testing.T) {
 }
 
 func TestEveryCommandExplainsItself(t *testing.T) {
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	n := 0
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
@@ -84,7 +86,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 func TestNamesAndEnumValuesAreCompleted(t *testing.T) {
 	flags := strings.Fields("account architecture cluster config disk-policy kind layer location output problem provider publish role schematic server sort state subject talos-version vswitch")
 	arguments := strings.Fields("ACCOUNT CLUSTER CONFIG LAYER OPERATION RECIPE RULE SCHEMATIC SERVER TOKEN")
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {
@@ -107,41 +109,13 @@ func TestNamesAndEnumValuesAreCompleted(t *testing.T) {
 	visit(p.root())
 }
 
-// On a terminal with 80 columns, each server takes one line. Only prose wraps.
-func TestTablesFitIntoTheTerminal(t *testing.T) {
-	server := []string{"control-plane-1", "installing", "prod", "controlplane", "203.0.113.121", "AX41-NVMe", "FSN1-DC8", "on", "robot", "write the image"}
-	header := []string{"NAME", "STATE", "CLUSTER", "ROLE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW"}
-	long := strings.Repeat("the rescue system did not start ", 5)
-	for _, c := range []struct {
-		why   string
-		width int
-		rows  [][]string
-		want  string
-	}{
-		{"no terminal gets all", 0, [][]string{header, server}, "NAME STATE CLUSTER ROLE ADDRESS PRODUCT LOCATION POWER ACCOUNT NOW"},
-		{"there is room", 200, [][]string{header, server}, "NAME STATE CLUSTER ROLE ADDRESS PRODUCT LOCATION POWER ACCOUNT NOW"},
-		{"what can be missed goes first", 100, [][]string{header, server}, "NAME STATE CLUSTER ROLE ADDRESS LOCATION NOW"},
-		{"80 columns", 80, [][]string{header, server}, "NAME STATE CLUSTER ROLE NOW"},
-		{"an empty column goes before a full one", 80, [][]string{{"NAME", "TALOS", "DETAIL"}, {"a", "-", long}}, "NAME DETAIL"},
-		{"what cannot be missed wraps", 30, [][]string{{"NAME", "URL"}, {"a", long}}, "NAME URL"},
-	} {
-		got := fitToWidth(c.rows, c.width)
-		if strings.Join(got[0], " ") != c.want {
-			t.Errorf("%s: %v", c.why, got[0])
-		}
-		if c.width == 80 && tableWidth(got, false) > 80 {
-			t.Errorf("%s: %d columns wide: %q", c.why, tableWidth(got, false), got)
-		}
-	}
-}
-
 func TestEveryKindHasItsExitCode(t *testing.T) {
 	for _, c := range []struct {
 		why  string
 		err  error
 		want int
 	}{
-		{"wrong usage", &usageError{text: "x"}, 2},
+		{"wrong usage", &term.UsageError{Text: "x"}, 2},
 		{"the manager says it is invalid", &client.Error{Kind: client.Invalid}, 3},
 		{"we say it is invalid", fleet.Errorf(fleet.Invalid, "x"), 3},
 		{"not found", &client.Error{Kind: client.NotFound}, 4},
@@ -164,7 +138,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 
 // A rejection may name the request field that would make it succeed. The command must have a flag for that field.
 func TestCommandsHaveTheFlagsThatErrorsSuggest(t *testing.T) {
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	root := p.root()
 	for flag, commands := range map[string]string{
 		"next-install": "cluster update,config update,layer revert,layer publish,patch add,patch update,patch move,patch on,patch off,patch remove,recipe apply,server edit,variable set,variable unset",
@@ -185,7 +159,7 @@ func TestDurationsAreShort(t *testing.T) {
 		"2m30s": 150 * time.Second, "5m10s": 310 * time.Second,
 		"42m": 42*time.Minute + 3*time.Second, "179m": 179 * time.Minute, "3h": 3 * time.Hour, "47h": 47 * time.Hour, "3d": 80 * time.Hour,
 	} {
-		if got := formatDuration(d); got != want {
+		if got := term.FormatDuration(d); got != want {
 			t.Errorf("%s: %s, want %s", d, got, want)
 		}
 	}
@@ -193,7 +167,7 @@ func TestDurationsAreShort(t *testing.T) {
 
 func TestSizesUseDecimalUnits(t *testing.T) {
 	for want, n := range map[string]int64{"0 B": 0, "999 B": 999, "1 kB": 1000, "512 GB": 512e9, "1.9 TB": 1.92e12, "67.3 GB": 67.3e9} {
-		if got := formatBytes(n); got != want {
+		if got := term.FormatBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
@@ -267,7 +241,7 @@ func TestACredentialOfTheEnvironmentFitsItsProvider(t *testing.T) {
 
 func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 	for in, want := range map[string]string{"a\x1b[2Jb": "a?[2Jb", "a\tb\nc": "a b\nc", "\u009bx": "?x", "é–世": "é–世"} {
-		if got := stripControlChars(in); got != want {
+		if got := term.StripControlChars(in); got != want {
 			t.Errorf("%q: %q", in, got)
 		}
 	}
@@ -304,4 +278,8 @@ func TestHintsRepeatNoSecrets(t *testing.T) {
 	if _, err := p.readFlagText("value", "…"); exitCode(err) != 2 {
 		t.Errorf("it is taken for a value: %v", err)
 	}
+}
+
+func newSilentProgram() *program {
+	return &program{Terminal: term.Terminal{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Now: time.Now}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) newClient() (*client.Client, error) {
@@ -22,7 +23,7 @@ func (p *program) newClient() (*client.Client, error) {
 	}
 	c, err := p.connect(o)
 	if err != nil {
-		return nil, &usageError{text: err.Error(), hint: hintOf(err)}
+		return nil, &term.UsageError{Text: err.Error(), Hint: hintOf(err)}
 	}
 	return c, nil
 }

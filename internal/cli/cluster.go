@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -43,7 +44,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 			return err
 		}
 		if v.EndpointNote != "" {
-			p.notef("note: %s", v.EndpointNote)
+			p.Notef("note: %s", v.EndpointNote)
 		}
 		p.printClusterCreated(v, n.Secrets != "")
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
@@ -63,29 +64,29 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 // printClusterCreated reports a new cluster and suggests the next step.
 func (p *program) printClusterCreated(v client.Cluster, imported bool) {
 	if !imported {
-		p.notef("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
+		p.Notef("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
 		if !v.Firewall {
-			p.notef("to close the ports that it does not need: %s", fleet.Command("cluster firewall", v.Name, "on"))
+			p.Notef("to close the ports that it does not need: %s", fleet.Command("cluster firewall", v.Name, "on"))
 		}
 		return
 	}
 	p.printList("taken over from the machine config", v.TakenOver)
 	p.printList("not taken over", v.NotTakenOver)
-	p.notef("cluster %s created; take over its nodes, if they run already: talos-manager cluster adopt %s", v.Name, v.Name)
-	p.notef("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
+	p.Notef("cluster %s created; take over its nodes, if they run already: talos-manager cluster adopt %s", v.Name, v.Name)
+	p.Notef("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
 }
 
 // showClusters prints l as a table, or v as JSON or YAML.
 func (p *program) showClusters(l client.List[client.Cluster], v any) error {
-	p.noteIfEmpty(len(l.Items), "clusters", "talos-manager cluster create NAME --endpoint https://HOST:6443")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "clusters", "talos-manager cluster create NAME --endpoint https://HOST:6443")
+	return p.show(v, func(t *term.Table) {
 		for i, c := range l.Items {
 			if i == 0 {
-				t.row("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
+				t.Row("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
 			}
 			s := c.Servers
-			t.row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
-				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, cmp.Or(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
+			t.Row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
+				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, cmp.Or(t.Age(c.BootstrappedAt), "no"), t.Age(c.CreatedAt))
 		}
 	})
 }
@@ -114,35 +115,35 @@ func (p *program) clusterShow() *cobra.Command {
 				return err
 			}
 			var servers client.List[client.Server]
-			if p.output == "table" {
+			if p.Output == "table" {
 				if servers, err = c.Servers(ctx, client.ServerFilter{Cluster: v.ID, Missing: true}); err != nil {
 					return err
 				}
 			}
 			firewall := client.Firewall{Summary: client.FirewallOff}
-			if p.output == "table" && v.Firewall {
+			if p.Output == "table" && v.Firewall {
 				if firewall, err = c.Firewall(ctx, v.ID); err != nil {
 					return err
 				}
 			}
-			return p.show(v, func(t *table) {
-				t.field("name", v.Name)
-				t.field("id", v.ID)
-				t.field("state", formatCondition(t, v.Condition))
+			return p.show(v, func(t *term.Table) {
+				t.Field("name", v.Name)
+				t.Field("id", v.ID)
+				t.Field("state", formatCondition(t, v.Condition))
 				writeVitals(t, v.Vitals)
-				t.field("endpoint", v.Endpoint)
-				t.field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
-				t.field("Kubernetes", formatKubernetesVersion(v))
-				t.field("config form", v.ConfigForm)
-				t.field("config", refName(v.Config))
-				t.field("schematic", cmp.Or(refName(v.Schematic), "plain"))
-				t.field("vSwitch", refName(v.VSwitch))
-				t.structFields(v)
-				t.field("balancer targets", v.BalancerState)
-				t.field("firewall", firewall.Summary)
-				t.field("created", t.ago(v.CreatedAt))
-				t.field("bootstrapped", cmp.Or(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
-				fmt.Fprintln(t.w)
+				t.Field("endpoint", v.Endpoint)
+				t.Field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
+				t.Field("Kubernetes", formatKubernetesVersion(v))
+				t.Field("config form", v.ConfigForm)
+				t.Field("config", term.RefName(v.Config))
+				t.Field("schematic", cmp.Or(term.RefName(v.Schematic), "plain"))
+				t.Field("vSwitch", term.RefName(v.VSwitch))
+				writeStructFields(t, v)
+				t.Field("balancer targets", v.BalancerState)
+				t.Field("firewall", firewall.Summary)
+				t.Field("created", t.Ago(v.CreatedAt))
+				t.Field("bootstrapped", cmp.Or(strings.TrimSpace(t.Ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
+				fmt.Fprintln(t)
 				writeServerTable(t, servers.Items)
 			})
 		}),
@@ -153,7 +154,7 @@ func formatOnServer(r *client.Ref) string {
 	if r == nil {
 		return ""
 	}
-	return " on " + refName(r)
+	return " on " + term.RefName(r)
 }
 
 func (p *program) clusterBootstrap() *cobra.Command {
@@ -189,7 +190,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 			if dryRun {
 				return p.showOperationPreviews(ctx, c, verb.Endpoint, args[:1], e)
 			}
-			if !confirmed && p.isInteractive() { // scripts predate the question
+			if !confirmed && p.IsInteractive() { // scripts predate the question
 				if _, err := p.confirmPreviews(ctx, c, verb.Endpoint, args[:1], e); err != nil {
 					return err
 				}
@@ -224,19 +225,19 @@ At a terminal, you confirm it by its name, or with --yes.`,
 			return err
 		}
 		if strings.TrimSpace(text) == "" {
-			return &usageError{text: "cluster replace-secrets: --secrets is missing", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "cluster replace-secrets: --secrets is missing", Hint: cmd.UseLine()}
 		}
 		v, err := c.Cluster(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		if err := p.confirmLossIfInteractive(ctx, confirmed, "the secrets that cluster "+v.Name+" has now", v.Name); err != nil {
+		if err := p.ConfirmLossIfInteractive(ctx, confirmed, "the secrets that cluster "+v.Name+" has now", v.Name); err != nil {
 			return err
 		}
 		if v, err = c.ReplaceSecrets(ctx, v.ID, text); err != nil {
 			return err
 		}
-		p.notef("cluster %s has new secrets: its installs use them from now on", v.Name)
+		p.Notef("cluster %s has new secrets: its installs use them from now on", v.Name)
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})
 	cmd.Flags().StringVar(&secrets, "secrets", "", "the secrets, YAML or @FILE; @- is stdin")
@@ -257,13 +258,13 @@ func (p *program) clusterDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := p.confirmLossIfInteractive(ctx, confirmed, "the secrets of cluster "+v.Name, v.Name); err != nil {
+			if err := p.ConfirmLossIfInteractive(ctx, confirmed, "the secrets of cluster "+v.Name, v.Name); err != nil {
 				return err
 			}
 			if err := c.DeleteCluster(ctx, v.ID); err != nil {
 				return err
 			}
-			p.notef("cluster %s deleted", v.Name)
+			p.Notef("cluster %s deleted", v.Name)
 			return nil
 		}),
 	}

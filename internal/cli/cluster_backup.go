@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
 	"github.com/talos-manager/talos-manager/internal/remote/backup"
@@ -40,11 +41,11 @@ func (p *program) backupList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "backups", "talos-manager cluster backup now "+args[0])
-			return p.show(l, func(t *table) {
+			p.NoteIfEmpty(len(l.Items), "backups", "talos-manager cluster backup now "+args[0])
+			return p.show(l, func(t *term.Table) {
 				for i, b := range l.Items {
 					if i == 0 {
-						t.row("ID", t.timeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
+						t.Row("ID", t.TimeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
 					}
 					drill := "-"
 					if b.Drill != nil {
@@ -54,7 +55,7 @@ func (p *program) backupList() *cobra.Command {
 					if b.SHA256 == "" {
 						revision, source = "-", "(no record)"
 					}
-					t.row(b.ID, formatLocalTime(b.At, t.now, time.DateTime), revision, fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), source, drill, b.To)
+					t.Row(b.ID, term.FormatLocalTime(b.At, t.Now, time.DateTime), revision, fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), source, drill, b.To)
 				}
 			})
 		}),
@@ -114,19 +115,19 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 			}
 		}
 		if plan.Warning != "" {
-			fmt.Fprintf(p.err, "warning: %s\n", stripControlChars(plan.Warning))
+			fmt.Fprintf(p.Err, "warning: %s\n", term.StripControlChars(plan.Warning))
 		}
-		return p.show(plan, func(t *table) {
-			t.field("backups go to", cmp.Or(plan.To, "nowhere: there are none"))
+		return p.show(plan, func(t *term.Table) {
+			t.Field("backups go to", cmp.Or(plan.To, "nowhere: there are none"))
 			if plan.To == "" {
 				return
 			}
-			t.field("access key", plan.KeyID)
-			t.field("region", plan.Region)
-			t.field("who can read them", plan.Recipient)
-			t.field("every", cmp.Or(plan.Every, "only on request"))
-			t.field("backups kept", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
-			t.field("how long", cmp.Or(plan.KeepFor, "for ever"))
+			t.Field("access key", plan.KeyID)
+			t.Field("region", plan.Region)
+			t.Field("who can read them", plan.Recipient)
+			t.Field("every", cmp.Or(plan.Every, "only on request"))
+			t.Field("backups kept", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
+			t.Field("how long", cmp.Or(plan.KeepFor, "for ever"))
 		})
 	})
 	return cmd
@@ -174,7 +175,7 @@ Nothing stays on this computer.`,
 			}
 			isRecorded := b.SHA256 != ""
 			if !isRecorded && key == "" {
-				return &usageError{text: "the manager has no checksum of " + b.Name, hint: "add --identity FILE to verify it"}
+				return &term.UsageError{Text: "the manager has no checksum of " + b.Name, Hint: "add --identity FILE to verify it"}
 			}
 			file, err := downloadBackup(ctx, c, args[0], b)
 			if err != nil {
@@ -182,7 +183,7 @@ Nothing stays on this computer.`,
 			}
 			defer file.Close()
 			if isRecorded {
-				p.notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+				p.Notef("%s has the right checksum: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
 			}
 			if key == "" {
 				return nil
@@ -194,7 +195,7 @@ Nothing stays on this computer.`,
 			if isRecorded && facts.Revision != b.Revision {
 				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
 			}
-			p.notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
+			p.Notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
 		}),
 	}
@@ -231,7 +232,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			if err != nil {
 				return errors.Join(withFileName(b.Name, err), os.RemoveAll(into))
 			}
-			p.notef("%s has the backup of %s. It holds the cluster's secrets unencrypted: delete it when you are done", into, b.At.Local().Format(layoutWithZone))
+			p.Notef("%s has the backup of %s. It holds the cluster's secrets unencrypted: delete it when you are done", into, b.At.Local().Format(term.LayoutWithZone))
 			return nil
 		}),
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/drill"
 	"github.com/talos-manager/talos-manager/internal/operation/restoretest"
@@ -46,15 +47,15 @@ command reports "not started". It then exits with an error, as it does if the te
 			if d, err = c.NoteDrill(ctx, args[0], b.ID, d); err != nil {
 				return errors.Join(drillErr, withFileName("record the result of the restore test ("+string(d.Result)+")", err))
 			}
-			if drillErr != nil && p.output == "table" {
+			if drillErr != nil && p.Output == "table" {
 				return withFileName(b.Name, drillErr)
 			}
-			return errors.Join(drillErr, p.show(d, func(t *table) {
-				t.field("drill", string(d.Result))
-				t.field("backup", b.Name)
-				t.field("nodes", fmt.Sprint(d.Nodes))
-				t.field("namespaces", fmt.Sprint(d.Namespaces))
-				t.field("Secrets", fmt.Sprintf("%d, all could be decrypted", d.Secrets))
+			return errors.Join(drillErr, p.show(d, func(t *term.Table) {
+				t.Field("drill", string(d.Result))
+				t.Field("backup", b.Name)
+				t.Field("nodes", fmt.Sprint(d.Nodes))
+				t.Field("namespaces", fmt.Sprint(d.Namespaces))
+				t.Field("Secrets", fmt.Sprintf("%d, all could be decrypted", d.Secrets))
 			}))
 		}),
 	}
@@ -82,7 +83,7 @@ func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string
 		return d, err
 	}
 	defer func() { err = errors.Join(err, sandbox.Close()) }()
-	sandbox.Logf = p.notef
+	sandbox.Logf = p.Notef
 
 	found, err := p.startFromBackup(ctx, c, cluster, b, identity, sandbox)
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -33,7 +34,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		var change client.ClusterChange
 		readStructFlags(f, &change)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
-			return &usageError{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
+			return &term.UsageError{Text: "cluster update: no change is given", Hint: "--config NAME, …; more with --help"}
 		}
 		if dryRun {
 			return p.runPlan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}}, false)
@@ -42,15 +43,15 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		if err != nil {
 			return err
 		}
-		p.notef("cluster %s saved; this changes no machine", v.Name)
+		p.Notef("cluster %s saved; this changes no machine", v.Name)
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
-			p.notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
+			p.Notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
 		if change.LoadBalancer != nil && v.BalancerEndpoint != "" && v.BalancerEndpoint != v.Endpoint {
-			p.notef("its endpoint stays; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
+			p.Notef("its endpoint stays; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
 		}
 		if v.SchematicNote != "" {
-			p.notef("note: %s", v.SchematicNote)
+			p.Notef("note: %s", v.SchematicNote)
 		}
 		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
@@ -74,13 +75,13 @@ layers, and which ones can be updated. The exit code is 3 if that version refuse
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if version == "" {
-				return &usageError{text: "cluster lint: no version is given", hint: "--talos-version v1.14.1"}
+				return &term.UsageError{Text: "cluster lint: no version is given", Hint: "--talos-version v1.14.1"}
 			}
 			l, err := c.LintCluster(ctx, args[0], version)
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				if err := p.show(l, nil); err != nil {
 					return err
 				}
@@ -133,27 +134,27 @@ func upgradeLintError(l client.UpgradeLint) error {
 
 func (p *program) showUpgradeLint(l client.UpgradeLint) {
 	for _, patch := range l.Patches {
-		fmt.Fprintf(p.out, "%s patch %s, for %s: %s\n", patch.Layer, patch.Patch, summarizeNames(patch.Servers), describeModerniseOutcome(patch))
+		fmt.Fprintf(p.Out, "%s patch %s, for %s: %s\n", patch.Layer, patch.Patch, term.SummarizeNames(patch.Servers), describeModerniseOutcome(patch))
 		for _, f := range patch.Findings {
 			before := ""
 			if f.Before && l.From != l.To {
 				before = ", as " + l.From + " does"
 			}
-			fmt.Fprintf(p.out, "  %d:%d: %s%s: %s\n", f.Line, f.Column, f.Severity, before, stripControlChars(f.Message))
+			fmt.Fprintf(p.Out, "  %d:%d: %s%s: %s\n", f.Line, f.Column, f.Severity, before, term.StripControlChars(f.Message))
 			if f.Instead != "" {
-				fmt.Fprintf(p.out, "      instead: %s\n", stripControlChars(f.Instead))
+				fmt.Fprintf(p.Out, "      instead: %s\n", term.StripControlChars(f.Instead))
 			}
 		}
 	}
 	for _, b := range l.Broken {
-		fmt.Fprintf(p.out, "would break %s: %s\n", summarizeNames(b.Servers), stripControlChars(b.Reason))
+		fmt.Fprintf(p.Out, "would break %s: %s\n", term.SummarizeNames(b.Servers), term.StripControlChars(b.Reason))
 		if b.Hint != "" {
-			fmt.Fprintf(p.out, "  instead: %s\n", stripControlChars(b.Hint))
+			fmt.Fprintf(p.Out, "  instead: %s\n", term.StripControlChars(b.Hint))
 		}
 	}
 	p.printConfigWarnings(l.Warnings)
 	if len(l.Patches)+len(l.Broken)+len(l.Warnings) == 0 {
-		p.notef("nothing found for Talos %s", l.To)
+		p.Notef("nothing found for Talos %s", l.To)
 	}
 }
 
@@ -169,13 +170,5 @@ func describeModerniseOutcome(p client.PatchLint) string {
 			return "nothing has to be rewritten"
 		}
 	}
-	return "it has to be rewritten by hand: " + stripControlChars(p.Problem)
-}
-
-// summarizeNames joins names. A list of more than four becomes the first three and a count.
-func summarizeNames(names []string) string {
-	if len(names) > 4 {
-		return strings.Join(names[:3], ", ") + fmt.Sprintf(" and %d more", len(names)-3)
-	}
-	return strings.Join(names, ", ")
+	return "it has to be rewritten by hand: " + term.StripControlChars(p.Problem)
 }

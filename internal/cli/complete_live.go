@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -47,7 +48,7 @@ func clustersWithRollout(resumable bool) nameLister {
 				continue
 			}
 			if o, err := c.Operation(ctx, o.ID); err == nil && (o.Resumable || !resumable) {
-				names = append(names, cobra.CompletionWithDesc(refName(o.Cluster), o.Kind))
+				names = append(names, cobra.CompletionWithDesc(term.RefName(o.Cluster), o.Kind))
 			}
 		}
 		return names, err

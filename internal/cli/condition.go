@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // conditionCodes are the conditions by which servers can be filtered, most urgent first.
@@ -22,13 +23,13 @@ func conditionWord(c *client.Condition) string {
 func serverState(s client.Server) string { return cmp.Or(conditionWord(s.Condition), s.State) }
 
 // formatCondition formats a condition with its duration and reason.
-func formatCondition(t *table, c *client.Condition) string {
+func formatCondition(t *term.Table, c *client.Condition) string {
 	line := conditionWord(c)
 	if c == nil {
 		return line
 	}
 	if !c.Since.IsZero() {
-		line += " for " + t.age(c.Since)
+		line += " for " + t.Age(c.Since)
 	}
 	if c.Why != "" {
 		line += ": " + c.Why
@@ -37,7 +38,7 @@ func formatCondition(t *table, c *client.Condition) string {
 }
 
 // writeVitals adds the last observed health of the cluster's API and etcd to t.
-func writeVitals(t *table, v *client.Vitals) {
+func writeVitals(t *term.Table, v *client.Vitals) {
 	if v == nil {
 		return
 	}
@@ -54,20 +55,20 @@ func writeVitals(t *table, v *client.Vitals) {
 			leader = ", " + m.Name + " leads"
 		}
 	}
-	t.field("Kubernetes API", formatVital(t, v.API, "answers"))
+	t.Field("Kubernetes API", formatVital(t, v.API, "answers"))
 	if v.Etcd != nil && v.Etcd.OK && v.Talos != nil && !v.Talos.OK { // the member list is stale
-		t.field("etcd", "not known: "+formatVital(t, v.Talos, ""))
+		t.Field("etcd", "not known: "+formatVital(t, v.Talos, ""))
 		return
 	}
-	t.field("etcd", formatVital(t, v.Etcd, fmt.Sprintf("%d of %d members run%s", running, voters, leader)))
+	t.Field("etcd", formatVital(t, v.Etcd, fmt.Sprintf("%d of %d members run%s", running, voters, leader)))
 }
 
-func formatVital(t *table, v *client.Vital, okText string) string {
+func formatVital(t *term.Table, v *client.Vital, okText string) string {
 	switch {
 	case v == nil:
 		return ""
 	case v.OK:
-		return okText + ", well for " + t.age(v.Since)
+		return okText + ", well for " + t.Age(v.Since)
 	}
-	return v.Why + ", for " + t.age(v.Since)
+	return v.Why + ", for " + t.Age(v.Since)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // A state that could not be queried shows as unknown, not as its previous value or as down.
@@ -20,17 +21,18 @@ func TestAnUnqueriedStateShowsAsUnknown(t *testing.T) {
 	unasked.Unasked = true
 	for _, tc := range []struct {
 		why, want string
-		say       func(*table)
+		say       func(*term.Table)
 	}{
-		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *table) { writeVitals(t, v) }},
-		{"it does not", "not known: Talos does not answer, for 5m", func(t *table) { writeVitals(t, &shut) }},
-		{"a node is silent", "no answer", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
-		{"there was no time for it", "not asked", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
+		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *term.Table) { writeVitals(t, v) }},
+		{"it does not", "not known: Talos does not answer, for 5m", func(t *term.Table) { writeVitals(t, &shut) }},
+		{"a node is silent", "no answer", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
+		{"there was no time for it", "not asked", func(t *term.Table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
 	} {
 		var out strings.Builder
-		table := &table{w: newTableWriter(&out), now: now}
+		table := term.NewTable(&out)
+		table.Now = now
 		tc.say(table)
-		if err := table.w.Flush(); err != nil || !strings.Contains(out.String(), tc.want) {
+		if err := table.Flush(); err != nil || !strings.Contains(out.String(), tc.want) {
 			t.Errorf("%s: %s, %v; want %q", tc.why, out.String(), err, tc.want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) configCommand() *cobra.Command {
@@ -66,7 +67,7 @@ func (p *program) configCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.notef("config %s created, revision %.12s", v.Name, v.Revision)
+		p.Notef("config %s created, revision %.12s", v.Name, v.Revision)
 		if n.Modernise {
 			p.printSchematicParts(v.ConfigContents)
 		}
@@ -78,13 +79,13 @@ func (p *program) configCreate() *cobra.Command {
 
 // showConfigs prints l as a table, or v as JSON or YAML.
 func (p *program) showConfigs(l client.List[client.Config], v any) error {
-	p.noteIfEmpty(len(l.Items), "configs", "talos-manager config create NAME --patch-all @FILE")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "configs", "talos-manager config create NAME --patch-all @FILE")
+	return p.show(v, func(t *term.Table) {
 		for i, c := range l.Items {
 			if i == 0 {
-				t.row("NAME", "REVISION", "PATCHES", "KUBESPAN", "UPDATED")
+				t.Row("NAME", "REVISION", "PATCHES", "KUBESPAN", "UPDATED")
 			}
-			t.row(c.Name, fmt.Sprintf("%.12s", c.Revision), formatPatchNames(c.ConfigContents), yesOrEmpty(c.KubeSpan), t.age(c.UpdatedAt))
+			t.Row(c.Name, fmt.Sprintf("%.12s", c.Revision), formatPatchNames(c.ConfigContents), yesOrEmpty(c.KubeSpan), t.Age(c.UpdatedAt))
 		}
 	})
 }
@@ -131,15 +132,15 @@ func (p *program) configShow() *cobra.Command {
 				return err
 			}
 			p.noteHiddenSecrets(v.Hidden)
-			return p.show(v, func(t *table) {
-				t.field("name", v.Name)
-				t.field("id", v.ID)
-				t.field("revision", v.Revision)
-				t.field("created", t.ago(v.CreatedAt))
-				t.field("updated", t.ago(v.UpdatedAt))
-				t.structFields(v)
+			return p.show(v, func(t *term.Table) {
+				t.Field("name", v.Name)
+				t.Field("id", v.ID)
+				t.Field("revision", v.Revision)
+				t.Field("created", t.Ago(v.CreatedAt))
+				t.Field("updated", t.Ago(v.UpdatedAt))
+				writeStructFields(t, v)
 				for _, patch := range v.Patches {
-					t.block("patch "+patch.Name, patch.Text)
+					t.Block("patch "+patch.Name, patch.Text)
 				}
 			})
 		}),
@@ -164,7 +165,7 @@ server, or that conflicts with another one. Running nodes keep their machine con
 	addNextInstallFlag(cmd, &next)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if cmd.Flags().NFlag() == 0 {
-			return &usageError{text: "config update: no change is given", hint: "--patch-all @FILE, …; more with --help"}
+			return &term.UsageError{Text: "config update: no change is given", Hint: "--patch-all @FILE, …; more with --help"}
 		}
 		v, err := c.Config(ctx, args[0])
 		if err != nil {
@@ -182,9 +183,9 @@ server, or that conflicts with another one. Running nodes keep their machine con
 			return err
 		}
 		if v.Revision == old {
-			p.notef("config %s has the same contents as before, revision %.12s", v.Name, v.Revision)
+			p.Notef("config %s has the same contents as before, revision %.12s", v.Name, v.Revision)
 		} else {
-			p.notef("config %s saved, revision %.12s", v.Name, v.Revision)
+			p.Notef("config %s saved, revision %.12s", v.Name, v.Revision)
 			p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeConfig, Owner: v.ID})
 		}
 		if modernise {
@@ -204,7 +205,7 @@ func (p *program) configDelete() *cobra.Command {
 			if err := c.DeleteConfig(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("config %s deleted", args[0])
+			p.Notef("config %s deleted", args[0])
 			return nil
 		}),
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -144,9 +145,9 @@ func (p *program) currentContext() (managerContext, error) {
 	}
 	chosen := cmp.Or(p.context, all.Context)
 	if chosen == "" {
-		return managerContext{}, &usageError{
-			text: "which manager?",
-			hint: "log in once: talos-manager login --url URL, or with the manager's password: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
+		return managerContext{}, &term.UsageError{
+			Text: "which manager?",
+			Hint: "log in once: talos-manager login --url URL, or with the manager's password: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN. If you have none yet: talos-manager up",
 		}
 	}
 	return all.find(chosen)
@@ -185,13 +186,13 @@ and keeps only the token. Scripts give the password by --password-stdin. People 
   talos-manager context add prod --url https://manager.example.com --token-stdin < token`,
 		Args: expectArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ask := !withToken && p.token == "" && p.isInteractive()
+			ask := !withToken && p.token == "" && p.IsInteractive()
 			if withToken == withPassword && (withToken || p.token == "" && !ask) {
-				return &usageError{text: "context add: give either a token or a password", hint: "--token, --token-stdin or --password-stdin"}
+				return &term.UsageError{Text: "context add: give either a token or a password", Hint: "--token, --token-stdin or --password-stdin"}
 			}
 			m := managerContext{URL: strings.TrimRight(cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
 			if _, err := client.New(client.Options{URL: m.URL}); err != nil { // check before prompting for a password
-				return &usageError{text: "--url: " + err.Error(), hint: hintOf(err)}
+				return &term.UsageError{Text: "--url: " + err.Error(), Hint: hintOf(err)}
 			}
 			var password string
 			var err error
@@ -251,7 +252,7 @@ func (p *program) useContext(ctx context.Context, name string, m managerContext)
 	if old.Token != m.Token {
 		p.abandonLogin(ctx, old)
 	}
-	p.notef("context %s is used from now on: %s", name, m.URL)
+	p.Notef("context %s is used from now on: %s", name, m.URL)
 	return nil
 }
 
@@ -260,7 +261,7 @@ func (p *program) abandonLogin(ctx context.Context, m managerContext) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	if err := p.revokeLogin(ctx, m); err != nil {
-		p.notef("warning: the login at %s stays valid until it ends: %s", m.URL, stripControlChars(err.Error()))
+		p.Notef("warning: the login at %s stays valid until it ends: %s", m.URL, term.StripControlChars(err.Error()))
 	}
 }
 
@@ -292,13 +293,13 @@ func (p *program) contextList() *cobra.Command {
 			for _, n := range slices.Sorted(maps.Keys(all.Contexts)) {
 				list.Items = append(list.Items, context{n, all.Contexts[n].URL, n == all.Context})
 			}
-			p.noteIfEmpty(len(list.Items), "contexts", "talos-manager context add NAME --url URL")
-			return p.show(list, func(t *table) {
+			p.NoteIfEmpty(len(list.Items), "contexts", "talos-manager context add NAME --url URL")
+			return p.show(list, func(t *term.Table) {
 				for i, c := range list.Items {
 					if i == 0 {
-						t.row("CURRENT", "NAME", "URL")
+						t.Row("CURRENT", "NAME", "URL")
 					}
-					t.row(map[bool]string{true: "*", false: " "}[c.Current], c.Name, c.URL)
+					t.Row(map[bool]string{true: "*", false: " "}[c.Current], c.Name, c.URL)
 				}
 			})
 		},
@@ -319,7 +320,7 @@ func (p *program) contextUse() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("context %s is used from now on: %s", args[0], m.URL)
+			p.Notef("context %s is used from now on: %s", args[0], m.URL)
 			return nil
 		},
 	}
@@ -345,7 +346,7 @@ func (p *program) contextRemove() *cobra.Command {
 				return err
 			}
 			p.abandonLogin(cmd.Context(), m)
-			p.notef("context %s removed", args[0])
+			p.Notef("context %s removed", args[0])
 			return nil
 		},
 	}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func TestTheContextFileSurvivesTenCommandsAtOnce(t *testing.T) {
@@ -12,7 +14,7 @@ func TestTheContextFileSurvivesTenCommandsAtOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 10 {
 		wg.Go(func() {
-			p := &program{err: t.Output()}
+			p := &program{Terminal: term.Terminal{Err: t.Output()}}
 			if err := p.useContext(t.Context(), fmt.Sprint("manager-", i), managerContext{URL: "https://manager.example.com"}); err != nil {
 				t.Error(err)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -123,19 +124,19 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 				p.warnIfEndpointDown(ctx, c, args[0])
 			}
 			if slices.Contains(request.As, "os:reader") || slices.Contains(request.As, "os:operator") {
-				p.notef("warning: its holder can read the join token and the Secrets of inline manifests")
+				p.Notef("warning: its holder can read the join token and the Secrets of inline manifests")
 			}
 			if file == "" {
-				_, err = p.out.Write(text)
+				_, err = p.Out.Write(text)
 				return err
 			}
 			if err := savePrivateFile(file, text, force || merge); err != nil {
 				return err
 			}
 			if merge {
-				p.notef("%s of %s added to %s; its context is the current one now", kind.name, args[0], file)
+				p.Notef("%s of %s added to %s; its context is the current one now", kind.name, args[0], file)
 			} else {
-				p.notef("%s of %s written to %s", kind.name, args[0], file)
+				p.Notef("%s of %s written to %s", kind.name, args[0], file)
 			}
 			return nil
 		}),
@@ -170,7 +171,7 @@ func (p *program) warnIfEndpointDown(ctx context.Context, c *client.Client, ref 
 	}
 	for _, v := range []*client.Vital{cluster.Vitals.API, cluster.Vitals.Endpoint} {
 		if v != nil && !v.OK {
-			p.notef("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Command("cluster health", cluster.Name))
+			p.Notef("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Command("cluster health", cluster.Name))
 			return
 		}
 	}
@@ -182,7 +183,7 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 		return k.fetch(c)(ctx, cluster)
 	}
 	if k.api == "kubernetes" && request.For == "" {
-		return nil, &usageError{text: "--rights, --group and --lasts need --user: a control plane issues the admin kubeconfig", hint: "name the user with --user"}
+		return nil, &term.UsageError{Text: "--rights, --group and --lasts need --user: a control plane issues the admin kubeconfig", Hint: "name the user with --user"}
 	}
 	issued, err := c.GiveAccess(ctx, cluster, request)
 	return []byte(issued.Config), err

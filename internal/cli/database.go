@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
 
@@ -27,10 +28,10 @@ start it with DATABASE_URL. The old database stays, under another name.`,
 		if err != nil {
 			return err
 		}
-		p.notef("the database has moved: start the manager with the same DATABASE_URL and the same key")
-		return p.show(m, func(t *table) {
-			t.field("rows", fmt.Sprintf("%d, the same in both", m.Rows))
-			t.field("old database", m.OldFile)
+		p.Notef("the database has moved: start the manager with the same DATABASE_URL and the same key")
+		return p.show(m, func(t *term.Table) {
+			t.Field("rows", fmt.Sprintf("%d, the same in both", m.Rows))
+			t.Field("old database", m.OldFile)
 		})
 	}
 	return p.newGroupCommand("database", "The manager's own database", "", move)

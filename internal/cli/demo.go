@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/internal/cli/demo"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) demoCommand() *cobra.Command {
@@ -24,8 +25,8 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
   talos-manager demo --expose   # for kubectl: . talos-manager-demo/env.sh`,
 		Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.Out = p.out; o.Servers == 0 {
-				return &usageError{text: "demo: --servers 0", hint: "1 to 2000"}
+			if o.Out = p.Out; o.Servers == 0 {
+				return &term.UsageError{Text: "demo: --servers 0", Hint: "1 to 2000"}
 			}
 			return demo.Run(cmd.Context(), o)
 		},

@@ -68,7 +68,7 @@ func (p *program) showUnified(old, updated []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(p.out, text)
+	_, err = fmt.Fprint(p.Out, text)
 	return err
 }
 
@@ -84,16 +84,16 @@ func attributeParseError(names []string, texts [2][]byte, err error) error {
 
 // showDiff prints the differences and their effect on a node.
 func (p *program) showDiff(d *diff.Diff, prediction *diff.Prediction) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(struct {
 			*diff.Diff
 			Verdict *diff.Prediction `json:"verdict,omitempty"`
 		}{d, prediction}, nil)
 	}
 	if d.Empty() && (prediction == nil || len(prediction.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
-		p.notef("they mean the same")
+		p.Notef("they mean the same")
 		return nil
 	}
-	_, err := fmt.Fprint(p.out, diff.Format(d, prediction))
+	_, err := fmt.Fprint(p.Out, diff.Format(d, prediction))
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverOpenDisks() *cobra.Command {
@@ -20,7 +21,7 @@ that have a kms key, but only for requests from the server's own addresses. A se
 			if err != nil {
 				return err
 			}
-			p.notef("the disks of %s may be opened from any address until %s", args[0], w.Until.Local().Format(layoutWithZone))
+			p.Notef("the disks of %s may be opened from any address until %s", args[0], w.Until.Local().Format(term.LayoutWithZone))
 			return nil
 		}),
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // Every command in the README and the manual exists and accepts the flags and arguments shown. Every feature has a page.
@@ -53,7 +51,7 @@ func TestCommandsOfTheDocsExist(t *testing.T) {
 
 // validateCommandLine checks a command's name, flags and arguments without running it.
 func validateCommandLine(args []string) error {
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	root := p.root()
 	c, rest, err := root.Find(nounFirst(root, args))
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -70,7 +71,7 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 		if err != nil {
 			return err
 		}
-		return d.show(preview, func(t *table) { fmt.Fprintln(t.w, d.describe(preview)) })
+		return d.show(preview, func(t *term.Table) { fmt.Fprintln(t, d.describe(preview)) })
 	}
 
 	op, err := d.destroy(ctx)
@@ -80,13 +81,13 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 	if err := d.removeContextsOnce(ctx); err != nil {
 		return err
 	}
-	return d.show(op, func(t *table) {
-		fmt.Fprintf(t.w, "Cluster %s is removed.\n", d.cluster.Name)
+	return d.show(op, func(t *term.Table) {
+		fmt.Fprintf(t, "Cluster %s is removed.\n", d.cluster.Name)
 		if d.keepRecord {
-			fmt.Fprintf(t.w, "  create it again\ttalos-manager up %s\n", d.cluster.Name)
-			fmt.Fprintf(t.w, "  delete its record\ttalos-manager down %s\n", d.cluster.Name)
+			fmt.Fprintf(t, "  create it again\ttalos-manager up %s\n", d.cluster.Name)
+			fmt.Fprintf(t, "  delete its record\ttalos-manager down %s\n", d.cluster.Name)
 		}
-		fmt.Fprintf(t.w, "  see what is still billed\ttalos-manager account leftovers\n")
+		fmt.Fprintf(t, "  see what is still billed\ttalos-manager account leftovers\n")
 	})
 }
 
@@ -149,7 +150,7 @@ func (d *downRun) rejoin(ctx context.Context, id string) (client.Operation, erro
 		return op.Operation, fleet.Errorf(fleet.Conflict, "operation %s is removing cluster %s with its record", id, d.cluster.Name).
 			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", id))
 	}
-	d.notef("Cluster %s is already being destroyed: following operation %s.", d.cluster.Name, id)
+	d.Notef("Cluster %s is already being destroyed: following operation %s.", d.cluster.Name, id)
 	d.saveRemovalNote(d.cluster)
 	return d.follow(ctx, op)
 }
@@ -182,9 +183,9 @@ func (d *downRun) describe(preview client.OperationPreview) string {
 		lines = append(lines, preview.Approval)
 	}
 	for i := 1; i < len(lines); i++ {
-		lines[i] = "  - " + strings.ReplaceAll(wrapText(lines[i], maxTextWidth-4), "\n", "\n    ")
+		lines[i] = "  - " + strings.ReplaceAll(term.WrapText(lines[i], term.MaxTextWidth-4), "\n", "\n    ")
 	}
-	return stripControlChars(strings.Join(lines, "\n"))
+	return term.StripControlChars(strings.Join(lines, "\n"))
 }
 
 // confirm asks a second time only if the cluster has changed while the prompt was open.
@@ -195,11 +196,11 @@ func (d *downRun) confirm(ctx context.Context) error {
 			return err
 		}
 		if confirmed != "" {
-			d.notef("\nThe cluster has changed in the meantime.")
+			d.Notef("\nThe cluster has changed in the meantime.")
 		}
-		d.notef("%s\n", d.describe(preview))
-		checkName := func(typed string) error { return checkTypedName(typed, d.cluster.Name) }
-		if err := d.confirmLoss(ctx, d.yes, "cluster "+d.cluster.Name, checkName); err != nil || d.yes {
+		d.Notef("%s\n", d.describe(preview))
+		checkName := func(typed string) error { return term.CheckTypedName(typed, d.cluster.Name) }
+		if err := d.ConfirmLoss(ctx, d.yes, "cluster "+d.cluster.Name, checkName); err != nil || d.yes {
 			return err
 		}
 		confirmed = preview.Question
@@ -214,14 +215,14 @@ func (d *downRun) follow(ctx context.Context, op watchedOperation) (client.Opera
 				WithHint("the work continues; %s", d.continueHint()))
 		defer cancel()
 	}
-	view, ops := newProgressView(d.err), []watchedOperation{op}
+	view, ops := newProgressView(d.Err), []watchedOperation{op}
 	view.hiddenStep = verb.ConfirmationStep // its log repeats the prompt
 	err := d.followAndAsk(ctx, d.client, []string{op.ID}, func(ctx context.Context, onEvent func(client.Event)) error {
 		return d.followUntil(ctx, view, ops, func(client.Operation) bool { return false }, onEvent)
 	})
 	select {
 	case <-d.interrupted:
-		d.notef("the work continues; %s", d.continueHint())
+		d.Notef("the work continues; %s", d.continueHint())
 	default:
 	}
 	return ops[0].Operation, cmp.Or(err, ops[0].Err())

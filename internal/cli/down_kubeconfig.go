@@ -104,7 +104,7 @@ func (p *program) removeOwnContexts(c client.Cluster) error {
 		if err := file.remove(); err != nil {
 			return fmt.Errorf("remove the kubectl context of the destroyed cluster %s: %w", c.Name, err)
 		}
-		p.notef("Removed context %s from %s.", strings.Join(file.contexts, ", "), file.path)
+		p.Notef("Removed context %s from %s.", strings.Join(file.contexts, ", "), file.path)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (d *downRun) saveRemovalNote(c client.Cluster) {
 		err = cmp.Or(os.MkdirAll(filepath.Dir(path), 0o700), replaceFile(path, text))
 	}
 	if err != nil && len(findOwnContexts(c)) > 0 {
-		d.notef("warning: if this command is interrupted, remove the kubectl context yourself: %v", err)
+		d.Notef("warning: if this command is interrupted, remove the kubectl context yourself: %v", err)
 	}
 }
 
@@ -142,7 +142,7 @@ func (d *downRun) finishEarlierRun(ctx context.Context, name string, notFound er
 	if text, err := os.ReadFile(path); err != nil || json.Unmarshal(text, &d.cluster) != nil {
 		return notFound
 	}
-	d.notef("Cluster %s is already removed. To see what is still billed: talos-manager account leftovers", name)
+	d.Notef("Cluster %s is already removed. To see what is still billed: talos-manager account leftovers", name)
 	return d.removeContextsOnce(ctx)
 }
 

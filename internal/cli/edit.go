@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -40,13 +41,13 @@ secrets, or [secret].`,
 			return err
 		}
 		if cmd.Flags().Changed("file") && file == "" {
-			return &usageError{text: "server edit: --file names no file", hint: "name one, or leave the flag out to open an editor"}
+			return &term.UsageError{Text: "server edit: --file names no file", Hint: "name one, or leave the flag out to open an editor"}
 		}
 		if file != "" && len(refs) > 1 {
-			return &usageError{text: "server edit: --file is for one server only", hint: "a machine config has the name and the disk of its server. For several, save a patch"}
+			return &term.UsageError{Text: "server edit: --file is for one server only", Hint: "a machine config has the name and the disk of its server. For several, save a patch"}
 		}
-		if !e.DryRun && options["yes"] != true && !p.isInteractive() {
-			return &usageError{text: "server edit: there is no terminal to confirm the changes to the nodes", hint: "add --yes, or --dry-run"}
+		if !e.DryRun && options["yes"] != true && !p.IsInteractive() {
+			return &term.UsageError{Text: "server edit: there is no terminal to confirm the changes to the nodes", Hint: "add --yes, or --dry-run"}
 		}
 		if err := checkServersExist(ctx, c, refs); err != nil {
 			return err
@@ -111,7 +112,7 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 		case err != nil:
 			return nil, err
 		case strings.TrimSpace(text) == "" || strings.TrimSpace(text) == strings.TrimSpace(e.From):
-			p.notef("%s: you changed nothing", s.Name)
+			p.Notef("%s: you changed nothing", s.Name)
 			return nil, nil
 		case rejection != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
 			return nil, errors.Join(rejection, p.keepUnsavedEdits(e))
@@ -156,9 +157,9 @@ func editHeader(server string, rejection error) string {
 		"[secret] hides a secret: leave it as it is. To stop, change nothing, or empty the file.",
 	}
 	if rejection != nil {
-		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(stripControlChars(rejection.Error())), "\n")...)
+		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(term.StripControlChars(rejection.Error())), "\n")...)
 		if hint := hintOf(rejection); hint != "" {
-			why = append(why, strings.Split(stripControlChars(hint), "\n")...)
+			why = append(why, strings.Split(term.StripControlChars(hint), "\n")...)
 		}
 		lines = append(lines, why...)
 	}
@@ -188,9 +189,9 @@ func (p *program) runEditor(file, text string) (string, error) {
 	}
 	editor := cmp.Or(os.Getenv("TALOS_EDITOR"), os.Getenv("EDITOR"), "vi")
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", file)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.in, p.out, p.err
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.In, p.Out, p.Err
 	if err := cmd.Run(); err != nil {
-		return "", &usageError{text: fmt.Sprintf("the editor %s ended with: %v. Nothing was changed", editor, err), hint: "name another: EDITOR=nano"}
+		return "", &term.UsageError{Text: fmt.Sprintf("the editor %s ended with: %v. Nothing was changed", editor, err), Hint: "name another: EDITOR=nano"}
 	}
 
 	changed, err := os.ReadFile(file)

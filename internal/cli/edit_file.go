@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // editFromFile returns the edit that makes a server's machine config equal to a file, as talosctl apply-config does. It saves
@@ -14,7 +15,7 @@ func (p *program) editFromFile(ctx context.Context, c *client.Client, ref, file 
 		return nil, err
 	}
 	if len(text) == 0 {
-		return nil, &usageError{text: "--file: it is empty", hint: "give the whole machine config"}
+		return nil, &term.UsageError{Text: "--file: it is empty", Hint: "give the whole machine config"}
 	}
 	s, err := c.Server(ctx, ref)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -29,7 +30,7 @@ func (e pendingEdit) command() string {
 	if e.file == "" {
 		return "server edit"
 	}
-	return "server edit --file " + quoteForShell(e.file)
+	return "server edit --file " + term.QuoteForShell(e.file)
 }
 
 // saveAndApplyEdits asks about all edits, and only then saves them and applies them to the nodes. options are those of the apply.
@@ -59,7 +60,7 @@ func (p *program) saveAndApplyEdits(ctx context.Context, c *client.Client, edits
 		options["yes"] = true
 	}
 	if err = p.confirmAndStart(ctx, c, verb.ConfigApplyVerb(), nodes, options, w); err != nil {
-		p.notef("your changes are saved")
+		p.Notef("your changes are saved")
 	}
 	return err
 }
@@ -87,7 +88,7 @@ func previewEdits(ctx context.Context, c *client.Client, edits []pendingEdit, op
 func (p *program) showEdits(ctx context.Context, c *client.Client, edits []pendingEdit, options map[string]any) error {
 	for _, e := range edits {
 		for _, patch := range e.patches {
-			fmt.Fprintf(p.out, "# patch %s of server/%s\n%s", patch.Name, e.server.Name, stripControlChars(patch.Text))
+			fmt.Fprintf(p.Out, "# patch %s of server/%s\n%s", patch.Name, e.server.Name, term.StripControlChars(patch.Text))
 		}
 	}
 	_, err := previewEdits(ctx, c, edits, options)
@@ -97,15 +98,15 @@ func (p *program) showEdits(ctx context.Context, c *client.Client, edits []pendi
 func (p *program) reportSavedEdit(e pendingEdit) {
 	name := e.server.Name
 	if len(e.patches) == 0 {
-		p.notef("%s: the settings give this machine config without a patch edited", name)
+		p.Notef("%s: the settings give this machine config without a patch edited", name)
 	} else {
-		p.notef("%s: saved as patch edited of server/%s", name, name)
+		p.Notef("%s: saved as patch edited of server/%s", name, name)
 	}
 	switch {
 	case e.server.State == "known" || e.server.State == "installing":
-		p.notef("%s runs no Talos yet: it gets this config with its install", name)
+		p.Notef("%s runs no Talos yet: it gets this config with its install", name)
 	case e.NextInstall:
-		p.notef("%s keeps the config that it has until its next install", name)
+		p.Notef("%s keeps the config that it has until its next install", name)
 	}
 }
 
@@ -123,7 +124,7 @@ func (p *program) keepUnsavedEdits(edits ...pendingEdit) error {
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		p.notef("%s: nothing was saved. Your text is in %s", e.server.Name, f.Name())
+		p.Notef("%s: nothing was saved. Your text is in %s", e.server.Name, f.Name())
 	}
 	return nil
 }

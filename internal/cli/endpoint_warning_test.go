@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func TestAKubeconfigForAnUnreachableEndpointComesWithAWarning(t *testing.T) {
@@ -25,7 +26,7 @@ func TestAKubeconfigForAnUnreachableEndpointComesWithAWarning(t *testing.T) {
 			t.Fatal(err)
 		}
 		var said bytes.Buffer
-		(&program{err: &said}).warnIfEndpointDown(t.Context(), c, "prod")
+		(&program{Terminal: term.Terminal{Err: &said}}).warnIfEndpointDown(t.Context(), c, "prod")
 		if warns := strings.Contains(said.String(), "https://203.0.113.10:6443, which does not answer"); warns == answers {
 			t.Errorf("the endpoint answers: %v; it says %q", answers, &said)
 		}

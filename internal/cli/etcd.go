@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) etcdCommand() *cobra.Command {
@@ -28,10 +29,10 @@ func (p *program) etcdMembers() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.showEtcd(args[0], e, func(t *table) {
-				t.row("MEMBER", "ID", "VOTE", "ADDRESS", "SERVER")
+			return p.showEtcd(args[0], e, func(t *term.Table) {
+				t.Row("MEMBER", "ID", "VOTE", "ADDRESS", "SERVER")
 				for _, m := range e.Members {
-					t.row(m.Hostname, m.ID, formatVote(m), m.Address, refName(m.Server))
+					t.Row(m.Hostname, m.ID, formatVote(m), m.Address, term.RefName(m.Server))
 				}
 			})
 		}),
@@ -48,19 +49,19 @@ func (p *program) etcdStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.showEtcd(args[0], e, func(t *table) {
+			return p.showEtcd(args[0], e, func(t *term.Table) {
 				if e.Voters == 0 { // the returned error has the reason
 					return
 				}
-				t.field("quorum", fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum))
-				fmt.Fprintln(t.w)
-				t.row("MEMBER", "STATE", "VOTE", "BEHIND", "DATABASE", "IN USE", "VERSION")
+				t.Field("quorum", fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum))
+				fmt.Fprintln(t)
+				t.Row("MEMBER", "STATE", "VOTE", "BEHIND", "DATABASE", "IN USE", "VERSION")
 				for _, m := range e.Members {
 					if m.Size == 0 {
-						t.row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "no answer"), formatVote(m), "", "", "", "")
+						t.Row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "no answer"), formatVote(m), "", "", "", "")
 						continue
 					}
-					t.row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), formatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
+					t.Row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), term.FormatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
 				}
 			})
 		}),
@@ -84,13 +85,13 @@ talos-manager etcd defragment, then --disarm. This disarms the alarms of all mem
 				return err
 			}
 			alarmed := slices.DeleteFunc(slices.Clone(e.Members), func(m client.EtcdMember) bool { return len(m.Alarms) == 0 })
-			p.noteIfEmpty(len(alarmed), "alarms", "")
-			return p.showEtcd(args[0], e, func(t *table) {
+			p.NoteIfEmpty(len(alarmed), "alarms", "")
+			return p.showEtcd(args[0], e, func(t *term.Table) {
 				for i, m := range alarmed {
 					if i == 0 {
-						t.row("MEMBER", "ALARM")
+						t.Row("MEMBER", "ALARM")
 					}
-					t.row(cmp.Or(m.Hostname, m.ID), strings.Join(m.Alarms, ", "))
+					t.Row(cmp.Or(m.Hostname, m.ID), strings.Join(m.Alarms, ", "))
 				}
 			})
 		}),
@@ -112,7 +113,7 @@ happens if another one leads. All members must be healthy.`,
 			}
 			for _, m := range e.Members {
 				if m.Leader {
-					p.notef("%s leads etcd of %s now", cmp.Or(m.Hostname, m.ID), args[0])
+					p.Notef("%s leads etcd of %s now", cmp.Or(m.Hostname, m.ID), args[0])
 				}
 			}
 			return p.showEtcdAfterChange(args[0], e)
@@ -129,7 +130,7 @@ func matchMembers(ctx context.Context, c *client.Client, cluster string, e clien
 	resolved, err := resolveServers(ctx, c, cluster, name)
 	return slices.DeleteFunc(slices.Clone(e.Members), func(m client.EtcdMember) bool {
 		isServer := m.Server != nil && len(resolved) == 1 && slices.ContainsFunc(resolved[0].Servers, func(s client.Candidate) bool { return s.ID == m.Server.ID })
-		return !isServer && name != m.Hostname && name != refName(m.Server)
+		return !isServer && name != m.Hostname && name != term.RefName(m.Server)
 	}), err
 }
 
@@ -154,12 +155,12 @@ You confirm it by its name, or with --yes.`,
 			if len(members) == 1 && members[0].Lost != "" { // otherwise the manager reports the reason
 				m := members[0]
 				ref, name = m.ID, cmp.Or(m.Hostname, m.ID)
-				err := p.confirmLoss(ctx, confirmed, m.Lost, func(typed string) error {
+				err := p.ConfirmLoss(ctx, confirmed, m.Lost, func(typed string) error {
 					meant, err := matchMembers(ctx, c, args[0], e, typed)
 					if err != nil || slices.ContainsFunc(meant, func(other client.EtcdMember) bool { return other.ID == m.ID }) {
 						return err
 					}
-					return checkTypedName(typed, name)
+					return term.CheckTypedName(typed, name)
 				})
 				if err != nil {
 					return err
@@ -169,7 +170,7 @@ You confirm it by its name, or with --yes.`,
 			if e, err = c.RemoveEtcdMember(ctx, args[0], ref); err != nil {
 				return err
 			}
-			p.notef("member %s removed; if Kubernetes still has its node: kubectl delete node %s", name, name)
+			p.Notef("member %s removed; if Kubernetes still has its node: kubectl delete node %s", name, name)
 			return p.showEtcdAfterChange(args[0], e)
 		}),
 	}
@@ -188,29 +189,29 @@ func formatVote(m client.EtcdMember) string {
 }
 
 // showEtcd prints etcd's state and returns its problems as an error.
-func (p *program) showEtcd(cluster string, e client.Etcd, render func(t *table)) error {
+func (p *program) showEtcd(cluster string, e client.Etcd, render func(t *term.Table)) error {
 	if err := p.show(e, render); err != nil {
 		return err
 	}
-	if p.output == "table" {
+	if p.Output == "table" {
 		for _, note := range e.Notes {
-			p.notef("note: %s", stripControlChars(note))
+			p.Notef("note: %s", term.StripControlChars(note))
 		}
 	}
 	if len(e.Problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("etcd of cluster %s is not healthy:\n  %s", cluster, stripControlChars(strings.Join(e.Problems, "\n  ")))
+	return fmt.Errorf("etcd of cluster %s is not healthy:\n  %s", cluster, term.StripControlChars(strings.Join(e.Problems, "\n  ")))
 }
 
 // showEtcdAfterChange prints etcd's state as JSON or YAML, or its problems as notes. Problems are not errors here, because the
 // change succeeded.
 func (p *program) showEtcdAfterChange(cluster string, e client.Etcd) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(e, nil)
 	}
 	for _, problem := range e.Problems {
-		p.notef("%s: %s", cluster, stripControlChars(problem))
+		p.Notef("%s: %s", cluster, term.StripControlChars(problem))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -23,18 +24,18 @@ func (p *program) eventCommand() *cobra.Command {
 			}
 			if len(l.Items) == 0 {
 				if hint := unknownTargetHint(ctx, c, f); hint != "" {
-					p.noteIfEmpty(0, "events", hint)
+					p.NoteIfEmpty(0, "events", hint)
 				} else {
 					p.noteIfNoMatch(0, "events", "")
 				}
 			}
-			err = p.show(l, func(t *table) {
+			err = p.show(l, func(t *term.Table) {
 				for i, e := range l.Items {
 					if i == 0 {
-						t.row(t.timeHeader("TIME"), "BY", "WHAT", "TEXT")
+						t.Row(t.TimeHeader("TIME"), "BY", "WHAT", "TEXT")
 					}
-					t.row(formatLocalTime(e.At, t.now, time.DateTime), e.Actor, e.Verb, e.Text)
-					t.name(e.ID)
+					t.Row(term.FormatLocalTime(e.At, t.Now, time.DateTime), e.Actor, e.Verb, e.Text)
+					t.Name(e.ID)
 				}
 			})
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/image/extension"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -40,14 +41,14 @@ A program is a static Linux program, or a script together with what runs it. You
 		if err != nil {
 			return err
 		}
-		p.notef("extension %s created in %s", t.Name, dir)
+		p.Notef("extension %s created in %s", t.Name, dir)
 		if len(t.Programs) == 0 {
-			p.notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
+			p.Notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
 		}
 		p.suggestExtensionInstall(dir)
-		return p.show(files, func(tab *table) {
+		return p.show(files, func(tab *term.Table) {
 			for _, f := range files {
-				tab.row(filepath.Join(dir, f))
+				tab.Row(filepath.Join(dir, f))
 			}
 		})
 	}
@@ -63,7 +64,7 @@ A program is a static Linux program, or a script together with what runs it. You
 }
 
 func (p *program) suggestExtensionInstall(dir string) {
-	p.notef("hint: to put it on nodes: %s", fleet.Command("extension install", quoteForShell(dir), "--cluster", fleet.NamePlaceholder))
+	p.Notef("hint: to put it on nodes: %s", fleet.Command("extension install", term.QuoteForShell(dir), "--cluster", fleet.NamePlaceholder))
 }
 
 // extensionLintResult is the JSON and YAML output of extension lint.
@@ -95,10 +96,10 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 		for _, s := range e.Services {
 			v.Services = append(v.Services, s.ID())
 		}
-		if err := p.show(v, func(t *table) { v.writeTable(t) }); err != nil {
+		if err := p.show(v, func(t *term.Table) { v.writeTable(t) }); err != nil {
 			return err
 		}
-		if p.output == "table" {
+		if p.Output == "table" {
 			p.printExtensionWarnings(problems)
 		}
 		return problems.Err()
@@ -116,18 +117,18 @@ func completeDirectory(_ *cobra.Command, args []string, _ string) ([]cobra.Compl
 	return nil, cobra.ShellCompDirectiveFilterDirs
 }
 
-func (r extensionLintResult) writeTable(t *table) {
-	t.field("extension", strings.TrimSpace(r.Name+" "+r.Version))
-	t.field("architectures", strings.Join(r.Architectures, ", "))
-	t.field("services", strings.Join(r.Services, ", "))
+func (r extensionLintResult) writeTable(t *term.Table) {
+	t.Field("extension", strings.TrimSpace(r.Name+" "+r.Version))
+	t.Field("architectures", strings.Join(r.Architectures, ", "))
+	t.Field("services", strings.Join(r.Services, ", "))
 }
 
 // printExtensionWarnings prints warnings and their hints to stderr.
 func (p *program) printExtensionWarnings(problems extension.Problems) {
 	for _, w := range problems.Warnings() {
-		fmt.Fprintf(p.err, "warning: %s\n", stripControlChars(w.Error()))
+		fmt.Fprintf(p.Err, "warning: %s\n", term.StripControlChars(w.Error()))
 		if w.Hint != "" {
-			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(w.Hint))
+			fmt.Fprintf(p.Err, "hint: %s\n", term.StripControlChars(w.Hint))
 		}
 	}
 }
@@ -149,7 +150,7 @@ folder. For a registry, log in with docker login.`,
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if to == "" && push == "" {
-			return &usageError{text: "extension build: give --output or --push", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "extension build: give --output or --push", Hint: cmd.UseLine()}
 		}
 		e, problems, err := extension.Lint(args[0], extension.LintOptions{ForImager: true})
 		if err != nil {
@@ -167,7 +168,7 @@ folder. For a registry, log in with docker login.`,
 			if err := images.Write(to); err != nil {
 				return err
 			}
-			p.notef("written to %s", to)
+			p.Notef("written to %s", to)
 		}
 		if push != "" {
 			o.UserAgent = "talos-manager/" + p.build.Version
@@ -175,7 +176,7 @@ folder. For a registry, log in with docker login.`,
 			if err != nil {
 				return err
 			}
-			p.notef("pushed as %s", ref)
+			p.Notef("pushed as %s", ref)
 		}
 		p.suggestExtensionInstall(args[0])
 		return p.showBuiltImages(images)
@@ -196,12 +197,12 @@ func (p *program) showBuiltImages(images *extension.Images) error {
 	if err != nil {
 		return fleet.Errorf(fleet.Internal, "digest of the images: %w", err)
 	}
-	return p.show(nil, func(t *table) {
-		t.row("IMAGE", "PLATFORM", "DIGEST", "SIZE")
+	return p.show(nil, func(t *term.Table) {
+		t.Row("IMAGE", "PLATFORM", "DIGEST", "SIZE")
 		name := images.Name + ":" + images.Version
 		for _, i := range images.PerArch {
-			t.row(name, "linux/"+i.Architecture, i.Digest, formatBytes(i.Size))
+			t.Row(name, "linux/"+i.Architecture, i.Digest, term.FormatBytes(i.Size))
 		}
-		t.row(name, "all", index.String(), "")
+		t.Row(name, "all", index.String(), "")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/image/extension"
@@ -53,7 +54,7 @@ It asks you to type the name before it begins. Scripts add --yes.`,
 		if err != nil {
 			return err
 		}
-		if err := p.runExtensionOperation(ctx, c, cmd, o, e.ID); err != nil || o.dryRun || p.output != "table" {
+		if err := p.runExtensionOperation(ctx, c, cmd, o, e.ID); err != nil || o.dryRun || p.Output != "table" {
 			return err
 		}
 		p.suggestServiceCommands(o.findExampleNode(ctx, c, e.ID), e, o.wait)
@@ -99,11 +100,11 @@ func (p *program) addExtensionFlags(cmd *cobra.Command, o *extensionOperation) {
 func (o extensionOperation) checkFlags(cmd *cobra.Command) error {
 	command := "extension " + cmd.Name()
 	if (o.cluster == "") == (o.server == "") {
-		return &usageError{text: command + ": give either --cluster or --server", hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
+		return &term.UsageError{Text: command + ": give either --cluster or --server", Hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
 	}
 	for _, flag := range []string{"nodes", "at-once"} {
 		if o.server != "" && cmd.Flags().Changed(flag) {
-			return &usageError{text: command + ": --" + flag + " is for a cluster", hint: "leave it out, or give --cluster in place of --server"}
+			return &term.UsageError{Text: command + ": --" + flag + " is for a cluster", Hint: "leave it out, or give --cluster in place of --server"}
 		}
 	}
 	return nil
@@ -146,7 +147,7 @@ func (p *program) uploadOrFindExtension(ctx context.Context, c *client.Client, r
 		return e, err
 	}
 	if err == nil {
-		p.notef("extension %s %s is uploaded as %s", added.Name, stripControlChars(added.Version), added.ID)
+		p.Notef("extension %s %s is uploaded as %s", added.Name, term.StripControlChars(added.Version), added.ID)
 	}
 	return added.OwnExtension, err
 }
@@ -200,9 +201,9 @@ func (p *program) suggestServiceCommands(node string, e client.OwnExtension, end
 	switch {
 	case node == "":
 	case len(e.Services) == 0:
-		p.notef("%ssee it on the node: %s", when, fleet.Command("node system", node))
+		p.Notef("%ssee it on the node: %s", when, fleet.Command("node system", node))
 	default:
-		p.notef("%ssee it run: %s\nthen read its log: %s", when, fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
+		p.Notef("%ssee it run: %s\nthen read its log: %s", when, fleet.Command("node services", node), fleet.Command("node logs", node, e.Services[0]))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -25,21 +26,21 @@ USED BY names the clusters and servers that should run it. An upload that nothin
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "extensions of your own", "create one: talos-manager extension init NAME")
-			return p.show(l, func(t *table) { writeExtensions(t, l.Items) })
+			p.NoteIfEmpty(len(l.Items), "extensions of your own", "create one: talos-manager extension init NAME")
+			return p.show(l, func(t *term.Table) { writeExtensions(t, l.Items) })
 		}),
 	}
 }
 
-func writeExtensions(t *table, all []client.OwnExtension) {
+func writeExtensions(t *term.Table, all []client.OwnExtension) {
 	for i, e := range all {
 		if i == 0 {
-			t.row("ID", "VERSION", "AGE", "NODES", "USED BY")
+			t.Row("ID", "VERSION", "AGE", "NODES", "USED BY")
 		}
 		users := slices.Concat(
 			mapSlice(e.Clusters, func(c client.Ref) string { return "cluster/" + c.Name }),
 			mapSlice(e.Servers, func(s client.Ref) string { return "server/" + s.Name }))
-		t.row(e.ID, e.Version, t.age(e.CreatedAt), fmt.Sprint(len(e.Nodes)), fleet.JoinTruncated(users, maxUsersShown))
+		t.Row(e.ID, e.Version, t.Age(e.CreatedAt), fmt.Sprint(len(e.Nodes)), fleet.JoinTruncated(users, maxUsersShown))
 	}
 }
 

@@ -8,46 +8,44 @@ import (
 	"unicode/utf8"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
-// maxTextWidth is the width of descriptions. Terminals have 80 columns, and longer lines are hard to read.
-const maxTextWidth = 80
-
 // writeFacts adds a server's hardware facts and install history to t.
-func writeFacts(t *table, s client.Server) {
+func writeFacts(t *term.Table, s client.Server) {
 	if i := s.Installed; i != nil {
-		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk, "on a disk without a serial number"), cmp.Or(i.Cluster, "unknown"), t.ago(i.At)))
+		t.Field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk, "on a disk without a serial number"), cmp.Or(i.Cluster, "unknown"), t.Ago(i.At)))
 	}
 	if l := s.Lost; l != nil {
-		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.ago(l.At)))
+		t.Field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.Ago(l.At)))
 	}
-	t.field("UUID for Talos", s.UUIDOverride)
+	t.Field("UUID for Talos", s.UUIDOverride)
 	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != cmp.Or(s.UUIDOverride, f.UUID)) {
-		t.field("Talos ran as", s.RanAs)
+		t.Field("Talos ran as", s.RanAs)
 	}
 
-	t.field("host keys", strings.Join(s.HostKeys, " "))
+	t.Field("host keys", strings.Join(s.HostKeys, " "))
 	f := s.Facts
 	if f == nil {
-		t.field("facts", "none yet: talos-manager server "+factsCommandFor(s)+" "+s.Arg())
+		t.Field("facts", "none yet: talos-manager server "+factsCommandFor(s)+" "+s.Arg())
 		return
 	}
 
-	t.field("facts of", t.ago(f.At))
-	t.field("UUID", f.UUID)
+	t.Field("facts of", t.Ago(f.At))
+	t.Field("UUID", f.UUID)
 	writeMachineFacts(t, *f)
-	t.block("interfaces", alignColumns(mapSlice(f.NICs, nicRow)))
+	t.Block("interfaces", alignColumns(mapSlice(f.NICs, nicRow)))
 	for _, d := range f.Disks {
-		t.block("disk "+d.Name, formatDisk(d))
+		t.Block("disk "+d.Name, formatDisk(d))
 	}
 
-	t.block("arrays", alignColumns(mapSlice(f.Arrays, arrayRow)))
-	t.block("boot menu", alignColumns(mapSlice(f.BootEntries, bootRow)))
-	t.block("found changed", strings.Join(mapSlice(s.Changes, func(c client.Change) string {
-		return wrapText(c.At.Local().Format(layoutWithZone)+"  "+c.Text, maxTextWidth-2)
+	t.Block("arrays", alignColumns(mapSlice(f.Arrays, arrayRow)))
+	t.Block("boot menu", alignColumns(mapSlice(f.BootEntries, bootRow)))
+	t.Block("found changed", strings.Join(mapSlice(s.Changes, func(c client.Change) string {
+		return term.WrapText(c.At.Local().Format(term.LayoutWithZone)+"  "+c.Text, term.MaxTextWidth-2)
 	}), "\n"))
-	t.block("UUID problem", wrapText(s.UUIDProblem, maxTextWidth-2))
-	t.block("mail to the provider", s.UUIDMail)
+	t.Block("UUID problem", term.WrapText(s.UUIDProblem, term.MaxTextWidth-2))
+	t.Block("mail to the provider", s.UUIDMail)
 }
 
 // factsCommandFor returns the subcommand that collects this server's facts.
@@ -58,33 +56,33 @@ func factsCommandFor(s client.Server) string {
 	return "rescue"
 }
 
-func writeMachineFacts(t *table, f client.Facts) {
-	t.field("machine", strings.Join(strings.Fields(f.Manufacturer+" "+f.Product+" "+f.Serial), " "))
+func writeMachineFacts(t *term.Table, f client.Facts) {
+	t.Field("machine", strings.Join(strings.Fields(f.Manufacturer+" "+f.Product+" "+f.Serial), " "))
 	if b := f.Board; b != nil {
-		t.field("board", strings.Join(strings.Fields(b.Vendor+" "+b.Product+" "+b.Serial), " "))
+		t.Field("board", strings.Join(strings.Fields(b.Vendor+" "+b.Product+" "+b.Serial), " "))
 	}
 
 	firmware := f.Firmware
 	if f.SecureBoot {
 		firmware += ", secure boot"
 	}
-	t.field("firmware", firmware)
-	t.field("CPU", fmt.Sprintf("%s, %d cores", cmp.Or(f.CPU, "unknown"), f.Cores))
-	t.field("memory", formatBytes(f.MemoryBytes))
+	t.Field("firmware", firmware)
+	t.Field("CPU", fmt.Sprintf("%s, %d cores", cmp.Or(f.CPU, "unknown"), f.Cores))
+	t.Field("memory", term.FormatBytes(f.MemoryBytes))
 	gateway := strings.Join(strings.Fields(f.Gateway+" "+f.Gateway6), ", ")
 	if gateway != "" && f.DHCP {
 		gateway += " (DHCP)"
 	}
 
-	t.field("gateway", gateway)
+	t.Field("gateway", gateway)
 	if offset := secondsToDuration(f.ClockOffset); offset.Abs() > 10*time.Second {
 		direction := "ahead"
 		if offset < 0 {
 			direction = "behind"
 		}
-		t.field("clock", formatDuration(offset.Abs())+" "+direction)
+		t.Field("clock", term.FormatDuration(offset.Abs())+" "+direction)
 	}
-	t.field("lacks programs", strings.Join(f.MissingTools, " "))
+	t.Field("lacks programs", strings.Join(f.MissingTools, " "))
 }
 
 func nicRow(n client.NIC) []string {
@@ -106,21 +104,21 @@ func formatDisk(d client.Disk) string {
 	if d.Rotational {
 		kind += " hard disk"
 	}
-	lines := []string{strings.Join(strings.Fields(strings.Join([]string{formatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
+	lines := []string{strings.Join(strings.Fields(strings.Join([]string{term.FormatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
 	id := cmp.Or(d.ID, "(no identity: it cannot be named in an assignment)")
 	if d.Serial != "" && d.ID != "serial:"+d.Serial {
 		id += "  serial number " + d.Serial
 	}
 	lines = append(lines, id)
 	if d.Talos != "" {
-		lines = append(lines, wrapText(d.Talos, maxTextWidth-2))
+		lines = append(lines, term.WrapText(d.Talos, term.MaxTextWidth-2))
 	}
 
 	switch {
 	case len(d.Partitions) > 0:
 		lines = append(lines, alignColumns(mapSlice(d.Partitions, partitionRow)))
 	case len(d.Contents) > 0:
-		lines = append(lines, wrapText(strings.Join(d.Contents, ", "), maxTextWidth-2))
+		lines = append(lines, term.WrapText(strings.Join(d.Contents, ", "), term.MaxTextWidth-2))
 	case d.BeforeInstall:
 		lines = append(lines, "blank before the last install")
 	default:
@@ -138,7 +136,7 @@ func partitionRow(p client.Partition) []string {
 	if len(p.Loaders) > 0 {
 		what += " with " + strings.Join(p.Loaders, ", ")
 	}
-	return []string{fmt.Sprint(p.Number), cmp.Or(p.Label, "-"), formatBytes(p.SizeBytes), strings.TrimSpace(what)}
+	return []string{fmt.Sprint(p.Number), cmp.Or(p.Label, "-"), term.FormatBytes(p.SizeBytes), strings.TrimSpace(what)}
 }
 
 func arrayRow(a client.Array) []string {
@@ -189,41 +187,7 @@ func alignColumns(rows [][]string) string {
 	return strings.Join(lines, "\n")
 }
 
-func wrapText(text string, width int) string { return wrapWords(text, width, strings.Fields) }
-
 // wrapHint wraps a hint without breaking commands, so that they can be copied from the terminal in one piece.
 func wrapHint(hint string, width int) string {
-	return wrapWords("hint: "+hint, width, splitKeepingCommands)
-}
-
-// splitKeepingCommands splits text into words, but treats a talos-manager command as one word. A command ends at the next
-// unquoted punctuation.
-func splitKeepingCommands(text string) (words []string) {
-	inside, quoted := false, false
-	for _, word := range strings.Fields(text) {
-		if inside {
-			words[len(words)-1] += " " + word
-		} else {
-			words = append(words, word)
-			inside = strings.TrimLeft(word, "(`") == "talos-manager"
-		}
-		quoted = quoted != (strings.Count(word, "'")%2 == 1)
-		inside = inside && (quoted || !strings.ContainsAny(word[len(word)-1:], ".,;:)`"))
-	}
-	return words
-}
-
-func wrapWords(text string, width int, split func(string) []string) string {
-	var lines []string
-	for paragraph := range strings.SplitSeq(text, "\n") {
-		line := ""
-		for _, word := range split(paragraph) {
-			if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
-				lines, line = append(lines, line), ""
-			}
-			line = strings.TrimLeft(line+" "+word, " ")
-		}
-		lines = append(lines, line)
-	}
-	return strings.Join(lines, "\n")
+	return term.WrapWords("hint: "+hint, width, term.SplitKeepingCommands)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
@@ -52,9 +53,9 @@ func readStructFlags(flags *pflag.FlagSet, request any) (changed bool) {
 	return changed
 }
 
-// structFields adds a "name: value" line for each labelled field of the struct v.
-func (t *table) structFields(v any) {
+// writeStructFields adds a "name: value" line for each labelled field of the struct v.
+func writeStructFields(t *term.Table, v any) {
 	for _, f := range field.Labelled(v) {
-		t.field(f.RowLabel(), f.Display())
+		t.Field(f.RowLabel(), f.Display())
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 )
@@ -106,9 +107,9 @@ func (f *firewallCommand) run(ctx context.Context, c *client.Client, args []stri
 func (f *firewallCommand) checkAction(action string) error {
 	switch given := f.givenFilters(); {
 	case !slices.Contains([]string{"", "on", "off", "check"}, action):
-		return &usageError{text: fmt.Sprintf("cluster firewall: what is %q?", action), hint: "use on, off or check; without a word, it shows the firewall"}
+		return &term.UsageError{Text: fmt.Sprintf("cluster firewall: what is %q?", action), Hint: "use on, off or check; without a word, it shows the firewall"}
 	case action != "on" && action != "off" && len(given) > 0:
-		return &usageError{text: "cluster firewall: " + given[0] + " is for a change", hint: "write on or off after the name of the cluster"}
+		return &term.UsageError{Text: "cluster firewall: " + given[0] + " is for a change", Hint: "write on or off after the name of the cluster"}
 	}
 	return nil
 }
@@ -143,7 +144,7 @@ func (f *firewallCommand) change(ctx context.Context, c *client.Client, cluster 
 		refusal = &client.Error{Kind: problem.Kind, Message: problem.Text, Hint: problem.Hint}
 	}
 	if f.dryRun {
-		return cmp.Or(f.show(preview, func(t *table) { writeFirewallRules(t, preview) }), refusal)
+		return cmp.Or(f.show(preview, func(t *term.Table) { writeFirewallRules(t, preview) }), refusal)
 	}
 	if refusal != nil {
 		return refusal
@@ -159,27 +160,27 @@ func (f *firewallCommand) change(ctx context.Context, c *client.Client, cluster 
 
 // confirm shows what will be open and what closes, and asks. With --yes it only warns.
 func (f *firewallCommand) confirm(ctx context.Context, preview client.Firewall) error {
-	t := &table{w: newTableWriter(f.err)}
+	t := term.NewTable(f.Err)
 	if f.confirmed {
 		writeFirewallWarnings(t, preview.Warnings)
-		return t.w.Flush()
+		return t.Flush()
 	}
 	preview.Providers = mapSlice(preview.Providers, func(p client.ProviderFirewall) client.ProviderFirewall {
 		return client.ProviderFirewall{Notes: p.Notes} // their rules would push the table off the screen
 	})
 	writeFirewallRules(t, preview)
-	fmt.Fprintln(t.w)
-	if err := t.w.Flush(); err != nil {
+	fmt.Fprintln(t)
+	if err := t.Flush(); err != nil {
 		return err
 	}
 
 	switch {
-	case !f.isInteractive():
+	case !f.IsInteractive():
 		return fleet.Errorf(fleet.Refused, "the firewall of %s would change, and nobody is at a terminal to confirm it", preview.Cluster).WithHint("add --yes if you want that")
 	case preview.Settings.On:
-		return f.confirmYes(ctx, "Close all other ports of "+preview.Cluster+"?")
+		return f.ConfirmYes(ctx, "Close all other ports of "+preview.Cluster+"?")
 	}
-	return f.confirmYes(ctx, "Open all ports of "+preview.Cluster+"?")
+	return f.ConfirmYes(ctx, "Open all ports of "+preview.Cluster+"?")
 }
 
 func (p *program) checkFirewall(ctx context.Context, c *client.Client, cluster string) error {
@@ -187,8 +188,8 @@ func (p *program) checkFirewall(ctx context.Context, c *client.Client, cluster s
 	if err != nil {
 		return err
 	}
-	if err := p.show(check, func(t *table) { writeFirewallCheck(t, check) }); err != nil || len(check.Faults) == 0 {
+	if err := p.show(check, func(t *term.Table) { writeFirewallCheck(t, check) }); err != nil || len(check.Faults) == 0 {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, formatCount(len(check.Faults), "fault"))
+	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, term.FormatCount(len(check.Faults), "fault"))
 }

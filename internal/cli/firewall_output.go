@@ -7,22 +7,23 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) showFirewall(f client.Firewall) error {
-	if f.State == client.FirewallOff && p.output == "table" {
-		defer p.noteWrapped("to close the ports that are not needed: " + fleet.Command("cluster firewall", f.Cluster, "on").String())
+	if f.State == client.FirewallOff && p.Output == "table" {
+		defer p.NoteWrapped("to close the ports that are not needed: " + fleet.Command("cluster firewall", f.Cluster, "on").String())
 	}
-	return p.show(f, func(t *table) {
-		t.field("firewall", f.Summary)
-		t.field("update", f.Operation)
+	return p.show(f, func(t *term.Table) {
+		t.Field("firewall", f.Summary)
+		t.Field("update", f.Operation)
 		if f.Problem != nil {
-			t.sentence("problem", f.Problem.Text)
-			t.sentence("hint", f.Problem.Hint)
+			writeSentence(t, "problem", f.Problem.Text)
+			writeSentence(t, "hint", f.Problem.Hint)
 		}
 		if len(f.Services) > 0 {
-			fmt.Fprintln(t.w)
+			fmt.Fprintln(t)
 			writeFirewallRules(t, f)
 		} else {
 			writeFirewallNodes(t, f.Nodes)
@@ -31,24 +32,24 @@ func (p *program) showFirewall(f client.Firewall) error {
 }
 
 // writeFirewallRules writes what is open, and the exceptions.
-func writeFirewallRules(t *table, f client.Firewall) {
+func writeFirewallRules(t *term.Table, f client.Firewall) {
 	if !f.Settings.On {
-		t.sentence("", "Without the firewall, every port of the nodes is open, unless patches or rules of your own close it.")
+		writeSentence(t, "", "Without the firewall, every port of the nodes is open, unless patches or rules of your own close it.")
 	}
 	if len(f.Services) == 0 {
 		return
 	}
-	t.row("SERVICE", "ON", "PORTS", "OPEN TO")
+	t.Row("SERVICE", "ON", "PORTS", "OPEN TO")
 	for _, s := range f.Services {
-		t.row(s.Name, s.On, s.Ports, s.From)
+		t.Row(s.Name, s.On, s.Ports, s.From)
 	}
-	fmt.Fprintln(t.w)
+	fmt.Fprintln(t)
 
 	if len(f.Manager) > 0 {
-		t.sentence("", "The manager connects from "+strings.Join(f.Manager, ", ")+".")
+		writeSentence(t, "", "The manager connects from "+strings.Join(f.Manager, ", ")+".")
 	}
 	for _, note := range f.Notes {
-		t.sentence("note", note)
+		writeSentence(t, "note", note)
 	}
 	writeFirewallNodes(t, f.Nodes)
 	writeProviderFirewalls(t, f.Providers)
@@ -56,82 +57,82 @@ func writeFirewallRules(t *table, f client.Firewall) {
 }
 
 // writeProviderFirewalls writes each set of rules, and then each of their notes once.
-func writeProviderFirewalls(t *table, providers []client.ProviderFirewall) {
+func writeProviderFirewalls(t *term.Table, providers []client.ProviderFirewall) {
 	var notes []string
 	for _, provider := range providers {
 		notes = append(notes, provider.Notes...)
 		if len(provider.Rules) == 0 {
 			continue
 		}
-		fmt.Fprintln(t.w)
-		t.sentence("", provider.Title+" ("+summarizeNames(provider.Servers)+")")
+		fmt.Fprintln(t)
+		writeSentence(t, "", provider.Title+" ("+term.SummarizeNames(provider.Servers)+")")
 		for _, rule := range provider.Rules {
-			fmt.Fprintf(t.w, "  %s\n", strings.ReplaceAll(wrapText(stripControlChars(rule), maxTextWidth-4), "\n", "\n    "))
+			fmt.Fprintf(t, "  %s\n", strings.ReplaceAll(term.WrapText(term.StripControlChars(rule), term.MaxTextWidth-4), "\n", "\n    "))
 		}
 	}
 	if len(providers) > 0 {
-		fmt.Fprintln(t.w)
+		fmt.Fprintln(t)
 	}
 	for i, note := range notes {
 		if slices.Index(notes, note) == i {
-			t.sentence("note", note)
+			writeSentence(t, "note", note)
 		}
 	}
 }
 
-func writeFirewallNodes(t *table, groups []client.FirewallNodes) {
+func writeFirewallNodes(t *term.Table, groups []client.FirewallNodes) {
 	for _, g := range groups {
-		t.sentence("note", g.Says)
+		writeSentence(t, "note", g.Says)
 	}
 }
 
-func writeFirewallWarnings(t *table, warnings []client.FirewallWarning) {
+func writeFirewallWarnings(t *term.Table, warnings []client.FirewallWarning) {
 	for _, w := range warnings {
-		t.sentence("warning", w.Text)
+		writeSentence(t, "warning", w.Text)
 		for _, port := range w.Ports {
-			fmt.Fprintf(t.w, "  to open it: --port %s\n", quoteForShell(stripControlChars(port)))
+			fmt.Fprintf(t, "  to open it: --port %s\n", term.QuoteForShell(term.StripControlChars(port)))
 		}
 	}
 }
 
-// sentence adds wrapped text after an optional label, unless the text is empty.
-func (t *table) sentence(label, text string) {
+// writeSentence adds wrapped text after an optional label, unless the text is empty.
+func writeSentence(t *term.Table, label, text string) {
 	if text == "" {
 		return
 	}
 	if label != "" {
 		text = label + ": " + text
 	}
-	fmt.Fprintln(t.w, strings.ReplaceAll(wrapWords(stripControlChars(text), maxTextWidth-2, splitKeepingCommands), "\n", "\n  "))
+	fmt.Fprintln(t, strings.ReplaceAll(term.WrapWords(term.StripControlChars(text), term.MaxTextWidth-2, term.SplitKeepingCommands), "\n", "\n  "))
 }
 
-func writeFirewallCheck(t *table, check client.FirewallCheck) {
+func writeFirewallCheck(t *term.Table, check client.FirewallCheck) {
 	if len(check.Ports) > 0 {
-		t.sentence("", "Ports. MEASURED is what the manager has tried. MANAGER and OTHERS are derived from the rules.")
-		t.row("NODES", "SERVICE", "PORT", "MEASURED", "MANAGER", "OTHERS")
+		writeSentence(t, "", "Ports. MEASURED is what the manager has tried. MANAGER and OTHERS are derived from the rules.")
+		t.Row("NODES", "SERVICE", "PORT", "MEASURED", "MANAGER", "OTHERS")
 		for _, p := range check.Ports {
-			t.row(p.Nodes.Label, p.Service, fmt.Sprintf("%s %d", p.Protocol, p.Port), markFault(p.Measured, p.Fault), p.Manager, p.Stranger)
+			t.Row(p.Nodes.Label, p.Service, fmt.Sprintf("%s %d", p.Protocol, p.Port), markFault(p.Measured, p.Fault), p.Manager, p.Stranger)
 		}
-		fmt.Fprintln(t.w)
+		fmt.Fprintln(t)
 	}
 	if len(check.Paths) > 0 {
-		t.sentence("", "Paths between nodes. MTU, for nodes/pods, is derived. LARGE is what was measured with packets of that size.")
-		t.row("VIA", "REACH", "MTU", "LARGE", "FROM -> TO")
+		writeSentence(t, "", "Paths between nodes. MTU, for nodes/pods, is derived. LARGE is what was measured with packets of that size.")
+		t.Row("VIA", "REACH", "MTU", "LARGE", "FROM -> TO")
 		for _, p := range check.Paths {
-			t.row(p.Via, markFault(p.Reach+", "+p.ReachBasis, p.Fault), formatMTU(p.MTU)+"/"+formatMTU(p.PodMTU), p.Large, p.From.Label+" -> "+p.To.Label)
+			t.Row(p.Via, markFault(p.Reach+", "+p.ReachBasis, p.Fault), formatMTU(p.MTU)+"/"+formatMTU(p.PodMTU), p.Large, p.From.Label+" -> "+p.To.Label)
 		}
-		fmt.Fprintln(t.w)
+		fmt.Fprintln(t)
 	}
 
 	for _, note := range check.Notes {
-		t.sentence("note", note)
+		writeSentence(t, "note", note)
 	}
 	for _, fault := range check.Faults {
-		t.sentence("fault (!)", fault.Text)
-		t.sentence("hint", fault.Hint)
+		writeSentence(t, "fault (!)", fault.Text)
+		writeSentence(t, "hint", fault.Hint)
 	}
 	if len(check.Faults) == 0 {
-		t.sentence("", "No fault was found.")
+		writeSentence(t, "", "No fault was found.")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
@@ -42,7 +43,7 @@ folder's sealed file, and its values and recipients are the same, that file stay
 		if !schema {
 			return export(cmd, args)
 		}
-		_, err := p.out.Write(fleetfile.Schema())
+		_, err := p.Out.Write(fleetfile.Schema())
 		return err
 	}
 	o.addFlags(cmd)
@@ -72,7 +73,7 @@ func (in *fleetInput) checkArgs(cmd *cobra.Command, args []string) error {
 	if len(in.paths) == 0 || len(args) == 0 {
 		return nil
 	}
-	return &usageError{text: fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[0]), hint: "write -f before each file, or name their folder"}
+	return &term.UsageError{Text: fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[0]), Hint: "write -f before each file, or name their folder"}
 }
 
 func (p *program) applyCommand() *cobra.Command {
@@ -118,12 +119,12 @@ func missingFilesError(args []string) error {
 	cluster, path := fleet.NamePlaceholder, "FOLDER"
 	if len(args) > 0 {
 		if _, err := os.Stat(args[0]); err == nil {
-			path = quoteForShell(args[0])
+			path = term.QuoteForShell(args[0])
 		} else {
-			cluster = quoteForShell(args[0])
+			cluster = term.QuoteForShell(args[0])
 		}
 	}
-	return &usageError{text: "apply: -f is missing", hint: fmt.Sprintf("to save files: %s\nto bring saved settings to nodes: %s",
+	return &term.UsageError{Text: "apply: -f is missing", Hint: fmt.Sprintf("to save files: %s\nto bring saved settings to nodes: %s",
 		fleet.Command("apply", "", "-f", path), fleet.Command("cluster apply", cluster))}
 }
 
@@ -142,9 +143,9 @@ func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput
 
 	switch {
 	case len(plan.Refusals) > 0:
-		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", formatCount(len(plan.Refusals), "problem"))
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", term.FormatCount(len(plan.Refusals), "problem"))
 	case exitCode && len(plan.Changes) > 0:
-		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", formatCount(len(plan.Changes), "record"))
+		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", term.FormatCount(len(plan.Changes), "record"))
 	}
 	return nil
 }
@@ -184,10 +185,10 @@ func (p *program) confirmAndApplyFiles(ctx context.Context, c *client.Client, in
 			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet changed after each of %d plans", attempt).WithHint("try again")
 		}
 		if more := addedRemovals(first, plan); confirmed && len(more) > 0 {
-			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet has changed, and the new plan also removes %s", summarizeNames(more)).
+			return plan, fleet.Errorf(fleet.Conflict, "nothing was saved: the fleet has changed, and the new plan also removes %s", term.SummarizeNames(more)).
 				WithHint("run the command again if you want that")
 		}
-		p.notef("\nThe fleet has changed since that plan, so nothing was saved. The new plan:\n")
+		p.Notef("\nThe fleet has changed since that plan, so nothing was saved. The new plan:\n")
 	}
 }
 
@@ -198,12 +199,12 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 		if err := p.showFleetPlan(plan); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "nothing was saved: %s", formatCount(len(plan.Refusals), "problem"))
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "nothing was saved: %s", term.FormatCount(len(plan.Refusals), "problem"))
 	}
 
 	dialog := *p
-	if p.output != "table" { // stdout is for the result
-		dialog.out = p.err
+	if p.Output != "table" { // stdout is for the result
+		dialog.Out = p.Err
 	}
 	dialog.printFleetPlan(plan)
 	if confirmed || len(plan.Changes) == 0 {
@@ -213,18 +214,18 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	if p.stdinTaken {
 		if tty, err := os.Open("/dev/tty"); err == nil {
 			defer tty.Close()
-			dialog.in = tty
+			dialog.In = tty
 		}
 	}
-	if !dialog.isInteractive() {
+	if !dialog.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nothing was saved: nobody is at a terminal to confirm it").WithHint("add --yes if you want these changes")
 	}
-	question := "Save " + formatCount(len(plan.Changes), "change")
+	question := "Save " + term.FormatCount(len(plan.Changes), "change")
 	if removed := removals(plan); len(removed) > 0 {
 		question += ", and remove " + fleet.JoinTruncated(removed, 10)
 	}
 	question += describeConsent(plan.Consent)
-	return dialog.confirmYes(ctx, wrapText(stripControlChars(question)+"?", maxTextWidth-len(" [y/N] y")))
+	return dialog.ConfirmYes(ctx, term.WrapText(term.StripControlChars(question)+"?", term.MaxTextWidth-len(" [y/N] y")))
 }
 
 // checkConsentFlags names the flags that an unattended apply lacks. The manager compares the sums.
@@ -269,14 +270,14 @@ func addedRemovals(before, after client.FleetPlan) []string {
 // reportAppliedFiles says what was saved, and what brings it to the nodes.
 func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan client.FleetPlan) error {
 	if len(plan.Changes) > 0 {
-		p.notef("saved %s", formatCount(len(plan.Changes), "change"))
+		p.Notef("saved %s", term.FormatCount(len(plan.Changes), "change"))
 		p.printOutdatedClusters(ctx, c, plan.Configs)
 		for _, u := range plan.Configs.Upgrades {
-			p.noteWrapped(fmt.Sprintf("to bring the new image to %s: %s", formatCount(len(u.Servers), "node"), u.Command))
+			p.NoteWrapped(fmt.Sprintf("to bring the new image to %s: %s", term.FormatCount(len(u.Servers), "node"), u.Command))
 		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}
-	if p.output == "table" {
+	if p.Output == "table" {
 		return nil
 	}
 	return p.show(plan, nil)
@@ -296,9 +297,9 @@ func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, p
 		}
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(counts)) {
-		p.noteWrapped(fmt.Sprintf("to bring it to %s: %s", formatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
+		p.NoteWrapped(fmt.Sprintf("to bring it to %s: %s", term.FormatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
 		if policy, err := c.Policy(ctx, cluster); err == nil && policy.Apply && !policy.Stopped {
-			p.notef("or leave that to the cluster's policy, in a maintenance window")
+			p.Notef("or leave that to the cluster's policy, in a maintenance window")
 		}
 	}
 }

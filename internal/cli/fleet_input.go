@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
@@ -37,7 +38,7 @@ func (p *program) readFleetFiles(paths []string) ([]client.File, error) {
 		}
 		stdin = in
 	}
-	files, err := readInterruptibly(p.interrupted, func() ([]client.File, error) { return collectFiles(stdin, paths...) })
+	files, err := term.ReadInterruptibly(p.interrupted, func() ([]client.File, error) { return collectFiles(stdin, paths...) })
 	if err != nil {
 		return nil, err
 	}

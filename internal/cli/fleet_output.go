@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
@@ -47,7 +48,7 @@ func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
 			return nil, err
 		}
 		if agekey.ContainsSecret(text) { // it must not reach the manager
-			return nil, &usageError{text: "--seal: this is a private key", hint: "give its public key: age-keygen -y FILE prints it, and SSH has it in a .pub file"}
+			return nil, &term.UsageError{Text: "--seal: this is a private key", Hint: "give its public key: age-keygen -y FILE prints it, and SSH has it in a .pub file"}
 		}
 
 		before := len(all)
@@ -57,7 +58,7 @@ func (p *program) readSealRecipients(o fleetOutput) (all []string, err error) {
 			}
 		}
 		if len(all) == before {
-			return nil, &usageError{text: fmt.Sprintf("--seal: %q has no public key", value), hint: "write age1…, ssh-ed25519 …, or @FILE"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--seal: %q has no public key", value), Hint: "write age1…, ssh-ed25519 …, or @FILE"}
 		}
 	}
 	return all, nil
@@ -68,18 +69,18 @@ func (p *program) writeFleet(o fleetOutput, e client.Export) (err error) {
 	switch {
 	case o.folder != "":
 		err = p.writeFleetFolder(o, e)
-	case p.output != "table":
+	case p.Output != "table":
 		err = p.show(e, nil)
 	case e.Secrets != "":
-		_, err = io.WriteString(p.out, e.Fleet+"---\n"+e.Secrets)
+		_, err = io.WriteString(p.Out, e.Fleet+"---\n"+e.Secrets)
 	default:
-		_, err = io.WriteString(p.out, e.Fleet)
+		_, err = io.WriteString(p.Out, e.Fleet)
 	}
 	if err != nil {
 		return err
 	}
 	for _, note := range e.Notes {
-		p.noteWrapped("note: " + note)
+		p.NoteWrapped("note: " + note)
 	}
 	return nil
 }
@@ -103,7 +104,7 @@ func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
 			return err
 		}
 	} else if _, err := os.Stat(secretsPath); err == nil {
-		p.noteWrapped("warning: " + secretsPath + " is from an earlier export, and an apply would save its values. Add --seal to update it")
+		p.NoteWrapped("warning: " + secretsPath + " is from an earlier export, and an apply would save its values. Add --seal to update it")
 	}
 	if err := p.saveIfChanged(fleetPath, e.Fleet, oldFleet != e.Fleet || oldFleet == ""); err != nil {
 		return err
@@ -114,13 +115,13 @@ func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
 
 func (p *program) saveIfChanged(path, text string, changed bool) error {
 	if !changed {
-		p.notef("%s is up to date", path)
+		p.Notef("%s is up to date", path)
 		return nil
 	}
 	if err := savePrivateFile(path, []byte(text), true); err != nil {
 		return err
 	}
-	p.notef("wrote %s", path)
+	p.Notef("wrote %s", path)
 	return nil
 }
 
@@ -213,7 +214,7 @@ func sameSealedSecrets(a, b string) bool {
 func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
 	files, err := collectFiles(nil, folder)
 	if err != nil {
-		p.noteWrapped("warning: the folder cannot be applied as it is: " + err.Error())
+		p.NoteWrapped("warning: the folder cannot be applied as it is: " + err.Error())
 		return
 	}
 	written, _ := documentNames(text)
@@ -222,15 +223,10 @@ func (p *program) warnOfRepeatedDocuments(folder, path, text string) {
 		names, _ := documentNames(f.Text)
 		maps.DeleteFunc(names, func(name string, _ bool) bool { return !written[name] })
 		if len(names) > 0 && f.Name != path {
-			repeats = append(repeats, fmt.Sprintf("%s (%s)", f.Name, summarizeNames(slices.Sorted(maps.Keys(names)))))
+			repeats = append(repeats, fmt.Sprintf("%s (%s)", f.Name, term.SummarizeNames(slices.Sorted(maps.Keys(names)))))
 		}
 	}
 	if len(repeats) > 0 {
-		p.noteWrapped(fmt.Sprintf("warning: documents of %s are also in %s. An apply refuses that: keep each in one file", path, summarizeNames(repeats)))
+		p.NoteWrapped(fmt.Sprintf("warning: documents of %s are also in %s. An apply refuses that: keep each in one file", path, term.SummarizeNames(repeats)))
 	}
-}
-
-// noteWrapped prints text to stderr in lines that fit a terminal.
-func (p *program) noteWrapped(text string) {
-	p.notef("%s", wrapWords(stripControlChars(text), maxTextWidth, splitKeepingCommands))
 }

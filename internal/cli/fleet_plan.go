@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
@@ -19,7 +20,7 @@ const (
 )
 
 func (p *program) showFleetPlan(plan client.FleetPlan) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(plan, nil)
 	}
 	p.printFleetPlan(plan)
@@ -32,22 +33,22 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 	p.printConfigEffects(plan.Configs)
 	if len(plan.Refusals) > 0 { // the plan is incomplete, so a list of the rest or a sum would mislead
 		p.printFileWarnings(plan.Warnings)
-		writeFileProblems(p.out, "", plan.Refusals)
+		writeFileProblems(p.Out, "", plan.Refusals)
 		return
 	}
-	writeRuleMatches(p.out, plan.Rules)
-	writeKeptRecords(p.out, plan.NotInFiles)
-	writeGroupPlans(p.out, plan.Groups...)
+	writeRuleMatches(p.Out, plan.Rules)
+	writeKeptRecords(p.Out, plan.NotInFiles)
+	writeGroupPlans(p.Out, plan.Groups...)
 	p.printFileWarnings(plan.Warnings)
-	p.noteWrapped(formatFleetPlanSummary(plan))
+	p.NoteWrapped(formatFleetPlanSummary(plan))
 }
 
 func (p *program) printRecordChanges(all []client.RecordChange) {
 	for _, changes := range groupBy(all, func(c client.RecordChange) string { return c.Op + c.Kind }) {
-		writeRecordChanges(p.out, changes)
+		writeRecordChanges(p.Out, changes)
 	}
 	if len(all) > 0 {
-		fmt.Fprintln(p.out)
+		fmt.Fprintln(p.Out)
 	}
 }
 
@@ -66,7 +67,7 @@ func groupBy[T any](items []T, key func(T) string) (groups [][]T) {
 
 // writeIndented wraps text, and indents its further lines.
 func writeIndented(w io.Writer, indent, text string) {
-	wrapped := wrapWords(stripControlChars(text), maxTextWidth-len(indent)-2, splitKeepingCommands)
+	wrapped := term.WrapWords(term.StripControlChars(text), term.MaxTextWidth-len(indent)-2, term.SplitKeepingCommands)
 	fmt.Fprintln(w, indent+strings.ReplaceAll(wrapped, "\n", "\n  "+indent))
 }
 
@@ -91,7 +92,7 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 		}
 		writeIndented(w, "", title+fleet.JoinTruncated(names(g), maxPlanItems)+where)
 		for _, f := range g[0].Fields {
-			fmt.Fprintln(w, stripControlChars("    "+strings.Join(formatFieldChange(f, g[0].Op == "create"), "\n        ")))
+			fmt.Fprintln(w, term.StripControlChars("    "+strings.Join(formatFieldChange(f, g[0].Op == "create"), "\n        ")))
 		}
 	}
 
@@ -121,14 +122,14 @@ func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 	switch {
 	case f.Secret && before == after:
 		return []string{title + " (secret)"}
-	case !strings.Contains(value, "\n") && (before == "" || after == "" || len("    "+title+" "+value) <= maxTextWidth):
+	case !strings.Contains(value, "\n") && (before == "" || after == "" || len("    "+title+" "+value) <= term.MaxTextWidth):
 		return []string{title + " " + value}
 	case newRecord && strings.Count(after, "\n") >= maxPlanItems:
 		return []string{fmt.Sprintf("%s (%d lines)", title, strings.Count(after, "\n")+1)}
 	}
 	lines := diff.Lines(before, after)
 	if len(lines) > maxDiffLines {
-		lines = append(lines[:maxDiffLines], fmt.Sprintf("and %s; -o yaml shows all", formatCount(len(lines)-maxDiffLines, "more line")))
+		lines = append(lines[:maxDiffLines], fmt.Sprintf("and %s; -o yaml shows all", term.FormatCount(len(lines)-maxDiffLines, "more line")))
 	}
 	return append([]string{title}, lines...)
 }
@@ -140,7 +141,7 @@ func (p *program) printConfigEffects(plan client.Plan) {
 	slices.SortStableFunc(groups, func(a, b client.PlanGroup) int { return rank[needsReboot(a)] - rank[needsReboot(b)] })
 	shown := min(len(groups), maxPlanItems)
 	if shown > 0 {
-		fmt.Fprintln(p.out, "Machine configs:")
+		fmt.Fprintln(p.Out, "Machine configs:")
 	}
 	p.printPlanDetails(client.Plan{Groups: groups[:shown], Warnings: plan.Warnings[:min(len(plan.Warnings), maxPlanItems)]})
 
@@ -149,15 +150,15 @@ func (p *program) printConfigEffects(plan client.Plan) {
 		rest = append(rest, g.Servers...)
 	}
 	if len(rest) > 0 {
-		fmt.Fprintln(p.out)
-		writeIndented(p.out, "", summarizePlanServers(rest)+": other changes; -o yaml shows them")
+		fmt.Fprintln(p.Out)
+		writeIndented(p.Out, "", summarizePlanServers(rest)+": other changes; -o yaml shows them")
 	}
 	if shown > 0 {
-		fmt.Fprintln(p.out)
+		fmt.Fprintln(p.Out)
 	}
 	for _, u := range plan.Upgrades {
-		writeIndented(p.out, "", formatPendingUpgrade(u))
-		fmt.Fprintln(p.out)
+		writeIndented(p.Out, "", formatPendingUpgrade(u))
+		fmt.Fprintln(p.Out)
 	}
 }
 
@@ -186,7 +187,7 @@ func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
 }
 
 func (p *program) printFileWarnings(all []client.FileProblem) {
-	writeFileProblems(p.err, "warning: ", all)
+	writeFileProblems(p.Err, "warning: ", all)
 }
 
 // writeFileProblems writes FILE:LINE: TEXT, which editors and terminals can follow.
@@ -209,7 +210,7 @@ func writeFileProblems(w io.Writer, prefix string, all []client.FileProblem) {
 
 func formatFleetPlanSummary(plan client.FleetPlan) string {
 	if len(plan.Changes) == 0 {
-		return "no changes in " + formatCount(plan.Unchanged, "document")
+		return "no changes in " + term.FormatCount(plan.Unchanged, "document")
 	}
 	count := map[string]int{}
 	for _, c := range plan.Changes {
@@ -224,7 +225,7 @@ func formatFleetPlanSummary(plan client.FleetPlan) string {
 
 	text := fmt.Sprintf("%s, %d unchanged", strings.Join(parts, ", "), plan.Unchanged)
 	if nodes, reboots := changedNodes(plan.Configs); len(nodes) > 0 {
-		text += fmt.Sprintf("; affects %s, %d with a reboot", formatCount(len(nodes), "node"), reboots)
+		text += fmt.Sprintf("; affects %s, %d with a reboot", term.FormatCount(len(nodes), "node"), reboots)
 	}
 	return text
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // cmdMeanwhile implements "meanwhile COMMAND…". Each of the next applies of files waits until another user has run one of the
@@ -90,7 +91,7 @@ func TestAPlanOfManyRecordsFitsATerminal(t *testing.T) {
 	plan.Changes = append(plan.Changes, client.RecordChange{Op: "change", Kind: "Config", Name: "base", Fields: []client.FieldChange{long}})
 
 	var out bytes.Buffer
-	(&program{out: &out, err: &out}).printFleetPlan(plan)
+	(&program{Terminal: term.Terminal{Out: &out, Err: &out}}).printFleetPlan(plan)
 	text := out.String()
 	for _, want := range []string{
 		"+ Server new-worker-0 (fleet.yaml:1)\n    + privateIP: 10.0.0.0\n", "and 980 more\n    in privateIP; -o yaml",

@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
@@ -57,7 +58,7 @@ func (f followedHint) matches(s hintSite) bool {
 // Every hint works: its command runs as printed, and then the failed command succeeds.
 func TestHintsAreFollowedAsWritten(t *testing.T) {
 	tier.Integration(t, tier.Slow)
-	hints, elsewhere := findHintSites(t, (&program{in: strings.NewReader("")}).root()), untestableHints(t)
+	hints, elsewhere := findHintSites(t, (&program{Terminal: term.Terminal{In: strings.NewReader("")}}).root()), untestableHints(t)
 	tables, err := filepath.Glob("testdata/hints/*.txt")
 	if err != nil {
 		t.Fatal(err)

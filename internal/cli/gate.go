@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) gateCommand() *cobra.Command {
@@ -26,19 +27,19 @@ func (p *program) gateList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
+			p.NoteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
 			return p.showGates(l.Items, l)
 		}),
 	}
 }
 
 func (p *program) showGates(all []client.Gate, v any) error {
-	return p.show(v, func(t *table) {
+	return p.show(v, func(t *term.Table) {
 		for i, g := range all {
 			if i == 0 {
-				t.row("GATE", "WANTS THAT", "FOR", "WITHIN")
+				t.Row("GATE", "WANTS THAT", "FOR", "WITHIN")
 			}
-			t.row(g.Name, g.Says, g.For, g.Within)
+			t.Row(g.Name, g.Says, g.For, g.Within)
 		}
 	})
 }
@@ -89,7 +90,7 @@ func (p *program) gateRemove() *cobra.Command {
 			if err := c.RemoveGate(ctx, args[0], args[1]); err != nil {
 				return err
 			}
-			p.notef("roll-outs of %s do not wait for %s any more", args[0], args[1])
+			p.Notef("roll-outs of %s do not wait for %s any more", args[0], args[1])
 			return nil
 		}),
 	}
@@ -105,19 +106,19 @@ func (p *program) gateTest() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
+			p.NoteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
 			var closed []string
 			for _, g := range l.Items {
 				if !g.Yes {
 					closed = append(closed, g.Name)
 				}
 			}
-			err = p.show(l, func(t *table) {
+			err = p.show(l, func(t *term.Table) {
 				for i, g := range l.Items {
 					if i == 0 {
-						t.row("GATE", "SAYS", "SAW")
+						t.Row("GATE", "SAYS", "SAW")
 					}
-					t.row(g.Name, cmp.Or(yesOrEmpty(g.Yes), "no"), g.Saw)
+					t.Row(g.Name, cmp.Or(yesOrEmpty(g.Yes), "no"), g.Saw)
 				}
 			})
 			if err != nil || len(closed) == 0 {

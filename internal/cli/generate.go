@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -35,7 +36,7 @@ func (f *outputFlags) addFlags(cmd *cobra.Command, defaultPath, help string) {
 // write writes text to stdout for "-". A file is readable only by its owner, because machine configs hold secrets.
 func (f *outputFlags) write(p *program, file string, text []byte) error {
 	if file == "-" {
-		_, err := p.out.Write(text)
+		_, err := p.Out.Write(text)
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -44,7 +45,7 @@ func (f *outputFlags) write(p *program, file string, text []byte) error {
 	if err := savePrivateFile(file, text, f.force); err != nil {
 		return err
 	}
-	p.notef("%s written", file)
+	p.Notef("%s written", file)
 	return nil
 }
 
@@ -114,7 +115,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 				return err
 			}
 			if err := machineconfig.CheckVersions(o.TalosVersion, cmp.Or(o.KubernetesVersion, machineconfig.DefaultKubernetesFor(o.TalosVersion))); err != nil {
-				p.notef("WARNING: %v", err) // talosctl also generates it anyway
+				p.Notef("WARNING: %v", err) // talosctl also generates it anyway
 			}
 			for _, kind := range types {
 				text := map[string][]byte{"controlplane": files.ControlPlane, "worker": files.Worker, "talosconfig": files.Talosconfig}[kind]
@@ -153,17 +154,17 @@ func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 	out := map[string]string{"controlplane": "controlplane.yaml", "worker": "worker.yaml", "talosconfig": "talosconfig"}
 	for _, t := range types {
 		if out[t] == "" {
-			return nil, &usageError{text: "--output-types: there is no type " + t, hint: "controlplane, worker or talosconfig"}
+			return nil, &term.UsageError{Text: "--output-types: there is no type " + t, Hint: "controlplane, worker or talosconfig"}
 		}
 	}
 
 	switch {
 	case len(types) == 0:
-		return nil, &usageError{text: "--output-types is empty", hint: "controlplane, worker or talosconfig"}
+		return nil, &term.UsageError{Text: "--output-types is empty", Hint: "controlplane, worker or talosconfig"}
 	case len(types) == 1 && f.path != "":
 		return map[string]string{types[0]: f.path}, nil
 	case f.path == "-":
-		return nil, &usageError{text: "--output -: several types cannot go to stdout", hint: "choose one: --output-types controlplane"}
+		return nil, &term.UsageError{Text: "--output -: several types cannot go to stdout", Hint: "choose one: --output-types controlplane"}
 	}
 
 	for t, name := range out {
@@ -228,7 +229,7 @@ func (p *program) makeSecrets(version, fromConfig, fromPKI, token string) ([]byt
 		return p.readSecretsBundle("from-controlplane-config", fromConfig, "name the file of a machine config")
 	case fromPKI != "":
 		if _, err := os.Stat(fromPKI); errors.Is(err, fs.ErrNotExist) {
-			return nil, &usageError{text: "--from-kubernetes-pki: " + err.Error(), hint: "name the directory with ca.crt, ca.key and etcd/"}
+			return nil, &term.UsageError{Text: "--from-kubernetes-pki: " + err.Error(), Hint: "name the directory with ca.crt, ca.key and etcd/"}
 		}
 		bundle, err := secrets.NewBundleFromKubernetesPKI(fromPKI, token, nil)
 		if err != nil {
@@ -236,5 +237,5 @@ func (p *program) makeSecrets(version, fromConfig, fromPKI, token string) ([]byt
 		}
 		return yaml.Marshal(bundle)
 	}
-	return machineconfig.NewSecrets(version, p.now())
+	return machineconfig.NewSecrets(version, p.Now())
 }

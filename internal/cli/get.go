@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // kubectl and talosctl put the verb first. nounFirst turns such a command line into ours, so the commands get and describe run
@@ -40,9 +42,9 @@ func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
 			return nouns(cmd), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			u := &usageError{text: cmd.CommandPath() + ": NOUN is missing", hint: "choose from " + strings.Join(nouns(cmd), ", ")}
+			u := &term.UsageError{Text: cmd.CommandPath() + ": NOUN is missing", Hint: "choose from " + strings.Join(nouns(cmd), ", ")}
 			if len(args) > 0 {
-				u.text = fmt.Sprintf("%s: there is no noun %q", cmd.CommandPath(), args[0])
+				u.Text = fmt.Sprintf("%s: there is no noun %q", cmd.CommandPath(), args[0])
 			}
 			return u
 		},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) clusterHealth() *cobra.Command {
@@ -31,13 +32,13 @@ The manager runs the same check every minute and records the problems: --since l
 			if err != nil {
 				return err
 			}
-			if err := p.show(h, func(t *table) {
+			if err := p.show(h, func(t *term.Table) {
 				writeHealthTable(t, h)
 				writeCauses(t, h.Causes)
 			}); err != nil || len(h.Problems) == 0 {
 				return err
 			}
-			return fmt.Errorf("cluster %s is not healthy:\n  %s", args[0], stripControlChars(strings.Join(h.Problems, "\n  ")))
+			return fmt.Errorf("cluster %s is not healthy:\n  %s", args[0], term.StripControlChars(strings.Join(h.Problems, "\n  ")))
 		}),
 	}
 	cmd.Flags().DurationVar(&since, "since", 0, "do not check now, but list the problems recorded in this period, like 24h")
@@ -46,47 +47,47 @@ The manager runs the same check every minute and records the problems: --since l
 
 // showHealthHistory lists a cluster's past and ongoing problems. An ongoing problem gets an extra line with its hint.
 func (p *program) showHealthHistory(ctx context.Context, c *client.Client, cluster string, since time.Duration) error {
-	l, err := c.ClusterTroubles(ctx, cluster, p.now().Add(-since))
+	l, err := c.ClusterTroubles(ctx, cluster, p.Now().Add(-since))
 	if err != nil {
 		return err
 	}
-	p.noteIfEmpty(len(l.Items), "problems in this period", "")
-	return p.show(l, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "problems in this period", "")
+	return p.show(l, func(t *term.Table) {
 		for i, v := range l.Items {
 			if i == 0 {
-				t.row(t.timeHeader("BEGAN"), "LASTED", "PROBLEM")
+				t.Row(t.TimeHeader("BEGAN"), "LASTED", "PROBLEM")
 			}
 			lasted := "still there"
 			if v.Until != nil {
-				lasted = formatDuration(v.Until.Sub(v.Since))
+				lasted = term.FormatDuration(v.Until.Sub(v.Since))
 			}
-			t.row(formatLocalTime(v.Since, t.now, layoutToMinute), lasted, v.Problem)
+			t.Row(term.FormatLocalTime(v.Since, t.Now, term.LayoutToMinute), lasted, v.Problem)
 			if v.Until == nil && v.Hint != "" {
-				t.row(" ", " ", "  "+v.Hint)
+				t.Row(" ", " ", "  "+v.Hint)
 			}
 		}
 	})
 }
 
 // writeHealthTable adds a row for each node of the cluster, and for each Kubernetes node that matches no server.
-func writeHealthTable(t *table, h client.ClusterHealth) {
+func writeHealthTable(t *term.Table, h client.ClusterHealth) {
 	etcd := "no control plane listed the members"
 	if e := h.Etcd; e.Voters > 0 {
 		etcd = fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum)
 	}
-	t.field("etcd", etcd)
-	t.field("Kubernetes", cmp.Or(h.Kubernetes.Version, h.Kubernetes.Problem))
-	t.field("warning", h.Kubernetes.SchedulingWarning)
+	t.Field("etcd", etcd)
+	t.Field("Kubernetes", cmp.Or(h.Kubernetes.Version, h.Kubernetes.Problem))
+	t.Field("warning", h.Kubernetes.SchedulingWarning)
 
 	for _, note := range h.Notes {
-		t.field("note", note)
+		t.Field("note", note)
 	}
 	if len(h.Nodes)+len(h.Kubernetes.Nodes) == 0 {
 		return
 	}
 
-	fmt.Fprintln(t.w)
-	t.row("NODE", "SERVER", "ROLE", "TALOS", "ETCD", "KUBELET", "KUBERNETES")
+	fmt.Fprintln(t)
+	t.Row("NODE", "SERVER", "ROLE", "TALOS", "ETCD", "KUBELET", "KUBERNETES")
 	listed := map[string]client.KubernetesNode{}
 	for _, n := range h.Kubernetes.Nodes {
 		if n.Server != nil {
@@ -100,24 +101,24 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 		if n.Unasked {
 			noVersion = "not asked"
 		}
-		t.row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, noVersion), n.Etcd, k.Kubelet, formatNodeStatus(k, registered))
+		t.Row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, noVersion), n.Etcd, k.Kubelet, formatNodeStatus(k, registered))
 	}
 	for _, k := range h.Kubernetes.Nodes {
 		if k.Server == nil {
-			t.row(k.Name, "", "", "", "", k.Kubelet, formatNodeStatus(k, true))
+			t.Row(k.Name, "", "", "", "", k.Kubelet, formatNodeStatus(k, true))
 		}
 	}
 }
 
 // writeCauses adds a paragraph for each cause, with a line for each remedy.
-func writeCauses(t *table, causes []client.ClusterCause) {
+func writeCauses(t *term.Table, causes []client.ClusterCause) {
 	for _, c := range causes {
-		fmt.Fprintf(t.w, "\n%s\n", stripControlChars(strings.TrimSpace(c.Headline+": "+c.Sentence+" "+c.Meaning)))
+		fmt.Fprintf(t, "\n%s\n", term.StripControlChars(strings.TrimSpace(c.Headline+": "+c.Sentence+" "+c.Meaning)))
 		for _, r := range c.Remedies {
 			if r.LosesData {
 				r.Label += " (loses data)"
 			}
-			fmt.Fprintf(t.w, "  %s\n", stripControlChars(r.Label+": "+r.Command))
+			fmt.Fprintf(t, "  %s\n", term.StripControlChars(r.Label+": "+r.Command))
 		}
 	}
 }

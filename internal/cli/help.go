@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // Cobra's help does not wrap, and shows text in backquotes as a flag's type. So the help is laid out here.
@@ -23,7 +25,7 @@ const (
 
 // setHelp makes the help of root and its subcommands fit the terminal.
 func (p *program) setHelp(root *cobra.Command) {
-	width := min(cmp.Or(terminalWidth(p.out), maxTextWidth), maxHelpWidth)
+	width := min(cmp.Or(term.Width(p.Out), term.MaxTextWidth), maxHelpWidth)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd, width) })
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
 		writeHelp(cmd.OutOrStderr(), cmd, width)
@@ -43,7 +45,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command, width int) {
 	if cmd.HasAvailableSubCommands() {
 		usage = cmd.CommandPath() + " COMMAND"
 	}
-	section("Usage:", "  "+strings.ReplaceAll(wrapText(usage, width-4), "\n", "\n    "))
+	section("Usage:", "  "+strings.ReplaceAll(term.WrapText(usage, width-4), "\n", "\n    "))
 	if len(cmd.Aliases) > 0 {
 		section("Aliases:", "  "+cmd.NameAndAliases())
 	}
@@ -63,7 +65,7 @@ func reflow(text string, width int) string {
 	paragraphs := strings.Split(strings.TrimSpace(text), "\n\n")
 	for i, paragraph := range paragraphs {
 		if !strings.Contains("\n"+strings.ReplaceAll(paragraph, "\t", " "), "\n ") {
-			paragraphs[i] = wrapText(strings.ReplaceAll(paragraph, "\n", " "), width)
+			paragraphs[i] = term.WrapText(strings.ReplaceAll(paragraph, "\n", " "), width)
 		}
 	}
 	return strings.Join(paragraphs, "\n\n")
@@ -80,7 +82,7 @@ func wrapExamples(examples string, width int) string {
 			out = append(out, line)
 			continue
 		}
-		wrapped := wrapWords(line, width-len(`     \`), splitKeepingFlagValues)
+		wrapped := term.WrapWords(line, width-len(`     \`), splitKeepingFlagValues)
 		out = append(out, "  "+strings.ReplaceAll(wrapped, "\n", " \\\n    "))
 	}
 	return strings.Join(out, "\n")
@@ -160,7 +162,7 @@ func formatHelpList(items []helpItem, width int) string {
 		if len(item.term) > column {
 			line = "  " + item.term + indent
 		}
-		lines = append(lines, line+strings.ReplaceAll(wrapText(item.text, width-column-4), "\n", indent))
+		lines = append(lines, line+strings.ReplaceAll(term.WrapText(item.text, width-column-4), "\n", indent))
 	}
 	return strings.Join(lines, "\n")
 }

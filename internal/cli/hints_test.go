@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -10,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -18,7 +16,7 @@ import (
 // Every command and flag that a hint names exists.
 func TestCommandsOfHintsExist(t *testing.T) {
 	t.Parallel()
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	root, n := p.root(), 0
 	known := func(where, noun, verb string) *cobra.Command {
 		n++

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile/foreign"
@@ -47,7 +48,7 @@ and line. SOPS files are opened with your age key. Known secrets are left out: -
 					return err
 				}
 			}
-			result, err := readInterruptibly(p.interrupted, func() (foreign.Result, error) { // stdin or a template may never end
+			result, err := term.ReadInterruptibly(p.interrupted, func() (foreign.Result, error) { // stdin or a template may never end
 				return convert(path, options)
 			})
 			if err != nil {
@@ -92,7 +93,7 @@ func (p *program) writeImport(output fleetOutput, result foreign.Result, recipie
 	err := p.writeFleet(output, files)
 	if err == nil {
 		for _, skipped := range result.Skipped {
-			p.notef("%s", stripControlChars(skipped.String()))
+			p.Notef("%s", term.StripControlChars(skipped.String()))
 		}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/rails"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -44,7 +45,7 @@ the others are, and the exit code is 3.`,
 		if err != nil {
 			return err
 		}
-		if p.output != "table" {
+		if p.Output != "table" {
 			return cmp.Or(p.show(r, nil), missingRecordsError(r))
 		}
 		p.printRailsImport(r)
@@ -60,25 +61,25 @@ func missingRecordsError(r rails.Result) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", formatCount(len(missing), "other record")).
+	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", term.FormatCount(len(missing), "other record")).
 		WithHint("keep the old database. Correct in the application what the notes name, and run the import again")
 }
 
 func (p *program) printRailsImport(r rails.Result) {
 	p.printRecordChanges(r.Plan.Changes)
-	writeRuleMatches(p.out, r.Plan.Rules)
+	writeRuleMatches(p.Out, r.Plan.Rules)
 	for _, a := range r.Accounts {
-		text := fmt.Sprintf("* account %s comes with %s", a.Name, formatCount(a.Servers, "server"))
+		text := fmt.Sprintf("* account %s comes with %s", a.Name, term.FormatCount(a.Servers, "server"))
 		if len(a.VSwitches) > 0 {
 			text += " and the vSwitch " + strings.Join(a.VSwitches, ", ")
 		}
 		if a.Problem != "" {
 			text += ", as the application last saw them. The sync failed: " + a.Problem
 		}
-		writeIndented(p.out, "", text)
+		writeIndented(p.Out, "", text)
 	}
 	if len(r.Plan.Changes) > 0 {
-		writeIndented(p.out, "", "* the installer images and Kubernetes versions of configs, and the disks and UUIDs of servers are not imported: the nodes tell what they have now")
+		writeIndented(p.Out, "", "* the installer images and Kubernetes versions of configs, and the disks and UUIDs of servers are not imported: the nodes tell what they have now")
 	}
 	for _, n := range r.Notes {
 		p.printRailsNote("", "* "+n.Text, n.Hint)
@@ -91,24 +92,24 @@ func (p *program) printRailsImport(r rails.Result) {
 }
 
 func (p *program) printRailsNote(indent, text, hint string) {
-	writeIndented(p.out, indent, text)
+	writeIndented(p.Out, indent, text)
 	if hint != "" {
-		writeIndented(p.out, indent+"  ", "hint: "+hint)
+		writeIndented(p.Out, indent+"  ", "hint: "+hint)
 	}
 }
 
 func (p *program) printRailsCluster(c rails.Cluster) {
 	running := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem != "" })
-	fmt.Fprintln(p.out)
+	fmt.Fprintln(p.Out)
 	if len(running) == 0 {
-		writeIndented(p.out, "", fmt.Sprintf("Cluster %s: no node was taken over, so Talos %s and Kubernetes %s are guesses.", c.Name, c.Talos, c.Kubernetes))
+		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s: no node was taken over, so Talos %s and Kubernetes %s are guesses.", c.Name, c.Talos, c.Kubernetes))
 	} else {
-		names := summarizeNames(mapSlice(running, func(n rails.Node) string { return n.Name }))
-		writeIndented(p.out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, formatCount(len(running), "node"), names))
+		names := term.SummarizeNames(mapSlice(running, func(n rails.Node) string { return n.Name }))
+		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, term.FormatCount(len(running), "node"), names))
 	}
 
 	if len(c.Silent) > 0 {
-		p.printRailsNote("  ", "No node answers on "+summarizeNames(c.Silent),
+		p.printRailsNote("  ", "No node answers on "+term.SummarizeNames(c.Silent),
 			"if they run, open their port 50000 to the manager, and then: "+fleet.Command("cluster adopt", c.Name, "--leave-settings").String())
 	}
 	failed := slices.DeleteFunc(slices.Clone(c.Nodes), func(n rails.Node) bool { return n.Problem == "" })
@@ -116,30 +117,30 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 		p.printRailsNote("  ", n.Server+": "+n.Problem, n.Hint)
 	}
 	if len(failed) > maxPlanItems {
-		fmt.Fprintf(p.out, "  and %d more; -o yaml shows all\n", len(failed)-maxPlanItems)
+		fmt.Fprintf(p.Out, "  and %d more; -o yaml shows all\n", len(failed)-maxPlanItems)
 	}
 
 	if len(c.Differences) > 0 {
-		fmt.Fprintln(p.out, "  Nodes differ from the imported settings (+ only on the node, - not on it):")
+		fmt.Fprintln(p.Out, "  Nodes differ from the imported settings (+ only on the node, - not on it):")
 	}
 	for _, text := range c.Differences[:min(len(c.Differences), maxPlanItems)] {
-		fmt.Fprintln(p.out, "    "+strings.ReplaceAll(stripControlChars(text), "\n", "\n    "))
+		fmt.Fprintln(p.Out, "    "+strings.ReplaceAll(term.StripControlChars(text), "\n", "\n    "))
 	}
 	if len(c.Differences) > maxPlanItems {
-		fmt.Fprintf(p.out, "    and %d more; -o yaml shows all\n", len(c.Differences)-maxPlanItems)
+		fmt.Fprintf(p.Out, "    and %d more; -o yaml shows all\n", len(c.Differences)-maxPlanItems)
 	}
 }
 
 func (p *program) printRailsSummary(r rails.Result, dryRun bool, location string) {
-	records := formatCount(len(r.Plan.Changes), "record")
-	p.notef("")
+	records := term.FormatCount(len(r.Plan.Changes), "record")
+	p.Notef("")
 	switch {
 	case dryRun:
-		p.noteWrapped(records + " would be imported into " + location + ". Nothing was written.")
+		p.NoteWrapped(records + " would be imported into " + location + ". Nothing was written.")
 	case len(r.Plan.Changes) == 0:
-		p.noteWrapped("no record was missing in " + location)
+		p.NoteWrapped("no record was missing in " + location)
 	default:
-		p.noteWrapped(fmt.Sprintf("imported %s into %s. No node has changed. Start the manager with the same settings, and see what differs: %s",
+		p.NoteWrapped(fmt.Sprintf("imported %s into %s. No node has changed. Start the manager with the same settings, and see what differs: %s",
 			records, location, fleet.Command("plan", "", "--running")))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
@@ -40,13 +41,13 @@ func (p *program) openInput(path string) (io.ReadCloser, error) {
 		return nil, errStdinTaken
 	}
 	p.stdinTaken = true
-	if p.isInteractive() {
-		p.notef("type the text, then Ctrl-D in a line of its own")
+	if p.IsInteractive() {
+		p.Notef("type the text, then Ctrl-D in a line of its own")
 	}
-	return io.NopCloser(p.in), nil
+	return io.NopCloser(p.In), nil
 }
 
-var errStdinTaken = &usageError{text: "stdin is named twice, and can be read only once", hint: "give - for one text, and @FILE for the others"}
+var errStdinTaken = &term.UsageError{Text: "stdin is named twice, and can be read only once", Hint: "give - for one text, and @FILE for the others"}
 
 // readInput reads a file, or stdin for "-". Ctrl-C interrupts it.
 func (p *program) readInput(path string) ([]byte, error) {
@@ -55,9 +56,9 @@ func (p *program) readInput(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer in.Close()
-	text, err := readInterruptibly(p.interrupted, func() ([]byte, error) { return io.ReadAll(in) })
+	text, err := term.ReadInterruptibly(p.interrupted, func() ([]byte, error) { return io.ReadAll(in) })
 	if errors.Is(err, context.Canceled) {
-		fmt.Fprintln(p.err)
+		fmt.Fprintln(p.Err)
 	}
 	return text, err
 }
@@ -67,9 +68,9 @@ func inputError(err error, flag, path, hint string) error {
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
-	u := &usageError{text: err.Error(), hint: cmp.Or(hintOf(err), directoryHint(path), hint)}
+	u := &term.UsageError{Text: err.Error(), Hint: cmp.Or(hintOf(err), directoryHint(path), hint)}
 	if flag != "" {
-		u.text = "--" + flag + ": " + u.text
+		u.Text = "--" + flag + ": " + u.Text
 	}
 	return u
 }
@@ -90,11 +91,11 @@ func (p *program) readFlagFile(flag, value string) (string, error) {
 // readFlagText returns a flag's value, or the contents of a file or stdin if the value names one.
 func (p *program) readFlagText(flag, value string) (string, error) {
 	if value == redactedText {
-		return "", &usageError{text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, redactedText), hint: "write the text itself"}
+		return "", &term.UsageError{Text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, redactedText), Hint: "write the text itself"}
 	}
 	isFreeText := slices.Contains(freeTextFlags, flag)
 	if value == stdinName && isFreeText {
-		p.notef("note: the value is a dash; @- reads it from stdin")
+		p.Notef("note: the value is a dash; @- reads it from stdin")
 		return value, nil
 	}
 	if !namesInput(value) {
@@ -126,7 +127,7 @@ func checkMissingAtSign(flag, value string) error {
 	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
 		return nil
 	}
-	return &usageError{text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), hint: "did you mean @" + value + "?"}
+	return &term.UsageError{Text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), Hint: "did you mean @" + value + "?"}
 }
 
 const inputKey = "reads input"
@@ -154,10 +155,26 @@ func (p *program) readInputFlags(cmd *cobra.Command) (err error) {
 			return
 		}
 		if value = strings.TrimSpace(value); value == "" { // it must not count as a flag that was left out
-			err = &usageError{text: fmt.Sprintf("--%s: %s is empty", f.Name, f.Value), hint: "write @FILE for a file, - for stdin, or the text itself"}
+			err = &term.UsageError{Text: fmt.Sprintf("--%s: %s is empty", f.Name, f.Value), Hint: "write @FILE for a file, - for stdin, or the text itself"}
 			return
 		}
 		err = f.Value.Set(value)
 	})
 	return err
+}
+
+// readSecret prompts without echo at a terminal, and reads all of stdin otherwise.
+func (p *program) readSecret(ctx context.Context, flag, what string) (string, error) {
+	if p.IsInteractive() {
+		return p.PromptSecret(ctx, what+": ")
+	}
+	text, err := p.readInput(stdinName)
+	secret := strings.TrimSpace(string(text))
+	if err == nil && secret == "" {
+		err = errors.New("stdin is empty")
+	}
+	if err != nil {
+		return "", inputError(err, flag, stdinName, "as in: pass show hetzner | talos-manager …")
+	}
+	return secret, nil
 }

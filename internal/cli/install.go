@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -55,7 +56,7 @@ At a terminal, the command asks first if a server is in no cluster; --yes skips 
 // confirmStopUnassigned asks at a terminal before stopping servers that are in no cluster, because the manager does not know
 // what runs on them.
 func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, servers []string, confirmed bool) error {
-	if confirmed || !p.isInteractive() {
+	if confirmed || !p.IsInteractive() {
 		return nil
 	}
 	var unassigned []string
@@ -71,7 +72,7 @@ func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, s
 	if len(unassigned) == 0 {
 		return nil
 	}
-	return p.confirmYes(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue?")
+	return p.ConfirmYes(ctx, "Whatever runs on "+strings.Join(unassigned, ", ")+" stops without warning. Continue?")
 }
 
 func (p *program) serverInstall() *cobra.Command {
@@ -97,7 +98,7 @@ each server, with the scripts. Neither changes anything.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
 			switch {
 			case dryRun && plan:
-				return &usageError{text: "server install: --plan and --dry-run do not go together", hint: "use one after the other"}
+				return &term.UsageError{Text: "server install: --plan and --dry-run do not go together", Hint: "use one after the other"}
 			case plan:
 				return p.planInstalls(ctx, c, client.InstallPlanRequest{Servers: servers, InstallOptions: o})
 			case dryRun:
@@ -123,7 +124,7 @@ func (p *program) startInstalls(ctx context.Context, c *client.Client, servers [
 		op, err := c.InstallServer(ctx, ref, o)
 		if op.DeliveryNote != "" && !noted {
 			noted = true
-			p.notef("%s", wrapText(op.DeliveryNote, maxTextWidth))
+			p.Notef("%s", term.WrapText(op.DeliveryNote, term.MaxTextWidth))
 		}
 		return op, err
 	})
@@ -157,7 +158,7 @@ func checkServersExist(ctx context.Context, c *client.Client, servers []string) 
 
 // checkServersExistAtTerminal skips the check in scripts, which expect that one wrong name does not block the other servers.
 func (p *program) checkServersExistAtTerminal(ctx context.Context, c *client.Client, servers []string) error {
-	if !p.isInteractive() {
+	if !p.IsInteractive() {
 		return nil
 	}
 	return checkServersExist(ctx, c, servers)
@@ -198,10 +199,10 @@ func (p *program) continueOperation(ctx context.Context, c *client.Client, id st
 // awaitAndShow prints the operations. With --wait it first follows them to their end.
 func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watchedOperation, w waitFlags) error {
 	if !w.wait {
-		if p.output == "table" {
-			defer p.notef("follow it: talos-manager operation logs %s --follow", ops[0].ID)
+		if p.Output == "table" {
+			defer p.Notef("follow it: talos-manager operation logs %s --follow", ops[0].ID)
 			if ops[0].Step == verb.ApprovalStep && ops[0].State == client.Pending && ops[0].afterSeq == 0 {
-				defer p.notef("%s", approvalHint(ops[0].ID))
+				defer p.Notef("%s", approvalHint(ops[0].ID))
 			}
 		}
 		return p.showWatched(ops, w.single)
@@ -214,7 +215,7 @@ func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watc
 	problems := []error{p.watchOperations(ctx, c, ops)}
 	for i := range ops {
 		problems = append(problems, ops[i].Err())
-		if p.output == "table" {
+		if p.Output == "table" {
 			ops[i].Error, ops[i].Question = "", "" // they are printed once, at the end
 		}
 	}

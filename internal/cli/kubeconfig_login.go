@@ -16,6 +16,7 @@ import (
 	clientauth "k8s.io/client-go/pkg/apis/clientauthentication/v1"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -34,9 +35,9 @@ func (p *program) loginKubeconfig(ctx context.Context, c *client.Client, cluster
 		return nil, err
 	}
 
-	p.notef("kubectl will act as %s, for as long as you have that role", cert.As)
+	p.Notef("kubectl will act as %s, for as long as you have that role", cert.As)
 	if p.token != "" {
-		p.notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
+		p.Notef("warning: the kubeconfig does not keep --token: it uses your login, or TALOS_MANAGER_TOKEN")
 	}
 	return machineconfig.LoginKubeconfig{
 		Cluster: cert.Cluster, Endpoint: cmp.Or(cert.Endpoints...), CAs: []byte(cert.Authorities),
@@ -61,7 +62,7 @@ func (p *program) kubeconfigCommand(merge bool) string {
 	case inPath:
 		return name
 	case !merge:
-		p.notef("warning: this binary is not in your PATH, so the kubeconfig names its location and works only on this computer")
+		p.Notef("warning: this binary is not in your PATH, so the kubeconfig names its location and works only on this computer")
 	}
 	return own
 }
@@ -86,10 +87,10 @@ this command. It never asks anything.`,
 			}
 
 			if lacksCA(cas, []byte(pair.Authorities)) {
-				p.notef("warning: cluster %s has a new CA, which this kubeconfig lacks", args[0])
-				p.notef("hint: %s", fleet.Command("cluster kubeconfig", args[0], "--login", "--merge"))
+				p.Notef("warning: cluster %s has a new CA, which this kubeconfig lacks", args[0])
+				p.Notef("hint: %s", fleet.Command("cluster kubeconfig", args[0], "--login", "--merge"))
 			}
-			return json.NewEncoder(p.out).Encode(clientauth.ExecCredential{
+			return json.NewEncoder(p.Out).Encode(clientauth.ExecCredential{
 				TypeMeta: metav1.TypeMeta{Kind: "ExecCredential", APIVersion: apiVersion},
 				Status:   &clientauth.ExecCredentialStatus{ExpirationTimestamp: &metav1.Time{Time: pair.UsableUntil}, ClientCertificateData: pair.Certificate.Certificate, ClientKeyData: pair.Key},
 			})
@@ -116,7 +117,7 @@ func lacksCA(have, want []byte) bool {
 // manager's. So unlike other commands, it sends TALOS_MANAGER_TOKEN only to the manager that the token is used for without the flag.
 func (p *program) ownLogin() (client.Options, error) {
 	if p.url == "" {
-		return client.Options{}, &usageError{text: "cluster credential: --url is missing", hint: "a kubeconfig from cluster kubeconfig --login has it"}
+		return client.Options{}, &term.UsageError{Text: "cluster credential: --url is missing", Hint: "a kubeconfig from cluster kubeconfig --login has it"}
 	}
 	all, err := readContexts()
 	usual := cmp.Or(os.Getenv("TALOS_MANAGER_URL"), all.Contexts[all.Context].URL)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 const layersHelp = `Patches are kept in layers, and apply in this order: cluster, role, config, server; within a layer, from top to bottom.
@@ -90,18 +91,18 @@ func (p *program) showLayer(v client.Layer, err error) error {
 	}
 	p.printConfigWarnings(v.Warnings)
 	p.printOutdatedNodes(v)
-	return p.show(v, func(t *table) {
+	return p.show(v, func(t *term.Table) {
 		contents := v.ConfigContents
 		if v.Draft != nil {
 			contents = v.Draft.ConfigContents
-			p.notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
+			p.Notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
 		}
-		t.row("PLACE", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ON")
+		t.Row("PLACE", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ON")
 		for i, patch := range contents.Patches {
-			t.row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yesOrEmpty(!patch.Off))
+			t.Row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yesOrEmpty(!patch.Off))
 		}
 		for _, name := range slices.Sorted(maps.Keys(contents.Variables)) {
-			t.row("", "${"+name+"} = "+contents.Variables[name])
+			t.Row("", "${"+name+"} = "+contents.Variables[name])
 		}
 	})
 }
@@ -113,22 +114,22 @@ func (p *program) printOutdatedNodes(l client.Layer) {
 	names := mapSlice(l.NotOn, client.Ref.Arg)
 	switch {
 	case len(names) == 1:
-		p.notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
+		p.Notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
 	case len(names) > maxNames:
-		p.notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), maxNames, strings.Join(names[:maxNames], " "))
+		p.Notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), maxNames, strings.Join(names[:maxNames], " "))
 	case len(names) > 0:
-		p.notef("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
+		p.Notef("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
 	}
 }
 
 func (p *program) printPendingUpgrades(upgrades []client.PendingUpgrade) {
 	for _, u := range upgrades {
-		p.notef("%s", formatPendingUpgrade(u))
+		p.Notef("%s", formatPendingUpgrade(u))
 	}
 }
 
 func formatPendingUpgrade(u client.PendingUpgrade) string {
-	return stripControlChars(u.Text) + ". An upgrade to the same version changes that:\n  " + u.Command
+	return term.StripControlChars(u.Text) + ". An upgrade to the same version changes that:\n  " + u.Command
 }
 
 // printOutdatedNodesOfLayer fetches a layer and prints its warnings and outdated nodes, for saves that return no layer.
@@ -163,13 +164,13 @@ func (p *program) layerShow() *cobra.Command {
 				return err
 			}
 			p.noteHiddenSecrets(v.Hidden)
-			return p.show(v, func(t *table) {
-				t.field("revision", v.Revision)
+			return p.show(v, func(t *term.Table) {
+				t.Field("revision", v.Revision)
 				for _, name := range slices.Sorted(maps.Keys(v.Variables)) {
-					t.field("variable "+name, v.Variables[name])
+					t.Field("variable "+name, v.Variables[name])
 				}
 				for _, patch := range v.Patches {
-					t.block("patch "+patch.Name, patch.Text)
+					t.Block("patch "+patch.Name, patch.Text)
 				}
 			})
 		})
@@ -192,7 +193,7 @@ func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secret
 
 func (p *program) noteHiddenSecrets(hidden bool) {
 	if hidden {
-		p.notef("[secret] hides a secret; --secrets shows it")
+		p.Notef("[secret] hides a secret; --secrets shows it")
 	}
 }
 
@@ -203,10 +204,10 @@ func (p *program) layerRevisions() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(v, func(t *table) {
-				t.row("REVISION", "WHAT", "BY", "AGE", "WHY")
+			return p.show(v, func(t *term.Table) {
+				t.Row("REVISION", "WHAT", "BY", "AGE", "WHY")
 				for _, r := range v.Items {
-					t.row(fmt.Sprintf("%.12s", r.Revision), r.Verb, r.Actor, t.age(r.At), r.Why)
+					t.Row(fmt.Sprintf("%.12s", r.Revision), r.Verb, r.Actor, t.Age(r.At), r.Why)
 				}
 			})
 		})
@@ -223,20 +224,20 @@ func (p *program) layerDiff() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(d, nil)
 			}
 			if len(d.Patches)+len(d.Fields) == 0 {
-				p.notef("they are the same")
+				p.Notef("they are the same")
 			}
 			for _, q := range d.Patches {
-				fmt.Fprintf(p.out, "patch %s %s%s\n", q.Name, q.Op, formatTransition(q.From, q.To))
+				fmt.Fprintf(p.Out, "patch %s %s%s\n", q.Name, q.Op, formatTransition(q.From, q.To))
 				for _, line := range q.Lines {
-					fmt.Fprintf(p.out, "%s %s\n", map[string]string{"added": "+", "removed": "-", "": " "}[line.Op], stripControlChars(line.Text))
+					fmt.Fprintf(p.Out, "%s %s\n", map[string]string{"added": "+", "removed": "-", "": " "}[line.Op], term.StripControlChars(line.Text))
 				}
 			}
 			for _, f := range d.Fields {
-				fmt.Fprintf(p.out, "%s: %q -> %q\n", f.Name, f.Old, f.New)
+				fmt.Fprintf(p.Out, "%s: %q -> %q\n", f.Name, f.Old, f.New)
 			}
 			return nil
 		})
@@ -256,14 +257,14 @@ func (p *program) layerBlame() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(v, func(t *table) {
+			return p.show(v, func(t *term.Table) {
 				for _, b := range v.Items {
 					if len(args) > 0 && b.Patch != args[0] {
 						continue
 					}
-					t.row("REVISION", "BY", "AGE", "PATCH "+b.Patch)
+					t.Row("REVISION", "BY", "AGE", "PATCH "+b.Patch)
 					for _, line := range b.Lines {
-						t.row(fmt.Sprintf("%.12s", line.Revision), line.Actor, t.age(line.At), line.Text)
+						t.Row(fmt.Sprintf("%.12s", line.Revision), line.Actor, t.Age(line.At), line.Text)
 					}
 				}
 			})
@@ -310,11 +311,11 @@ func (p *program) layerDrafts() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(v.Items), "drafts", "talos-manager patch add LAYER NAME @FILE --draft")
-			return p.show(v, func(t *table) {
-				t.row("LAYER", "REVISION", "OUT OF DATE")
+			p.NoteIfEmpty(len(v.Items), "drafts", "talos-manager patch add LAYER NAME @FILE --draft")
+			return p.show(v, func(t *term.Table) {
+				t.Row("LAYER", "REVISION", "OUT OF DATE")
 				for _, d := range v.Items {
-					t.row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yesOrEmpty(d.Stale))
+					t.Row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yesOrEmpty(d.Stale))
 				}
 			})
 		}),

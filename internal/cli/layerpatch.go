@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) patchCommand() *cobra.Command {
@@ -52,11 +53,11 @@ func (p *program) patchShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(v.Patches[i], nil)
 			}
 			p.noteHiddenSecrets(v.Hidden && strings.Contains(v.Patches[i].Text, "[secret]"))
-			_, err = fmt.Fprintln(p.out, strings.TrimRight(v.Patches[i].Text, "\n"))
+			_, err = fmt.Fprintln(p.Out, strings.TrimRight(v.Patches[i].Text, "\n"))
 			return err
 		})
 	addSecretsFlag(cmd, &secrets)
@@ -138,9 +139,9 @@ func (p *program) patchUpdate() *cobra.Command {
 					return err
 				}
 				if namesInput(args[1]) && strings.TrimSpace(text) == "" { // often the output of a command that failed
-					return &usageError{
-						text: "patch update: " + args[1] + " is empty, which would remove all settings of the patch",
-						hint: "check the input. To empty the patch, pass '' as its text",
+					return &term.UsageError{
+						Text: "patch update: " + args[1] + " is empty, which would remove all settings of the patch",
+						Hint: "check the input. To empty the patch, pass '' as its text",
 					}
 				}
 				if noVariables {
@@ -203,7 +204,7 @@ func (p *program) patchMove() *cobra.Command {
 	parsePosition := func(args []string) (int, error) {
 		position, err := strconv.Atoi(args[1])
 		if err != nil || position < 0 {
-			return 0, &usageError{text: fmt.Sprintf("%q is not a position", args[1]), hint: "0 is the first"}
+			return 0, &term.UsageError{Text: fmt.Sprintf("%q is not a position", args[1]), Hint: "0 is the first"}
 		}
 		return position, nil
 	}
@@ -275,11 +276,11 @@ func (p *program) variableList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(v.Variables), "variables", "talos-manager variable set "+l.String()+" NAME VALUE")
-			return p.show(v.Variables, func(t *table) {
-				t.row("NAME", "VALUE")
+			p.NoteIfEmpty(len(v.Variables), "variables", "talos-manager variable set "+l.String()+" NAME VALUE")
+			return p.show(v.Variables, func(t *term.Table) {
+				t.Row("NAME", "VALUE")
 				for _, name := range slices.Sorted(maps.Keys(v.Variables)) {
-					t.row(name, v.Variables[name])
+					t.Row(name, v.Variables[name])
 				}
 			})
 		})

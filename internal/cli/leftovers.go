@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -33,7 +34,7 @@ The manager takes over and deletes only servers with its own label. Delete every
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if takeOver != "" && remove != "" {
-			return &usageError{text: "account leftovers: --take-over and --delete exclude each other", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "account leftovers: --take-over and --delete exclude each other", Hint: cmd.UseLine()}
 		}
 		l, err := c.Leftovers(ctx, client.LeftoverFilter{Account: strings.Join(args, "")})
 		if err != nil {
@@ -60,22 +61,22 @@ The manager takes over and deletes only servers with its own label. Delete every
 
 // showLeftovers fails after the list if an account could not be read, because the list is then incomplete.
 func (p *program) showLeftovers(l client.Leftovers) error {
-	err := p.show(l, func(t *table) {
+	err := p.show(l, func(t *term.Table) {
 		for i, item := range l.Items {
 			if i == 0 {
-				t.row("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
+				t.Row("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
 			}
-			t.row(item.Account.Name, item.Kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
+			t.Row(item.Account.Name, item.Kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
 		}
 	})
 	if len(l.Items)+len(l.Problems) == 0 {
-		p.notef("nothing is left over")
+		p.Notef("nothing is left over")
 	}
 	if len(l.Sums) > 0 {
-		p.notef("together %s a month, at today's prices", strings.Join(l.Sums, " and "))
+		p.Notef("together %s a month, at today's prices", strings.Join(l.Sums, " and "))
 	}
 	for _, item := range l.Items {
-		p.notef("%s: %s", item.Name, item.Next)
+		p.Notef("%s: %s", item.Name, item.Next)
 	}
 	return cmp.Or(err, leftoverProblems(l))
 }
@@ -96,34 +97,34 @@ func findLeftoverServer(l client.Leftovers, name string) (client.Leftover, error
 	case len(found) == 0:
 		return client.Leftover{}, fleet.Errorf(fleet.NotFound, "no server named %q is left over", name).WithHint("list them: %s", fleet.Command("account leftovers", ""))
 	case len(found) > 1:
-		return client.Leftover{}, &usageError{text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), hint: "name the account"}
+		return client.Leftover{}, &term.UsageError{Text: fmt.Sprintf("%d accounts have a server named %q", len(found), name), Hint: "name the account"}
 	}
 	return found[0], nil
 }
 
 func (p *program) takeOverLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool) error {
 	question := fmt.Sprintf("Take over server %s of account %s? It keeps running, and the manager may then destroy it.", s.Name, s.Account.Name)
-	if !yes && !p.isInteractive() {
+	if !yes && !p.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", question).WithHint("add --yes if you want that")
 	}
 	if !yes {
-		if err := p.confirmYes(ctx, question); err != nil {
+		if err := p.ConfirmYes(ctx, question); err != nil {
 			return err
 		}
 	}
 	if _, err := c.TakeOverLeftover(ctx, s.Account.ID, s.ID, client.LeftoverConsent{Name: s.Name}); err != nil {
 		return err
 	}
-	p.notef("server %s is taken over", s.Name)
+	p.Notef("server %s is taken over", s.Name)
 	return nil
 }
 
 func (p *program) destroyLeftover(ctx context.Context, c *client.Client, s client.Leftover, yes bool, w waitFlags) error {
 	loss := fmt.Sprintf("server %s of account %s, with its disk,", s.Name, s.Account.Name)
 	if s.Kind != client.IdleServer {
-		p.notef("warning: %s may be a running node. No pod is moved, and it does not leave etcd", s.Name)
+		p.Notef("warning: %s may be a running node. No pod is moved, and it does not leave etcd", s.Name)
 	}
-	if err := p.confirmLoss(ctx, yes, loss, func(typed string) error { return checkTypedName(typed, s.Name) }); err != nil {
+	if err := p.ConfirmLoss(ctx, yes, loss, func(typed string) error { return term.CheckTypedName(typed, s.Name) }); err != nil {
 		return err
 	}
 	w.since = time.Now()

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
@@ -74,7 +75,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				return err
 			}
 			if len(found) == 0 {
-				p.notef("nothing found for Talos %s", version)
+				p.Notef("nothing found for Talos %s", version)
 			}
 			return lintError(found, version, texts)
 		},
@@ -118,7 +119,7 @@ func canModernise(text, version string) bool {
 
 // showFindings prints findings in compiler style: FILE:LINE:COLUMN.
 func (p *program) showFindings(found []fileFinding) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(found, nil)
 	}
 	for _, f := range found {
@@ -126,14 +127,14 @@ func (p *program) showFindings(found []fileFinding) error {
 		if f.Kind != "" && f.Kind != schema.V1Alpha1 {
 			where = f.Kind + " " + f.Path
 		}
-		if _, err := fmt.Fprintf(p.out, "%s:%d:%d: %s: %s\n", f.File, f.Line, f.Column, f.Severity, stripControlChars(f.Message)); err != nil {
+		if _, err := fmt.Fprintf(p.Out, "%s:%d:%d: %s: %s\n", f.File, f.Line, f.Column, f.Severity, term.StripControlChars(f.Message)); err != nil {
 			return err
 		}
 		if where != "" {
-			fmt.Fprintf(p.out, "    at %s\n", stripControlChars(where))
+			fmt.Fprintf(p.Out, "    at %s\n", term.StripControlChars(where))
 		}
 		if f.Instead != "" {
-			fmt.Fprintf(p.out, "    instead: %s\n", stripControlChars(f.Instead))
+			fmt.Fprintf(p.Out, "    instead: %s\n", term.StripControlChars(f.Instead))
 		}
 	}
 	return nil

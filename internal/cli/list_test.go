@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func TestEveryListAndShowHasTheHabitsOfKubectl(t *testing.T) {
@@ -98,7 +99,7 @@ func TestWatchPrintsWhatChanges(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			p := &program{out: &out, err: &out, now: time.Now, output: c.output, cmd: &cobra.Command{Use: "list"}}
+			p := &program{Terminal: term.Terminal{Out: &out, Err: &out, Now: time.Now, Output: c.output}, cmd: &cobra.Command{Use: "list"}}
 			if err := p.parseOutputFormat(); err != nil {
 				t.Fatal(err)
 			}
@@ -114,10 +115,10 @@ func TestWatchPrintsWhatChanges(t *testing.T) {
 				if err, ok := round.(error); ok {
 					return err
 				}
-				return p.show(round, func(t *table) {
-					t.row("NAME", "STATE", "AGE")
+				return p.show(round, func(t *term.Table) {
+					t.Row("NAME", "STATE", "AGE")
 					for _, r := range round.([]record) {
-						t.row(r.Name, r.State, t.age(created))
+						t.Row(r.Name, r.State, t.Age(created))
 					}
 				})
 			})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 const watchInterval = 2 * time.Second
@@ -24,9 +25,9 @@ type listWatch struct {
 
 // watchList runs a list until ctx ends. Once the list has been shown, it outlasts errors such as a restart of the manager.
 func (p *program) watchList(ctx context.Context, list func() error) error {
-	notes := &repeatFilter{w: p.err}
-	p.watch, p.err = &listWatch{began: p.now()}, notes
-	defer func() { p.watch, p.err = nil, notes.w }()
+	notes := &repeatFilter{w: p.Err}
+	p.watch, p.Err = &listWatch{began: p.Now()}, notes
+	defer func() { p.watch, p.Err = nil, notes.w }()
 
 	for {
 		err := list()
@@ -48,24 +49,24 @@ func (p *program) watchList(ctx context.Context, list func() error) error {
 }
 
 // showChanges prints the rows that are new or have changed since the last call. Other formats are printed whole if they change.
-func (p *program) showChanges(v any, render func(t *table)) error {
+func (p *program) showChanges(v any, render func(t *term.Table)) error {
 	w := p.watch
 	w.started = true
-	if p.output != "table" {
-		data, err := p.formatData(v)
+	if p.Output != "table" {
+		data, err := p.FormatData(v)
 		if err != nil || data == w.data {
 			return err
 		}
 		w.data = data
-		return p.printStreamed(v)
+		return p.PrintStreamed(v)
 	}
 
-	rows, names, err := p.renderList(render, p.now())
+	rows, names, err := p.RenderList(render, p.Now())
 	if err != nil {
 		return err
 	}
-	timeless, _, _ := p.renderList(render, w.began) // a row that has only grown older has not changed
-	lines := alignRows(rows, p.tableWidth())
+	timeless, _, _ := p.RenderList(render, w.began) // a row that has only grown older has not changed
+	lines := term.AlignRows(rows, p.TableWidth())
 	changed, current := "", map[string]string{}
 	for i := 1; i < len(rows); i++ {
 		text := strings.Join(timeless[i], "\t")
@@ -76,10 +77,10 @@ func (p *program) showChanges(v any, render func(t *table)) error {
 	}
 
 	// A terminal gets the header again if the columns have moved.
-	if changed != "" && !p.format.noHeaders && (w.header == "" || w.header != lines[0] && terminalWidth(p.out) > 0) {
+	if changed != "" && !p.Format.NoHeaders && (w.header == "" || w.header != lines[0] && term.Width(p.Out) > 0) {
 		w.header, changed = lines[0], lines[0]+changed
 	}
-	_, err = io.WriteString(p.out, changed)
+	_, err = io.WriteString(p.Out, changed)
 	p.noteRemovedRows(w.rows, current)
 	w.rows = current
 	return err
@@ -92,7 +93,7 @@ func (p *program) noteRemovedRows(before, now map[string]string) {
 	listed := slices.Sorted(maps.Values(now))
 	for _, name := range slices.Sorted(maps.Values(before)) {
 		if _, ok := slices.BinarySearch(listed, name); !ok {
-			p.notef("%s is no longer listed", name)
+			p.Notef("%s is no longer listed", name)
 		}
 	}
 }

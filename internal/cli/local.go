@@ -56,7 +56,7 @@ func (p *program) existingDataDir(s app.Settings) string {
 		return s.DataDir
 	}
 	if dir, err := p.localDataDir(); err == nil && isDir(dir) {
-		p.notef("using the data folder %s", dir)
+		p.Notef("using the data folder %s", dir)
 		return dir
 	}
 	return s.DataDir

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) logCommand() *cobra.Command {
@@ -39,10 +40,10 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 			if len(args) > 0 {
 				f.Text = args[0]
 			}
-			if f.Since, err = parseTimeFlag("since", since, p.now()); err != nil {
+			if f.Since, err = parseTimeFlag("since", since, p.Now()); err != nil {
 				return err
 			}
-			if f.Until, err = parseTimeFlag("until", until, p.now()); err != nil {
+			if f.Until, err = parseTimeFlag("until", until, p.Now()); err != nil {
 				return err
 			}
 			if follow {
@@ -53,17 +54,17 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "lines", "")
-			if l.More && p.output == "table" {
+			if l.More && p.Output == "table" {
 				more := ""
 				if f.Limit < maxLogLines {
 					more = fmt.Sprintf("--limit %d, or ", min(10*max(f.Limit, 100), maxLogLines))
 				}
-				p.notef("there are older lines: %s--before '%s'", more, l.Items[0].ID)
+				p.Notef("there are older lines: %s--before '%s'", more, l.Items[0].ID)
 			}
-			p.noteTimeZone(len(l.Items))
-			return p.show(l, func(t *table) {
+			p.NoteTimeZone(len(l.Items))
+			return p.show(l, func(t *term.Table) {
 				for _, line := range l.Items {
-					fmt.Fprintln(p.out, formatNodeLogLine(line, t.now))
+					fmt.Fprintln(p.Out, formatNodeLogLine(line, t.Now))
 				}
 			})
 		}),
@@ -103,13 +104,13 @@ func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 		ago *= 24
 	}
 	if err != nil || ago < 0 {
-		return time.Time{}, &usageError{text: fmt.Sprintf("--%s: %q is not a time", flag, text), hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
+		return time.Time{}, &term.UsageError{Text: fmt.Sprintf("--%s: %q is not a time", flag, text), Hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
 	}
 	return now.Add(-ago), nil
 }
 
 func formatNodeLogLine(l client.NodeLine, now time.Time) string {
-	text := formatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + refName(&l.Node) + "  " + cmp.Or(l.Service, "-") + ": " + levelPrefix(l.Level) +
+	text := term.FormatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + term.RefName(&l.Node) + "  " + cmp.Or(l.Service, "-") + ": " + levelPrefix(l.Level) +
 		strings.ReplaceAll(strings.TrimRight(l.Text, "\n"), "\n", "\n  ")
 	if l.Service != "kernel" {
 		for _, k := range slices.Sorted(maps.Keys(l.Fields)) {
@@ -121,26 +122,26 @@ func formatNodeLogLine(l client.NodeLine, now time.Time) string {
 			text += " " + k + "=" + value
 		}
 	}
-	return stripControlChars(text)
+	return term.StripControlChars(text)
 }
 
 // followNodeLogs prints lines as they arrive. Gaps are reported on stderr.
 func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client.NodeLogFilter) error {
-	p.noteTimeZone(1)
+	p.NoteTimeZone(1)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	err := c.FollowNodeLog(ctx, f, func(n client.NodeLogNews) {
 		switch {
 		case n.Lost != nil:
-			p.notef("connection lost, reconnecting: %v", n.Lost)
+			p.Notef("connection lost, reconnecting: %v", n.Lost)
 		case n.Missed > 0:
-			p.notef("%d lines came faster than they could be shown: narrow the search with --node, --service or --level", n.Missed)
-		case p.output != "table":
-			if err := p.printStreamed(n.Line); err != nil {
+			p.Notef("%d lines came faster than they could be shown: narrow the search with --node, --service or --level", n.Missed)
+		case p.Output != "table":
+			if err := p.PrintStreamed(n.Line); err != nil {
 				stop(err)
 			}
 		default:
-			fmt.Fprintln(p.out, formatNodeLogLine(*n.Line, p.now()))
+			fmt.Fprintln(p.Out, formatNodeLogLine(*n.Line, p.Now()))
 		}
 	})
 	if err != nil {
@@ -157,39 +158,39 @@ func (p *program) logStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { writeLogStatus(t, s) })
+			return p.show(s, func(t *term.Table) { writeLogStatus(t, s) })
 		}),
 	}
 }
 
-func writeLogStatus(t *table, s client.NodeLogStatus) {
-	t.field("connections", fmt.Sprint(s.Connections))
-	t.field("lines since the start", fmt.Sprintf("%d received, %d kept", s.Received, s.Kept))
+func writeLogStatus(t *term.Table, s client.NodeLogStatus) {
+	t.Field("connections", fmt.Sprint(s.Connections))
+	t.Field("lines since the start", fmt.Sprintf("%d received, %d kept", s.Received, s.Kept))
 	if s.Lost > 0 {
-		t.field("lost", fmt.Sprintf("%d: %s", s.Lost, s.LostWhy))
+		t.Field("lost", fmt.Sprintf("%d: %s", s.Lost, s.LostWhy))
 	}
 	if s.Dropped != nil {
-		t.field("packets that the kernel dropped", fmt.Sprint(*s.Dropped))
+		t.Field("packets that the kernel dropped", fmt.Sprint(*s.Dropped))
 	}
 	if f := s.Forward; f != nil {
-		t.field("passed on", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
-		t.field("not at the moment", f.Problem)
+		t.Field("passed on", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
+		t.Field("not at the moment", f.Problem)
 	}
-	t.field("on disk", fmt.Sprintf("%s of %s", formatBytes(s.Bytes), formatBytes(s.MaxBytes)))
-	t.field("oldest line", t.ago(s.Oldest))
+	t.Field("on disk", fmt.Sprintf("%s of %s", term.FormatBytes(s.Bytes), term.FormatBytes(s.MaxBytes)))
+	t.Field("oldest line", t.Ago(s.Oldest))
 	for i, n := range s.Nodes {
 		if i == 0 {
-			fmt.Fprintln(t.w)
-			t.row("NODE", "SIZE", "LAST LINE")
+			fmt.Fprintln(t)
+			t.Row("NODE", "SIZE", "LAST LINE")
 		}
-		t.row(refName(&n.Node), formatBytes(n.Bytes), t.age(n.Last))
+		t.Row(term.RefName(&n.Node), term.FormatBytes(n.Bytes), t.Age(n.Last))
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {
-			fmt.Fprintln(t.w)
-			fmt.Fprintf(t.w, "%d lines were refused: no known server has these addresses. If they are yours, add them to --node-logs-from.\n", s.Refused)
-			t.row("ADDRESS", "CALLS ITSELF", "LINES", "LAST LINE")
+			fmt.Fprintln(t)
+			fmt.Fprintf(t, "%d lines were refused: no known server has these addresses. If they are yours, add them to --node-logs-from.\n", s.Refused)
+			t.Row("ADDRESS", "CALLS ITSELF", "LINES", "LAST LINE")
 		}
-		t.row(x.Address, x.Name, fmt.Sprint(x.Lines), t.age(x.Last))
+		t.Row(x.Address, x.Name, fmt.Sprint(x.Lines), t.Age(x.Last))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
@@ -41,7 +42,7 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 	}
 	c, err := p.connect(client.Options{URL: m.URL})
 	if err != nil {
-		return &usageError{text: "--url: " + err.Error(), hint: hintOf(err)}
+		return &term.UsageError{Text: "--url: " + err.Error(), Hint: hintOf(err)}
 	}
 	if _, err := c.Version(ctx); err != nil && !hasKind(err, client.Unauthorized) { // a browser would explain a wrong address less well
 		return err
@@ -55,14 +56,14 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 		return err
 	}
 	m.LoginID = me.Token.ID
-	p.notef("logged in as %s until %s", stripControlChars(me.Person), earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(layoutWithZone))
+	p.Notef("logged in as %s until %s", term.StripControlChars(me.Person), earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(term.LayoutWithZone))
 	p.warnOfSSOExpiry(me.SSOExpiresAt)
-	p.notef("rights: %s", stripControlChars(access.DescribeBindings(me.Roles)))
+	p.Notef("rights: %s", term.StripControlChars(access.DescribeBindings(me.Roles)))
 	if err := p.useContext(ctx, name, m); err != nil {
 		return err
 	}
 	if os.Getenv("TALOS_MANAGER_TOKEN") != "" {
-		p.notef("warning: commands use TALOS_MANAGER_TOKEN instead of this login, until you unset it")
+		p.Notef("warning: commands use TALOS_MANAGER_TOKEN instead of this login, until you unset it")
 	}
 	return nil
 }
@@ -80,7 +81,7 @@ func (p *program) contextToLogIn() (name string, _ managerContext, err error) {
 	}
 	m := managerContext{URL: strings.TrimRight(cmp.Or(address, all.Contexts[name].URL), "/")}
 	if m.URL == "" {
-		return "", m, &usageError{text: "login: which manager?", hint: "name it with --url https://manager.example.com"}
+		return "", m, &term.UsageError{Text: "login: which manager?", Hint: "name it with --url https://manager.example.com"}
 	}
 	if p.context != "" || sameAddress(all.Contexts[name].URL, m.URL) {
 		return name, m, nil
@@ -154,7 +155,7 @@ func (p *program) logout(ctx context.Context) error {
 		return err
 	}
 	if m.Token == "" {
-		p.notef("you are not logged in")
+		p.Notef("you are not logged in")
 		return nil
 	}
 
@@ -170,9 +171,9 @@ func (p *program) logout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.notef("logged out of %s", m.URL)
+	p.Notef("logged out of %s", m.URL)
 	if m.LoginID == "" {
-		p.notef("its API token is forgotten here, and stays valid until it is revoked")
+		p.Notef("its API token is forgotten here, and stays valid until it is revoked")
 	}
 	return nil
 }
@@ -189,13 +190,13 @@ func (p *program) whoamiCommand() *cobra.Command {
 				defer p.noteTokenEnds(*me.Token)
 			}
 			defer p.warnOfSSOExpiry(me.SSOExpiresAt)
-			return p.show(me, func(t *table) {
-				t.field("Manager", c.URL())
-				t.field("Person", me.Person)
-				t.field("Rights", access.DescribeBindings(me.Roles))
+			return p.show(me, func(t *term.Table) {
+				t.Field("Manager", c.URL())
+				t.Field("Person", me.Person)
+				t.Field("Rights", access.DescribeBindings(me.Roles))
 				if me.Token != nil {
-					t.field("Token", me.Token.Name)
-					t.field("Ends", t.formatTimeLeft(earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt)))
+					t.Field("Token", me.Token.Name)
+					t.Field("Ends", formatTimeLeft(t, earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt)))
 				}
 			})
 		}),

@@ -40,8 +40,8 @@ func (p *program) authorizeInBrowser(ctx context.Context, managerURL string, noB
 	}
 	if errors.Is(err, errNoBrowser) {
 		l.config.RedirectURL, l.state = "", ""
-		p.notef("Open this link in a browser on any computer:\n\n  %s\n", l.link())
-		code, err = p.prompt(ctx, "Paste the code that the page shows: ")
+		p.Notef("Open this link in a browser on any computer:\n\n  %s\n", l.link())
+		code, err = p.Prompt(ctx, "Paste the code that the page shows: ")
 	}
 	if err != nil {
 		return "", err
@@ -98,15 +98,16 @@ func (p *program) receiveCode(ctx context.Context, l *browserLogin, browser []st
 	defer server.Close()
 
 	opener := exec.Command(browser[0], append(browser[1:], l.link())...)
-	opened := startRead(func() (struct{}, error) { return struct{}{}, opener.Run() }) // some openers stay as long as the browser
-	p.notef("Confirm the login in your browser. If it shows nothing, use --no-browser.")
+	opened := make(chan error, 1)
+	go func() { opened <- opener.Run() }() // some openers stay as long as the browser
+	p.Notef("Confirm the login in your browser. If it shows nothing, use --no-browser.")
 	timeout := time.After(loginTimeout)
 	for {
 		select {
 		case code := <-codes:
 			return code, nil
-		case result := <-opened:
-			if result.err != nil {
+		case err := <-opened:
+			if err != nil {
 				return "", errNoBrowser
 			}
 		case <-timeout:

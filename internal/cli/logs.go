@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // logsCommand returns log search under the name that kubectl, talosctl and flyctl have, with a node and a service as arguments.
@@ -43,11 +44,11 @@ needs the store. As in talosctl, -n may name the nodes instead.`
 		}
 		for i, arg := range args {
 			if err := flags.Set(meanings[i], arg); err != nil {
-				return &usageError{text: err.Error()}
+				return &term.UsageError{Text: err.Error()}
 			}
 		}
 
-		if services, _ := flags.GetStringSlice("service"); len(services) == 1 && !isFiltered && p.output == "table" {
+		if services, _ := flags.GetStringSlice("service"); len(services) == 1 && !isFiltered && p.Output == "table" {
 			return p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 				nodes, _ := flags.GetStringSlice("node")
 				o := client.NodeLogOptions{Source: services[0]}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) machineConfigCommand() *cobra.Command {
@@ -30,10 +31,10 @@ func (p *program) machineConfigShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(m, nil)
 			}
-			_, err = fmt.Fprint(p.out, m.YAML)
+			_, err = fmt.Fprint(p.Out, m.YAML)
 			return err
 		}),
 	}
@@ -52,17 +53,17 @@ func (p *program) machineConfigExplain() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(e, nil)
 			}
 			for _, line := range annotateLines(e.YAML, e.Lines) {
-				fmt.Fprintln(p.out, line)
+				fmt.Fprintln(p.Out, line)
 			}
 			for _, what := range e.Removed {
-				p.notef("removed by %s", what)
+				p.Notef("removed by %s", what)
 			}
 			for _, name := range e.Idle {
-				p.notef("%s changed nothing", name)
+				p.Notef("%s changed nothing", name)
 			}
 			p.printConfigWarnings(e.Warnings)
 			return nil
@@ -78,7 +79,7 @@ func annotateLines(text string, sources []string) []string {
 	}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	for i, line := range lines {
-		lines[i] = fmt.Sprintf("%-*s | %s", width, stripControlChars(sources[i]), stripControlChars(line))
+		lines[i] = fmt.Sprintf("%-*s | %s", width, term.StripControlChars(sources[i]), term.StripControlChars(line))
 	}
 	return lines
 }
@@ -93,15 +94,15 @@ func (p *program) machineConfigDiff() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(d, nil)
 			}
 			if len(d.Documents) == 0 {
-				p.notef("they mean the same")
+				p.Notef("they mean the same")
 				return nil
 			}
 			for line := range strings.Lines(d.Text) {
-				fmt.Fprint(p.out, stripControlChars(line))
+				fmt.Fprint(p.Out, term.StripControlChars(line))
 			}
 			return nil
 		}),

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverAdd() *cobra.Command {
@@ -31,8 +32,8 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 		if probe {
 			return p.probeServer(ctx, c, s.Name)
 		}
-		p.notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Arg())
-		return p.show(s, func(t *table) { writeServerTable(t, []client.Server{s}) })
+		p.Notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Arg())
+		return p.show(s, func(t *term.Table) { writeServerTable(t, []client.Server{s}) })
 	})
 	addStructFlags(cmd, client.NewServer{})
 	cmd.Flags().BoolVar(&probe, "probe", false, "check at once what answers there")
@@ -58,19 +59,19 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 	if err != nil {
 		return err
 	}
-	return p.show(found, func(t *table) {
-		fmt.Fprintln(t.w, wrapText(stripControlChars(found.Text), maxTextWidth))
-		t.field("SSH host key", found.HostKey)
-		t.field("certificate", found.Certificate)
+	return p.show(found, func(t *term.Table) {
+		fmt.Fprintln(t, term.WrapText(term.StripControlChars(found.Text), term.MaxTextWidth))
+		t.Field("SSH host key", found.HostKey)
+		t.Field("certificate", found.Certificate)
 		if f := found.Facts; f != nil {
-			t.field("UUID", f.UUID)
+			t.Field("UUID", f.UUID)
 			writeMachineFacts(t, *f)
-			t.block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
-				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), formatBytes(d.SizeBytes), d.Model}
+			t.Block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
+				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), term.FormatBytes(d.SizeBytes), d.Model}
 			})))
 		}
 		if found.Hint != "" {
-			fmt.Fprintln(t.w, wrapHint(stripControlChars(found.Hint), maxTextWidth))
+			fmt.Fprintln(t, wrapHint(term.StripControlChars(found.Hint), term.MaxTextWidth))
 		}
 	})
 }
@@ -87,14 +88,14 @@ func (p *program) serverMove() *cobra.Command {
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		change := client.ServerChange{Address: optionalStringFlag(f, "address"), HostKey: optionalStringFlag(f, "host-key")}
 		if change == (client.ServerChange{}) {
-			return &usageError{text: "server move: no change is given", hint: "--address 198.51.100.8"}
+			return &term.UsageError{Text: "server move: no change is given", Hint: "--address 198.51.100.8"}
 		}
 		s, err := c.ChangeServer(ctx, args[0], change)
 		if err != nil {
 			return err
 		}
-		p.notef("server %s is at %s", s.Name, s.ProviderID)
-		return p.show(s, func(*table) {})
+		p.Notef("server %s is at %s", s.Name, s.ProviderID)
+		return p.show(s, func(*term.Table) {})
 	})
 	return cmd
 }
@@ -109,7 +110,7 @@ func (p *program) serverRemove() *cobra.Command {
 			if err := c.RemoveServer(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("server %s removed", args[0])
+			p.Notef("server %s removed", args[0])
 			return nil
 		}),
 	}

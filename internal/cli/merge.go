@@ -10,6 +10,7 @@ import (
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -135,7 +136,7 @@ func prepareConfigPath(envVar string, homePath ...string) (string, error) {
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {
-		return "", &usageError{text: "--merge: " + err.Error(), hint: "name the file with -f"}
+		return "", &term.UsageError{Text: "--merge: " + err.Error(), Hint: "name the file with -f"}
 	}
 	file := filepath.Join(append([]string{dir}, homePath...)...)
 	return file, wrapWriteError(os.MkdirAll(filepath.Dir(file), 0o700))

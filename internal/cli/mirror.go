@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
@@ -23,37 +24,37 @@ func (p *program) mirrorStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { writeMirrorStatus(t, s) })
+			return p.show(s, func(t *term.Table) { writeMirrorStatus(t, s) })
 		}),
 	}
 }
 
-func writeMirrorStatus(t *table, s client.MirrorStatus) {
+func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
 	var names []string
 	for _, r := range s.Registries {
 		names = append(names, r.Name)
 	}
-	t.field("registries", strings.Join(names, ", "))
-	t.field("on disk", fmt.Sprintf("%s of %s", formatBytes(s.Bytes), formatBytes(s.MaxBytes)))
-	t.field("served to nodes", formatBytes(s.Given))
-	t.field("from registries", formatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
+	t.Field("registries", strings.Join(names, ", "))
+	t.Field("on disk", fmt.Sprintf("%s of %s", term.FormatBytes(s.Bytes), term.FormatBytes(s.MaxBytes)))
+	t.Field("served to nodes", term.FormatBytes(s.Given))
+	t.Field("from registries", term.FormatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
 	for i, image := range s.Images {
 		if i == 0 {
-			fmt.Fprintln(t.w)
-			t.row("IMAGE", "TAGS", "GIVEN", "FETCHED", "LAST ASKED", "LACKED")
+			fmt.Fprintln(t)
+			t.Row("IMAGE", "TAGS", "GIVEN", "FETCHED", "LAST ASKED", "LACKED")
 		}
 		tags := strings.Join(image.Tags[:min(3, len(image.Tags))], ", ")
 		if more := len(image.Tags) - 3; more > 0 {
 			tags += fmt.Sprintf(" and %d more", more)
 		}
-		t.row(image.Name, tags, formatBytes(image.Given), formatBytes(image.Fetched), t.age(image.Last), image.Lacked)
+		t.Row(image.Name, tags, term.FormatBytes(image.Given), term.FormatBytes(image.Fetched), t.Age(image.Last), image.Lacked)
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {
-			fmt.Fprintln(t.w)
-			fmt.Fprintln(t.w, "These clients were refused: no known node has their addresses. If they are yours, add them to --mirror-from.")
-			t.row("ADDRESS", "REQUESTS", "LAST")
+			fmt.Fprintln(t)
+			fmt.Fprintln(t, "These clients were refused: no known node has their addresses. If they are yours, add them to --mirror-from.")
+			t.Row("ADDRESS", "REQUESTS", "LAST")
 		}
-		t.row(x.Address, fmt.Sprint(x.Requests), t.age(x.Last))
+		t.Row(x.Address, fmt.Sprint(x.Requests), t.Age(x.Last))
 	}
 }

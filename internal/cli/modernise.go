@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
@@ -30,18 +31,18 @@ nodes do the same with the old patch and the new one. A part that only control p
 				return err
 			}
 			if machineconfig.IsCompleteConfig(text) {
-				p.notef("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
+				p.Notef("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
 					"A config for another version is made by: secrets generate --from-controlplane-config, then config generate --with-secrets", args[0])
 			}
 			r := fleet.Role(role)
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
-				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
+				return &term.UsageError{Text: fmt.Sprintf("--role: there is no role %q", role), Hint: "controlplane or worker; none for both"}
 			}
 			result, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
 			if err != nil {
 				return withFileName(args[0], err)
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return cmp.Or(p.show(result, nil), unusableResultError(args[0], version, result), behaviorChangeError(args[0], result))
 			}
 			if inPlace {
@@ -76,7 +77,7 @@ func (p *program) writeModernised(file, version string, result *modernise.Result
 	}
 
 	if result.ControlPlane != "" && controlPlaneFile == "" && output.path != "-" {
-		return &usageError{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or name the role that gets the patch: --role"}
+		return &term.UsageError{Text: "a part of the result is for control planes only, and needs a file of its own", Hint: "name it: --control-plane-output planes.yaml; or name the role that gets the patch: --role"}
 	}
 	if output.path != "-" && !output.force {
 		if err := checkNotExists(output.path); err != nil {
@@ -136,32 +137,32 @@ func unusableResultError(file, version string, result *modernise.Result) error {
 
 func (p *program) printModerniseReport(file, version string, result *modernise.Result) {
 	if !result.Changed {
-		p.notef("%s: nothing to do for Talos %s", file, version)
+		p.Notef("%s: nothing to do for Talos %s", file, version)
 	}
 	for _, c := range result.Changes {
 		to := "dropped"
 		if len(c.To) > 0 {
 			to = "now " + strings.Join(c.To, ", ")
 		}
-		p.notef("%s:%d: %s: %s: %s", file, c.Line, c.Path, to, c.Why)
+		p.Notef("%s:%d: %s: %s: %s", file, c.Line, c.Path, to, c.Why)
 	}
 
 	for _, n := range result.Notes {
-		p.notef("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
+		p.Notef("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
 	}
 	p.printSchematicNeeds(schematicNeeds{result.Schematic.Extensions, result.Schematic.KernelArguments, version})
 
 	switch result.Proof.Verdict {
 	case modernise.Equal:
-		p.notef("proven: nodes do the same with it")
+		p.Notef("proven: nodes do the same with it")
 	case modernise.EqualOlder:
-		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Proof.Against, version)
+		p.Notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Proof.Against, version)
 	case modernise.Unproven:
-		p.notef("not proven: %s", result.Proof.Problem)
+		p.Notef("not proven: %s", result.Proof.Problem)
 	}
 
 	for _, x := range result.Proof.Differences {
-		fmt.Fprintf(p.err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNothing(x.Old), orNothing(x.New), x.Reason)
+		fmt.Fprintf(p.Err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNothing(x.Old), orNothing(x.New), x.Reason)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/internal/cli/move"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
@@ -62,7 +63,7 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 	}
 	m, err := move.Open(move.Options{
 		Local: local, Server: server, Host: o.host, Program: o.program, TokenName: newTokenName(),
-		Build: move.Build{Version: p.build.Version, Commit: p.build.Commit}, Progress: p.notef,
+		Build: move.Build{Version: p.build.Version, Commit: p.build.Commit}, Progress: p.Notef,
 	})
 	if err != nil {
 		return err
@@ -122,11 +123,11 @@ func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (p
 		return nil, err
 	}
 	if o.https == (move.HTTPS{}) {
-		if !p.isInteractive() {
-			return nil, &usageError{text: "move: how does the manager get HTTPS?", hint: "from Let's Encrypt: --acme-email ops@example.com. Behind your own proxy: --listen 127.0.0.1:8080"}
+		if !p.IsInteractive() {
+			return nil, &term.UsageError{Text: "move: how does the manager get HTTPS?", Hint: "from Let's Encrypt: --acme-email ops@example.com. Behind your own proxy: --listen 127.0.0.1:8080"}
 		}
-		p.notef("The manager gets its certificate from Let's Encrypt, whose terms you accept.\nBehind your own proxy, use --listen instead.")
-		if o.https.ACMEEmail, err = p.prompt(ctx, "Your e-mail address: "); err != nil {
+		p.Notef("The manager gets its certificate from Let's Encrypt, whose terms you accept.\nBehind your own proxy, use --listen instead.")
+		if o.https.ACMEEmail, err = p.Prompt(ctx, "Your e-mail address: "); err != nil {
 			return nil, err
 		}
 	}
@@ -134,19 +135,19 @@ func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (p
 	if plan, err = m.Check(ctx, o.https); err != nil {
 		return nil, err
 	}
-	t := &table{w: newTableWriter(p.err)}
-	t.writeMovePlan(m.Local.DataDir, plan)
-	if err := t.w.Flush(); err != nil || o.yes {
+	t := term.NewTable(p.Err)
+	writeMovePlan(t, m.Local.DataDir, plan)
+	if err := t.Flush(); err != nil || o.yes {
 		return plan, err
 	}
 
-	if !p.isInteractive() {
+	if !p.IsInteractive() {
 		return nil, fleet.Errorf(fleet.Refused, "nobody is at a terminal to confirm the move").WithHint("add --yes if you want that")
 	}
-	return plan, p.confirmYes(ctx, "Move it?")
+	return plan, p.ConfirmYes(ctx, "Move it?")
 }
 
-func (t *table) writeMovePlan(dataDir string, plan *move.Plan) {
+func writeMovePlan(t *term.Table, dataDir string, plan *move.Plan) {
 	https := "Let's Encrypt, on " + plan.Listen
 	if plan.ACMEEmail == "" {
 		https = "your proxy, which forwards to " + plan.Listen
@@ -156,19 +157,19 @@ func (t *table) writeMovePlan(dataDir string, plan *move.Plan) {
 		program = plan.Program
 	}
 
-	t.field("from", dataDir)
-	t.field("to", plan.Server+", as the systemd service talos-manager")
-	t.field("address", plan.URL)
-	t.field("HTTPS", https)
-	t.field("program", program)
-	t.field("replaces", plan.Replaces)
-	t.field("records", fmt.Sprintf("clusters %d, servers %d, accounts %d, configs %d", plan.Summary.Clusters, plan.Summary.Servers, plan.Summary.Accounts, plan.Summary.Configs))
-	t.field("with", "encryption key, password, API tokens, node logs; no caches")
-	t.block("settings", wrapText(strings.Join(plan.Settings, ", "), maxTextWidth-2))
+	t.Field("from", dataDir)
+	t.Field("to", plan.Server+", as the systemd service talos-manager")
+	t.Field("address", plan.URL)
+	t.Field("HTTPS", https)
+	t.Field("program", program)
+	t.Field("replaces", plan.Replaces)
+	t.Field("records", fmt.Sprintf("clusters %d, servers %d, accounts %d, configs %d", plan.Summary.Clusters, plan.Summary.Servers, plan.Summary.Accounts, plan.Summary.Configs))
+	t.Field("with", "encryption key, password, API tokens, node logs; no caches")
+	t.Block("settings", term.WrapText(strings.Join(plan.Settings, ", "), term.MaxTextWidth-2))
 	for _, warning := range plan.Warnings {
-		t.block("warning", wrapWords(warning, maxTextWidth-2, splitKeepingCommands))
+		t.Block("warning", term.WrapWords(warning, term.MaxTextWidth-2, term.SplitKeepingCommands))
 	}
-	fmt.Fprint(t.w, "\nThe manager stops here before it starts there, and does not start here again.\nIts server must reach your nodes on ports 22, 6443 and 50000.\n")
+	fmt.Fprint(t, "\nThe manager stops here before it starts there, and does not start here again.\nIts server must reach your nodes on ports 22, 6443 and 50000.\n")
 }
 
 // switchContexts points the contexts of the moved manager to its new address. If there is none, it adds one with the move's token.
@@ -182,7 +183,7 @@ func (p *program) switchContexts(ctx context.Context, dataDir string, mark app.M
 	if err != nil {
 		return false, err
 	}
-	p.notef("context %s is used from now on: %s", current, mark.URL)
+	p.Notef("context %s is used from now on: %s", current, mark.URL)
 	return usesToken, nil
 }
 
@@ -221,14 +222,14 @@ func (p *program) showMoved(dataDir string, mark app.MoveMark) error {
 		OldFolder string `json:"oldFolder"`
 	}{mark.URL, mark.Server, dataDir}
 	if os.Getenv("TALOS_MANAGER_URL") != "" {
-		p.notef("TALOS_MANAGER_URL is set, and wins over the context: set it to %s", mark.URL)
+		p.Notef("TALOS_MANAGER_URL is set, and wins over the context: set it to %s", mark.URL)
 	}
 
-	return p.show(moved, func(t *table) {
-		fmt.Fprintf(t.w, "The manager has moved to %s. The password is the same.\n", mark.URL)
-		t.field("settings", "/etc/talos-manager/env on "+mark.Server)
-		t.field("data", "/var/lib/talos-manager")
-		t.field("log", "journalctl -u talos-manager")
-		fmt.Fprintf(t.w, "Keep a copy of the encryption key. The old data, with its secrets, stays in\n%s\n", dataDir)
+	return p.show(moved, func(t *term.Table) {
+		fmt.Fprintf(t, "The manager has moved to %s. The password is the same.\n", mark.URL)
+		t.Field("settings", "/etc/talos-manager/env on "+mark.Server)
+		t.Field("data", "/var/lib/talos-manager")
+		t.Field("log", "journalctl -u talos-manager")
+		fmt.Fprintf(t, "Keep a copy of the encryption key. The old data, with its secrets, stays in\n%s\n", dataDir)
 	})
 }

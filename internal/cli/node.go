@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -46,7 +47,7 @@ func (p *program) inspectNodes(ctx context.Context, c *client.Client, names []st
 
 // newNodeTableCommand returns a command that shows one aspect of nodes as a table. With several nodes, the first column is the
 // node's name.
-func (p *program) newNodeTableCommand(name, short, part, columns string, rows func(t *table, n client.NodeInside, row func(...string))) *cobra.Command {
+func (p *program) newNodeTableCommand(name, short, part, columns string, rows func(t *term.Table, n client.NodeInside, row func(...string))) *cobra.Command {
 	return &cobra.Command{
 		Use: name + " NODE...", Short: short, Example: "  talos-manager node " + name + " worker-1", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -55,18 +56,18 @@ func (p *program) newNodeTableCommand(name, short, part, columns string, rows fu
 				return err
 			}
 			defer p.noteWaitingServices(ctx, c, all)
-			return errors.Join(p.show(all, func(t *table) {
+			return errors.Join(p.show(all, func(t *term.Table) {
 				header := strings.Split(columns, ", ")
 				if len(args) > 1 {
 					header = append([]string{"NODE"}, header...)
 				}
-				t.row(header...)
+				t.Row(header...)
 				for _, n := range all {
 					rows(t, n, func(cells ...string) {
 						if len(args) > 1 {
 							cells = append([]string{n.Node.Name}, cells...)
 						}
-						t.row(cells...)
+						t.Row(cells...)
 					})
 				}
 			}), err)
@@ -74,9 +75,9 @@ func (p *program) newNodeTableCommand(name, short, part, columns string, rows fu
 	}
 }
 
-func serviceRows(t *table, n client.NodeInside, row func(...string)) {
+func serviceRows(t *term.Table, n client.NodeInside, row func(...string)) {
 	for _, s := range n.Services {
-		row(s.ID, s.State, cmp.Or(s.Health, "?"), t.age(s.Since), s.Message)
+		row(s.ID, s.State, cmp.Or(s.Health, "?"), t.Age(s.Since), s.Message)
 	}
 }
 
@@ -92,18 +93,18 @@ func (p *program) noteWaitingServices(ctx context.Context, c *client.Client, nod
 			if err != nil || server.Assignment == nil { // the table says enough
 				continue
 			}
-			cluster, name := server.Assignment.Cluster.Name, stripControlChars(strings.TrimPrefix(s.ID, "ext-"))
+			cluster, name := server.Assignment.Cluster.Name, term.StripControlChars(strings.TrimPrefix(s.ID, "ext-"))
 			if key := [2]string{cluster, name}; !noted[key] {
 				noted[key] = true
-				p.notef("warning: ext-%s waits for an ExtensionServiceConfig named %s", name, name)
-				p.notef("hint: add it: %s", fleet.ServiceConfigCommand(cluster, name))
-				p.notef("hint: then: %s", fleet.Command("cluster apply", cluster))
+				p.Notef("warning: ext-%s waits for an ExtensionServiceConfig named %s", name, name)
+				p.Notef("hint: add it: %s", fleet.ServiceConfigCommand(cluster, name))
+				p.Notef("hint: then: %s", fleet.Command("cluster apply", cluster))
 			}
 		}
 	}
 }
 
-func diskRows(t *table, n client.NodeInside, row func(...string)) {
+func diskRows(t *term.Table, n client.NodeInside, row func(...string)) {
 	for _, v := range n.Volumes {
 		used := ""
 		if v.Used > 0 && v.Size > 0 {
@@ -113,19 +114,19 @@ func diskRows(t *table, n client.NodeInside, row func(...string)) {
 		if v.Encrypted {
 			system += ", encrypted"
 		}
-		row(v.Name, v.At, formatBytes(int64(v.Size)), used, system, v.Mounted, cmp.Or(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
+		row(v.Name, v.At, term.FormatBytes(int64(v.Size)), used, system, v.Mounted, cmp.Or(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
 	}
 	for _, d := range n.Disks {
 		what := strings.TrimSpace(d.Transport + " " + d.Model)
 		if d.System {
 			what += " (Talos is on it)"
 		}
-		row("disk", "/dev/"+d.Name, formatBytes(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
-		t.name("/dev/" + d.Name)
+		row("disk", "/dev/"+d.Name, term.FormatBytes(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
+		t.Name("/dev/" + d.Name)
 	}
 }
 
-func linkRows(t *table, n client.NodeInside, row func(...string)) {
+func linkRows(t *term.Table, n client.NodeInside, row func(...string)) {
 	for _, l := range n.Links {
 		state, speed := "down", ""
 		if l.Up {
@@ -137,22 +138,22 @@ func linkRows(t *table, n client.NodeInside, row func(...string)) {
 		row(l.Name, l.Kind, state, speed, fmt.Sprint(l.MTU), l.MAC, strings.Join(l.Addresses, ", "))
 	}
 	for _, peer := range n.Peers {
-		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+cmp.Or(t.age(peer.Handshake), "never"))
+		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+cmp.Or(t.Age(peer.Handshake), "never"))
 	}
 }
 
-func containerRows(t *table, n client.NodeInside, row func(...string)) {
+func containerRows(t *term.Table, n client.NodeInside, row func(...string)) {
 	for _, c := range n.Containers {
 		pod := c.Pod
 		if c.System {
 			pod = "Talos"
 		}
 		row(pod, c.Name, c.State, c.Image, c.ID)
-		t.name(c.ID)
+		t.Name(c.ID)
 	}
 }
 
-func systemRows(_ *table, n client.NodeInside, row func(...string)) {
+func systemRows(_ *term.Table, n client.NodeInside, row func(...string)) {
 	for _, e := range n.Extensions {
 		row("extension", e.Name, e.Version, strings.TrimSpace(strings.Split(e.Description, "\n")[0]))
 	}
@@ -164,9 +165,9 @@ func systemRows(_ *table, n client.NodeInside, row func(...string)) {
 	}
 }
 
-func certificateRows(t *table, n client.NodeInside, row func(...string)) {
+func certificateRows(t *term.Table, n client.NodeInside, row func(...string)) {
 	for _, c := range n.Certificates {
-		row(c.Of, c.Until.Local().Format(layoutWithZone), formatDuration(c.Until.Sub(t.now)))
+		row(c.Of, c.Until.Local().Format(term.LayoutWithZone), term.FormatDuration(c.Until.Sub(t.Now)))
 	}
 }
 
@@ -187,8 +188,8 @@ func (p *program) nodeTop() *cobra.Command {
 				if len(all) == 0 {
 					return err
 				}
-				if watch && p.output == "table" && terminalWidth(p.out) > 0 {
-					fmt.Fprint(p.out, "\x1b[H\x1b[2J") // clear the screen
+				if watch && p.Output == "table" && term.Width(p.Out) > 0 {
+					fmt.Fprint(p.Out, "\x1b[H\x1b[2J") // clear the screen
 				}
 				if showErr := p.showTop(all, maxProcesses); showErr != nil || !watch {
 					return errors.Join(showErr, err)
@@ -213,22 +214,22 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 			all[i].Processes = n.Processes[:min(maxProcesses, len(n.Processes))]
 		}
 	}
-	return p.show(all, func(t *table) {
-		t.row("NODE", "UP", "PROCESSORS", "LOAD", "MEMORY")
+	return p.show(all, func(t *term.Table) {
+		t.Row("NODE", "UP", "PROCESSORS", "LOAD", "MEMORY")
 		for _, n := range all {
 			if l, m := n.Load, n.Memory; l != nil && m != nil {
-				t.row(n.Node.Name, t.age(l.Booted), fmt.Sprintf("%.0f%% of %d", l.Busy, l.Cores), fmt.Sprintf("%.2f %.2f %.2f", l.Average[0], l.Average[1], l.Average[2]),
-					fmt.Sprintf("%s of %s", formatBytes(int64(m.Total-min(m.Total, m.Available))), formatBytes(int64(m.Total)))) //nolint:gosec // bytes of memory
+				t.Row(n.Node.Name, t.Age(l.Booted), fmt.Sprintf("%.0f%% of %d", l.Busy, l.Cores), fmt.Sprintf("%.2f %.2f %.2f", l.Average[0], l.Average[1], l.Average[2]),
+					fmt.Sprintf("%s of %s", term.FormatBytes(int64(m.Total-min(m.Total, m.Available))), term.FormatBytes(int64(m.Total)))) //nolint:gosec // bytes of memory
 			}
 		}
 		if maxProcesses == 0 {
 			return
 		}
-		fmt.Fprintln(t.w)
-		t.row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
+		fmt.Fprintln(t)
+		t.Row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
 		for _, n := range all {
 			for _, x := range n.Processes {
-				t.row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), formatDuration(time.Duration(x.Seconds)*time.Second), formatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
+				t.Row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), term.FormatDuration(time.Duration(x.Seconds)*time.Second), term.FormatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
 			}
 		}
 	})
@@ -273,11 +274,11 @@ func (p *program) nodeEvents() *cobra.Command {
 			if len(all) == 0 {
 				return err
 			}
-			return errors.Join(p.show(all, func(t *table) {
-				t.row("NODE", "ABOUT", "EVENT")
+			return errors.Join(p.show(all, func(t *term.Table) {
+				t.Row("NODE", "ABOUT", "EVENT")
 				for _, n := range all {
 					for _, e := range n.Events {
-						t.row(n.Node.Name, e.Kind, e.Text)
+						t.Row(n.Node.Name, e.Kind, e.Text)
 					}
 				}
 			}), err)
@@ -306,7 +307,7 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 				if len(names) > 1 {
 					line = name + "  " + line
 				}
-				fmt.Fprintln(p.out, stripControlChars(line))
+				fmt.Fprintln(p.Out, term.StripControlChars(line))
 			})
 		})
 	}
@@ -324,12 +325,12 @@ func (p *program) nodeService() *cobra.Command {
 		Example: "  talos-manager node service worker-1 restart kubelet\n  talos-manager node service worker-1 stop ext-tailscale",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if !slices.Contains(serviceActions, args[1]) {
-				return &usageError{text: fmt.Sprintf("%q is not an action for a service", args[1]), hint: "write start, stop or restart"}
+				return &term.UsageError{Text: fmt.Sprintf("%q is not an action for a service", args[1]), Hint: "write start, stop or restart"}
 			}
 			if err := c.ChangeService(ctx, args[0], args[2], args[1]); err != nil {
 				return err
 			}
-			p.notef("Talos on %s was told to %s %s", args[0], args[1], args[2])
+			p.Notef("Talos on %s was told to %s %s", args[0], args[1], args[2])
 			return nil
 		}),
 	}
@@ -344,7 +345,7 @@ func (p *program) nodeRead() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = p.out.Write(text)
+			_, err = p.Out.Write(text)
 			return err
 		}),
 	}
@@ -360,7 +361,7 @@ secrets of clusters or patches. Review it before you share it.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return &usageError{text: file + " exists already", hint: "name another file with -f"}
+				return &term.UsageError{Text: file + " exists already", Hint: "name another file with -f"}
 			}
 			if err != nil {
 				return err
@@ -369,7 +370,7 @@ secrets of clusters or patches. Review it before you share it.`,
 			if err != nil {
 				return errors.Join(err, os.Remove(file))
 			}
-			p.notef("written to %s", file)
+			p.Notef("written to %s", file)
 			return nil
 		}),
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) notifierCommand() *cobra.Command {
@@ -36,7 +37,7 @@ func (p *program) notifierAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("alert channel %s added; it accepted a test message", added.Name)
+			p.Notef("alert channel %s added; it accepted a test message", added.Name)
 			return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{added}}, added)
 		}),
 	}
@@ -55,17 +56,17 @@ func (p *program) notifierAdd() *cobra.Command {
 
 // showNotifiers prints l as a table, or v as JSON or YAML.
 func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
-	p.noteIfEmpty(len(l.Items), "alert channels", "talos-manager notifier add NAME --kind slack")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "alert channels", "talos-manager notifier add NAME --kind slack")
+	return p.show(v, func(t *term.Table) {
 		for i, n := range l.Items {
 			if i == 0 {
-				t.row("NAME", "KIND", "ADDRESS", "QUIET", "PROBLEM")
+				t.Row("NAME", "KIND", "ADDRESS", "QUIET", "PROBLEM")
 			}
 			quiet := strings.Join(n.Quiet, ", ")
 			if n.UrgentOnly {
 				quiet = "urgent only"
 			}
-			t.row(n.Name, n.Kind, n.Address, quiet, n.Problem)
+			t.Row(n.Name, n.Kind, n.Address, quiet, n.Problem)
 		}
 	})
 }
@@ -110,7 +111,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 			u.UrgentOnly = &urgent
 		}
 		if u == (client.NotifierUpdate{}) {
-			return &usageError{text: "notifier update: no change is given", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "notifier update: no change is given", Hint: cmd.UseLine()}
 		}
 		n, err := c.UpdateNotifier(ctx, args[0], u)
 		if err != nil {
@@ -138,7 +139,7 @@ func (p *program) notifierTest() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("alert channel %s accepted a test message", n.Name)
+			p.Notef("alert channel %s accepted a test message", n.Name)
 			return nil
 		}),
 	}
@@ -152,7 +153,7 @@ func (p *program) notifierRemove() *cobra.Command {
 			if err := c.RemoveNotifier(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("alert channel %s removed", args[0])
+			p.Notef("alert channel %s removed", args[0])
 			return nil
 		}),
 	}

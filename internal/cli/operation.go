@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -65,17 +66,17 @@ const wholeIDWidth = 120
 
 // showOperations prints l as a table, or v as JSON or YAML.
 func (p *program) showOperations(l client.List[client.Operation], v any) error {
-	return p.show(v, func(t *table) {
+	return p.show(v, func(t *term.Table) {
 		for i, o := range l.Items {
 			if i == 0 {
-				t.row("ID", "KIND", "SUBJECT", "STATE", "STEP", "BY", "AGE", "DETAIL")
+				t.Row("ID", "KIND", "SUBJECT", "STATE", "STEP", "BY", "AGE", "DETAIL")
 			}
 			id := o.ID
-			if t.w.width > 0 && t.w.width < wholeIDWidth {
+			if t.Width > 0 && t.Width < wholeIDWidth {
 				id = shortID(id)
 			}
-			t.row(id, o.Kind, o.Subject(), o.State, o.Step, o.Actor, t.age(o.CreatedAt), operationDetail(o))
-			t.name(o.ID)
+			t.Row(id, o.Kind, o.Subject(), o.State, o.Step, o.Actor, t.Age(o.CreatedAt), operationDetail(o))
+			t.Name(o.ID)
 		}
 	})
 }
@@ -116,77 +117,77 @@ func (p *program) operationShow() *cobra.Command {
 				return err
 			}
 			others := 0
-			if l, err := c.OperationsAlike(ctx, o.ID); err == nil && p.output == "table" { // older managers lack this route
+			if l, err := c.OperationsAlike(ctx, o.ID); err == nil && p.Output == "table" { // older managers lack this route
 				others = len(l.Items) - 1
 			}
-			return p.show(o, func(t *table) { writeOperationDetails(t, o, others) })
+			return p.show(o, func(t *term.Table) { writeOperationDetails(t, o, others) })
 		}),
 	}
 }
 
 // writeOperationDetails adds an operation's details to t. similarCount is the number of other operations with the same failure or question.
-func writeOperationDetails(t *table, o client.Operation, similarCount int) {
-	t.field("id", o.ID)
-	t.field("kind", o.Kind)
-	t.field("server", refName(o.Server))
-	t.field("cluster", refName(o.Cluster))
-	t.field("part of", o.Parent)
-	t.field("started by", o.Actor)
-	t.field("state", o.State)
+func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) {
+	t.Field("id", o.ID)
+	t.Field("kind", o.Kind)
+	t.Field("server", term.RefName(o.Server))
+	t.Field("cluster", term.RefName(o.Cluster))
+	t.Field("part of", o.Parent)
+	t.Field("started by", o.Actor)
+	t.Field("state", o.State)
 
 	if o.State == client.Waiting {
-		t.field("waits for", o.WaitingFor)
-		if wait := o.WaitUntil.Sub(t.now); wait > time.Minute {
-			t.field("checks again in", formatDuration(wait))
+		t.Field("waits for", o.WaitingFor)
+		if wait := o.WaitUntil.Sub(t.Now); wait > time.Minute {
+			t.Field("checks again in", term.FormatDuration(wait))
 		}
 	}
 
-	t.block("question", wrapText(o.Question, maxTextWidth-2))
+	t.Block("question", term.WrapText(o.Question, term.MaxTextWidth-2))
 	if o.State == client.Asking {
-		t.field("answer with", "talos-manager operation approve "+o.ID+" --answer …")
+		t.Field("answer with", "talos-manager operation approve "+o.ID+" --answer …")
 		if similarCount > 0 && o.Asked != nil && o.Asked.Shared != "" {
-			t.field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation approve "+o.ID+" --alike --answer "+o.Asked.Shared)
+			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation approve "+o.ID+" --alike --answer "+o.Asked.Shared)
 		}
 	}
 
-	t.field("progress", formatProgress(o))
+	t.Field("progress", formatProgress(o))
 	if o.Skippable != "" {
-		t.block("without this step", wrapText(o.Skippable, maxTextWidth-2))
-		t.field("skip it with", skipCommand(o))
+		t.Block("without this step", term.WrapText(o.Skippable, term.MaxTextWidth-2))
+		t.Field("skip it with", skipCommand(o))
 	}
 
 	if o.Cause != nil && o.State == client.Failed {
-		t.field("stopped because", o.Cause.Title)
+		t.Field("stopped because", o.Cause.Title)
 	}
-	t.field("outcome", o.Outcome)
-	t.block("error", wrapText(o.Error, maxTextWidth-2))
-	t.block("hint", wrapText(o.Hint, maxTextWidth-2))
+	t.Field("outcome", o.Outcome)
+	t.Block("error", term.WrapText(o.Error, term.MaxTextWidth-2))
+	t.Block("hint", term.WrapText(o.Hint, term.MaxTextWidth-2))
 
 	for _, w := range suggestedCommands(o) {
-		t.field("continue with", w.Command)
+		t.Field("continue with", w.Command)
 	}
 	if o.State == client.Failed || o.State == client.Cancelled {
-		t.field("retry it with", "talos-manager operation retry "+o.ID)
+		t.Field("retry it with", "talos-manager operation retry "+o.ID)
 		if similarCount > 0 {
-			t.field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation retry "+o.ID+" --alike")
+			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation retry "+o.ID+" --alike")
 		}
 	}
 
-	t.field("began", t.ago(o.CreatedAt))
-	t.field("ended", t.ago(o.FinishedAt))
+	t.Field("began", t.Ago(o.CreatedAt))
+	t.Field("ended", t.Ago(o.FinishedAt))
 	if len(o.Nodes) > 0 {
-		fmt.Fprintln(t.w)
+		fmt.Fprintln(t)
 		writeRolloutTable(t, o.Nodes)
 	}
 	for i, s := range o.Steps {
 		if i == 0 {
-			fmt.Fprintln(t.w)
-			t.row("STEP", "STATE", "TOOK", "ATTEMPTS", "ERROR")
+			fmt.Fprintln(t)
+			t.Row("STEP", "STATE", "TOOK", "ATTEMPTS", "ERROR")
 		}
 		if s.Skipped {
 			s.State = client.Skipped
 		}
-		t.row(s.Name, s.State, formatStepDuration(s, t.now), formatAttempts(s.Attempts), s.Error)
+		t.Row(s.Name, s.State, formatStepDuration(s, t.Now), formatAttempts(s.Attempts), s.Error)
 	}
 }
 
@@ -212,7 +213,7 @@ func formatProgress(o client.Operation) string {
 	}
 	done, total := fmt.Sprint(pr.Done), fmt.Sprint(pr.Total)
 	if pr.Unit == "bytes" {
-		done, total = formatBytes(pr.Done), formatBytes(pr.Total)
+		done, total = term.FormatBytes(pr.Done), term.FormatBytes(pr.Total)
 	}
 	text := done
 	if pr.Total > 0 {
@@ -232,9 +233,9 @@ func formatStepDuration(s client.Step, now time.Time) string {
 	case s.StartedAt.IsZero():
 		return ""
 	case s.FinishedAt.IsZero():
-		return formatDuration(now.Sub(s.StartedAt))
+		return term.FormatDuration(now.Sub(s.StartedAt))
 	}
-	return formatDuration(s.FinishedAt.Sub(s.StartedAt))
+	return term.FormatDuration(s.FinishedAt.Sub(s.StartedAt))
 }
 
 func formatAttempts(n int) string {
@@ -259,10 +260,10 @@ func (p *program) operationLogs() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteTimeZone(len(l.Items))
-			return p.show(l, func(t *table) {
+			p.NoteTimeZone(len(l.Items))
+			return p.show(l, func(t *term.Table) {
 				for _, line := range l.Items {
-					fmt.Fprintln(t.w, formatLogLine(line, t.now))
+					fmt.Fprintln(t, formatLogLine(line, t.Now))
 				}
 			})
 		}),
@@ -273,7 +274,7 @@ func (p *program) operationLogs() *cobra.Command {
 }
 
 func formatLogLine(l client.LogLine, now time.Time) string {
-	return formatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + levelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(stripControlChars(l.Text), "\n"), "\n", "\n  ")
+	return term.FormatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + levelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(term.StripControlChars(l.Text), "\n"), "\n", "\n  ")
 }
 
 // followOperationLog prints log lines to stdout as they arrive. Questions and the result go to stderr.
@@ -284,7 +285,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 	seq, outages := int64(0), outageTracker{}
 	show := func(e client.Event) {
 		if message := outages.observe(id, e); message != "" {
-			p.notef("%s", message)
+			p.Notef("%s", message)
 		}
 		if e.Operation != nil {
 			last = *e.Operation
@@ -292,16 +293,16 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 		if e.Line == nil {
 			return
 		}
-		if seq = e.Line.Seq; p.output != "table" {
-			if err := p.printStreamed(e.Line); err != nil {
+		if seq = e.Line.Seq; p.Output != "table" {
+			if err := p.PrintStreamed(e.Line); err != nil {
 				stop(err)
 			}
 		} else {
-			fmt.Fprintln(p.out, formatLogLine(*e.Line, p.now()))
+			fmt.Fprintln(p.Out, formatLogLine(*e.Line, p.Now()))
 		}
 	}
 
-	p.noteTimeZone(1)
+	p.NoteTimeZone(1)
 	err := p.followAndAsk(ctx, c, []string{id}, func(ctx context.Context, onEvent func(client.Event)) error {
 		return c.Follow(ctx, id, seq, func(e client.Event) { show(e); onEvent(e) })
 	})
@@ -312,7 +313,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 	if err := last.Err(); err != nil {
 		return err
 	}
-	p.notef("%s %s after %s", last.Kind, last.State, formatDuration(last.FinishedAt.Sub(last.CreatedAt)))
+	p.Notef("%s %s after %s", last.Kind, last.State, term.FormatDuration(last.FinishedAt.Sub(last.CreatedAt)))
 	return nil
 }
 
@@ -360,9 +361,9 @@ func (p *program) missingStepError(ctx context.Context, c *client.Client, id str
 		return err
 	}
 	if o.Skippable == "" {
-		return &usageError{text: fmt.Sprintf("operation skip: --step is missing; the operation is %s at %q, which cannot be skipped now", o.State, o.Step), hint: "talos-manager operation show " + id}
+		return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; the operation is %s at %q, which cannot be skipped now", o.State, o.Step), Hint: "talos-manager operation show " + id}
 	}
-	return &usageError{text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", o.Step, o.Skippable), hint: skipCommand(o)}
+	return &term.UsageError{Text: fmt.Sprintf("operation skip: --step is missing; without %q: %s", o.Step, o.Skippable), Hint: skipCommand(o)}
 }
 
 func skipCommand(o client.Operation) string {
@@ -381,15 +382,15 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 	if o.Approval != nil && o.Approval.Own {
 		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " asked for this, and is the same person as you: a second one has to say yes", Hint: approvalHint(id)}
 	}
-	if !p.isInteractive() {
-		return "", &usageError{text: "operation approve: --answer is missing; the question is: " + o.Question, hint: "talos-manager operation approve " + id + " --answer …"}
+	if !p.IsInteractive() {
+		return "", &term.UsageError{Text: "operation approve: --answer is missing; the question is: " + o.Question, Hint: "talos-manager operation approve " + id + " --answer …"}
 	}
 
 	text := o.Question
 	if o.Approval != nil {
-		text = wrapText(text, maxTextWidth)
+		text = term.WrapText(text, term.MaxTextWidth)
 	}
-	answer, err := p.prompt(ctx, text+"\nanswer: ")
+	answer, err := p.Prompt(ctx, text+"\nanswer: ")
 	if err != nil {
 		return "", err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) operationRetry() *cobra.Command {
@@ -60,7 +61,7 @@ with --alone and --reason: all others are told at once.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			switch {
 			case alone && (alike || answer != ""), !alone && reason != "":
-				return &usageError{text: "operation approve: --alone goes with --reason, and with neither --answer nor --alike", hint: "leave out the others"}
+				return &term.UsageError{Text: "operation approve: --alone goes with --reason, and with neither --answer nor --alike", Hint: "leave out the others"}
 			case alone:
 				return p.continueAlone(ctx, c, args, reason, w)
 			case len(args) > 1 || alike:
@@ -98,12 +99,12 @@ func (p *program) missingAnswerError(ctx context.Context, c *client.Client, id s
 	if err != nil {
 		return err
 	}
-	u := &usageError{text: "operation approve: --answer is missing", hint: "talos-manager operation show " + id}
+	u := &term.UsageError{Text: "operation approve: --answer is missing", Hint: "talos-manager operation show " + id}
 	if o.Asked != nil && o.Asked.Shared != "" {
-		u.text += fmt.Sprintf("; %q answers the question without a loss: %s", o.Asked.Shared, o.Question)
-		u.hint = p.commandLineWith("--answer", o.Asked.Shared)
+		u.Text += fmt.Sprintf("; %q answers the question without a loss: %s", o.Asked.Shared, o.Question)
+		u.Hint = p.commandLineWith("--answer", o.Asked.Shared)
 	} else if o.State == client.Asking {
-		u.text += "; answer this question alone: " + o.Question
+		u.Text += "; answer this question alone: " + o.Question
 	}
 	return u
 }

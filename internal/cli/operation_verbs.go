@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -132,7 +133,7 @@ func (p *program) retryWhileBusy(ctx context.Context, w waitFlags, start func() 
 		return op, err
 	}
 
-	p.notef("%v: waiting for its end", err)
+	p.Notef("%v: waiting for its end", err)
 	canceled := wait.Until(ctx, "the other operation to end", time.Second, func(context.Context) (bool, error) {
 		op, err = start()
 		return !hasKind(err, client.Conflict) || w.timeout > 0 && time.Since(w.since) > w.timeout, nil
@@ -249,17 +250,17 @@ func (p *program) confirmEach(ctx context.Context, c *client.Client, target verb
 		if preview.Question == "" {
 			continue
 		}
-		if !p.isInteractive() {
+		if !p.IsInteractive() {
 			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", preview.Question).WithHint("add --yes if you want that")
 		}
-		typed, err := p.prompt(ctx, wrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), maxTextWidth)+"\nType its name to continue: ")
+		typed, err := p.Prompt(ctx, term.WrapText(strings.TrimSpace(preview.Question+" "+preview.Approval), term.MaxTextWidth)+"\nType its name to continue: ")
 		if err != nil {
 			return err
 		}
 		if target == verb.Server {
 			err = checkTypedServer(ctx, c, typed, preview.Answer, preview.ref)
 		} else {
-			err = checkTypedName(typed, preview.Answer)
+			err = term.CheckTypedName(typed, preview.Answer)
 		}
 		if err != nil {
 			return err
@@ -282,20 +283,20 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 			refusals = append(refusals, fleet.Errorf(fleet.KindOf(err), "%s %s would be refused", v.Kind, preview.Name))
 		}
 	}
-	err := p.show(l, func(t *table) {
+	err := p.show(l, func(t *term.Table) {
 		for _, preview := range l.Items {
-			t.field(string(v.Target()), preview.Name)
-			t.block("what it does", wrapText(strings.Join(preview.Does, "\n"), maxTextWidth-2))
-			t.block("what is lost", wrapText(preview.Takes, maxTextWidth-2))
-			t.block("it finds", wrapText(preview.Finds, maxTextWidth-2))
-			t.block("it asks", wrapText(preview.Question, maxTextWidth-2))
-			t.block("approval", wrapText(preview.Approval, maxTextWidth-2))
+			t.Field(string(v.Target()), preview.Name)
+			t.Block("what it does", term.WrapText(strings.Join(preview.Does, "\n"), term.MaxTextWidth-2))
+			t.Block("what is lost", term.WrapText(preview.Takes, term.MaxTextWidth-2))
+			t.Block("it finds", term.WrapText(preview.Finds, term.MaxTextWidth-2))
+			t.Block("it asks", term.WrapText(preview.Question, term.MaxTextWidth-2))
+			t.Block("approval", term.WrapText(preview.Approval, term.MaxTextWidth-2))
 			for _, text := range preview.Texts {
-				t.block(text.Name+", now", stripControlChars(text.Was))
-				t.block(text.Name+", then", cmp.Or(stripControlChars(text.Is), "nothing is left of it"))
+				t.Block(text.Name+", now", term.StripControlChars(text.Was))
+				t.Block(text.Name+", then", cmp.Or(term.StripControlChars(text.Is), "nothing is left of it"))
 			}
 			for _, q := range preview.Problems {
-				t.block("refused", wrapText(strings.Trim(q.Text+". "+q.Hint, " ."), maxTextWidth-2))
+				t.Block("refused", term.WrapText(strings.Trim(q.Text+". "+q.Hint, " ."), term.MaxTextWidth-2))
 			}
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func TestABackupWaitsForTheOneBeingMade(t *testing.T) {
@@ -20,7 +21,7 @@ func TestABackupWaitsForTheOneBeingMade(t *testing.T) {
 		{why: "another error ends the wait", busyFor: time.Minute, then: client.Refused, want: client.Refused},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, begin, started := &program{err: io.Discard}, time.Now(), 0
+			p, begin, started := &program{Terminal: term.Terminal{Err: io.Discard}}, time.Now(), 0
 			_, err := p.retryWhileBusy(t.Context(), waitFlags{timeout: c.timeout, since: begin}, func() (client.Operation, error) {
 				switch {
 				case time.Since(begin) < c.busyFor:

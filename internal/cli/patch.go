@@ -29,7 +29,7 @@ func (p *program) readSecretsBundle(flag, name, hint string) ([]byte, error) {
 	if err != nil {
 		return nil, inputError(err, flag, path, hint)
 	}
-	bundle, err := machineconfig.ExtractSecrets(text, p.now())
+	bundle, err := machineconfig.ExtractSecrets(text, p.Now())
 	return bundle, withFileName(path, err)
 }
 
@@ -117,12 +117,12 @@ func (p *program) configValidate() *cobra.Command {
 			}
 			warnings, err := machineconfig.ValidateFile(text, mode, strict)
 			for _, w := range warnings {
-				p.notef("WARNING: %s", w)
+				p.Notef("WARNING: %s", w)
 			}
 			if err != nil {
 				return withFileName(file, err)
 			}
-			p.notef("%s is valid for %s mode", file, mode)
+			p.Notef("%s is valid for %s mode", file, mode)
 			return nil
 		},
 	}

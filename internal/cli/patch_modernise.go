@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) patchModernise() *cobra.Command {
@@ -41,11 +42,11 @@ draft, and publish it after the upgrade.`
 }
 
 func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRef, patch string, request client.PatchModernise) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(result, nil)
 	}
 	if !result.Changed {
-		p.notef("%s, patch %s: nothing to do for Talos %s", l, patch, result.TalosVersion)
+		p.Notef("%s, patch %s: nothing to do for Talos %s", l, patch, result.TalosVersion)
 		if result.Verdict != "equal" {
 			p.printPatchRewrite(patch, result)
 		}
@@ -54,7 +55,7 @@ func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRe
 
 	for i, text := range []string{result.Text, result.ControlPlane} {
 		if strings.TrimSpace(text) != "" {
-			fmt.Fprintf(p.out, "%s%s\n", []string{"", "---\n# for control planes only\n"}[i], strings.TrimRight(stripControlChars(text), "\n"))
+			fmt.Fprintf(p.Out, "%s%s\n", []string{"", "---\n# for control planes only\n"}[i], strings.TrimRight(term.StripControlChars(text), "\n"))
 		}
 	}
 
@@ -66,7 +67,7 @@ func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRe
 	p.printSchematicAdditions(needs, l, result.Schematics, request.Schematic, result.Schematic)
 
 	if result.Saved && len(result.Patches) == 0 {
-		p.notef("nothing is left of the patch: it is removed")
+		p.Notef("nothing is left of the patch: it is removed")
 	}
 	p.printSaveResult(result.Layer, l, needs, request.Draft)
 	return nil
@@ -79,24 +80,24 @@ func (p *program) printPatchRewrite(patch string, result client.ModernisedPatch)
 		if len(c.To) > 0 {
 			to = "now " + strings.Join(c.To, ", ")
 		}
-		p.notef("%s:%d: %s: %s: %s", patch, c.Line, stripControlChars(c.Path), to, stripControlChars(c.Why))
+		p.Notef("%s:%d: %s: %s: %s", patch, c.Line, term.StripControlChars(c.Path), to, term.StripControlChars(c.Why))
 	}
 
 	for _, n := range result.Notes {
-		p.notef("%s:%d: %s: %s", patch, n.Line, n.Kind, stripControlChars(strings.TrimSpace(n.Path+" "+n.Text)))
+		p.Notef("%s:%d: %s: %s", patch, n.Line, n.Kind, term.StripControlChars(strings.TrimSpace(n.Path+" "+n.Text)))
 	}
 	switch result.Verdict {
 	case "equal":
-		p.notef("proven: nodes do the same with it")
+		p.Notef("proven: nodes do the same with it")
 	case "equal-on-older":
-		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Against, result.TalosVersion)
+		p.Notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Against, result.TalosVersion)
 	case "unproven":
-		p.notef("not proven: %s", stripControlChars(result.Problem))
+		p.Notef("not proven: %s", term.StripControlChars(result.Problem))
 	case "refused":
-		p.notef("Talos %s would refuse it: %s", result.TalosVersion, stripControlChars(result.Problem))
+		p.Notef("Talos %s would refuse it: %s", result.TalosVersion, term.StripControlChars(result.Problem))
 	}
 
 	for _, d := range result.Differences {
-		p.notef("differs for %s: %s: %s -> %s %s", d.Role, stripControlChars(d.Path), orNothing(stripControlChars(d.Old)), orNothing(stripControlChars(d.New)), stripControlChars(d.Why))
+		p.Notef("differs for %s: %s: %s -> %s %s", d.Role, term.StripControlChars(d.Path), orNothing(term.StripControlChars(d.Old)), orNothing(term.StripControlChars(d.New)), term.StripControlChars(d.Why))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
@@ -40,7 +41,7 @@ func (p *program) personAdd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.notef("added %s: %s", i.Person.Name, access.DescribeBindings(i.Person.Roles))
+		p.Notef("added %s: %s", i.Person.Name, access.DescribeBindings(i.Person.Roles))
 		return p.showInvitation(c, i)
 	})
 	return cmd
@@ -50,8 +51,8 @@ func (p *program) showInvitation(c *client.Client, i client.Invitation) error {
 	if strings.HasPrefix(i.Link, "/") {
 		i.Link = strings.TrimSuffix(c.URL(), "/") + i.Link
 	}
-	p.notef("send them this link; it works once, until %s:", i.ExpiresAt.Local().Format(layoutWithZone))
-	return p.show(i, func(t *table) { fmt.Fprintln(t.w, i.Link) })
+	p.Notef("send them this link; it works once, until %s:", i.ExpiresAt.Local().Format(term.LayoutWithZone))
+	return p.show(i, func(t *term.Table) { fmt.Fprintln(t, i.Link) })
 }
 
 func (p *program) personList() *cobra.Command {
@@ -62,10 +63,10 @@ func (p *program) personList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(l, func(t *table) {
-				t.row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
+			return p.show(l, func(t *term.Table) {
+				t.Row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
 				for _, person := range l.Items {
-					t.row(person.Name, string(person.Login), t.age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
+					t.Row(person.Name, string(person.Login), t.Age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
 				}
 			})
 		}),
@@ -81,23 +82,23 @@ func (p *program) personShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(person, func(t *table) { t.writePerson(person) })
+			return p.show(person, func(t *term.Table) { writePerson(t, person) })
 		}),
 	}
 }
 
-func (t *table) writePerson(person client.Person) {
-	t.field("name", person.Name)
-	t.field("roles", access.DescribeBindings(person.Roles))
+func writePerson(t *term.Table, person client.Person) {
+	t.Field("name", person.Name)
+	t.Field("roles", access.DescribeBindings(person.Roles))
 	if len(person.GroupRoles) > 0 {
-		t.field("by groups", access.DescribeBindings(person.GroupRoles))
+		t.Field("by groups", access.DescribeBindings(person.GroupRoles))
 	}
-	t.field("login", string(person.Login))
+	t.Field("login", string(person.Login))
 	if person.Login == client.LoginInvited {
-		t.field("link ends", t.formatTimeLeft(person.InvitedUntil))
+		t.Field("link ends", formatTimeLeft(t, person.InvitedUntil))
 	}
-	t.field("last login", t.ago(person.LoginAt))
-	t.field("tokens", strings.Join(person.Tokens, ", "))
+	t.Field("last login", t.Ago(person.LoginAt))
+	t.Field("tokens", strings.Join(person.Tokens, ", "))
 }
 
 func (p *program) personUpdate() *cobra.Command {
@@ -116,13 +117,13 @@ func (p *program) personUpdate() *cobra.Command {
 			return err
 		}
 		if roles == nil {
-			return &usageError{text: "person update: which role?", hint: "write --role reader, --role operator, --role administrator or --role none"}
+			return &term.UsageError{Text: "person update: which role?", Hint: "write --role reader, --role operator, --role administrator or --role none"}
 		}
 		person, err := c.UpdatePerson(ctx, args[0], client.PersonUpdate{Roles: roles})
 		if err != nil {
 			return err
 		}
-		return p.show(person, func(t *table) { t.writePerson(person) })
+		return p.show(person, func(t *term.Table) { writePerson(t, person) })
 	})
 	return cmd
 }
@@ -139,9 +140,9 @@ func (p *program) personReset() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("%s is logged out, and has no password", i.Person.Name)
+			p.Notef("%s is logged out, and has no password", i.Person.Name)
 			if len(i.Person.Tokens) > 0 {
-				p.notef("these tokens still work: %s", strings.Join(i.Person.Tokens, ", "))
+				p.Notef("these tokens still work: %s", strings.Join(i.Person.Tokens, ", "))
 			}
 			return p.showInvitation(c, i)
 		}),
@@ -164,7 +165,7 @@ func (p *program) personRemove() *cobra.Command {
 			if len(person.Tokens) > 0 {
 				loss += " with the tokens " + strings.Join(person.Tokens, ", ")
 			}
-			if err := p.confirmLoss(ctx, confirmed, loss, func(typed string) error { return checkTypedName(typed, person.Name) }); err != nil {
+			if err := p.ConfirmLoss(ctx, confirmed, loss, func(typed string) error { return term.CheckTypedName(typed, person.Name) }); err != nil {
 				return err
 			}
 
@@ -172,9 +173,9 @@ func (p *program) personRemove() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := p.show(removed, func(t *table) {
-				t.field("removed", removed.Name)
-				t.field("ended tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
+			if err := p.show(removed, func(t *term.Table) {
+				t.Field("removed", removed.Name)
+				t.Field("ended tokens", cmp.Or(strings.Join(removed.Tokens, ", "), "none"))
 			}); err != nil {
 				return err
 			}
@@ -196,7 +197,7 @@ secrets everywhere must have logged in before. Only "person enable-admin", on th
 			if err := c.DisableAdmin(ctx); err != nil {
 				return err
 			}
-			p.notef("admin is switched off; its tokens keep working")
+			p.Notef("admin is switched off; its tokens keep working")
 			return nil
 		}),
 	}
@@ -225,11 +226,11 @@ database: run it where the manager runs, with the same settings. The manager can
 			return err
 		}
 		if wasOff {
-			p.notef("admin is switched on")
+			p.Notef("admin is switched on")
 		} else {
-			p.notef("admin was not switched off")
+			p.Notef("admin was not switched off")
 		}
-		p.notef("its password is BASIC_AUTH_PASSWORD, or in the data folder's file \"password\"")
+		p.Notef("its password is BASIC_AUTH_PASSWORD, or in the data folder's file \"password\"")
 		return nil
 	}
 	return cmd

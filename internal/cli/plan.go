@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -33,9 +34,9 @@ commands that change layers and assignments do the same with --dry-run.
 			case len(files.paths) > 0:
 				return p.planFiles(ctx, c, files, exitCode)
 			case files.request.Prune || files.request.NextInstall:
-				return &usageError{text: "plan: --prune and --next-install need -f", hint: "add -f FOLDER"}
+				return &term.UsageError{Text: "plan: --prune and --next-install need -f", Hint: "add -f FOLDER"}
 			case !running && len(publish) == 0:
-				return &usageError{text: "plan: --running or --publish is missing", hint: "plan --running, or plan --publish config/NAME, or plan -f FOLDER"}
+				return &term.UsageError{Text: "plan: --running or --publish is missing", Hint: "plan --running, or plan --publish config/NAME, or plan -f FOLDER"}
 			}
 			return p.planConfigs(ctx, c, client.PlanRequest{Servers: args, Running: running}, publish, exitCode)
 		}),
@@ -104,7 +105,7 @@ func planDifferenceError(plan client.Plan, running bool) error {
 func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest, draft bool) error {
 	plan, err := p.fetchAndShowPlan(ctx, c, r)
 	if draft && len(plan.Broken) > 0 && hasKind(err, client.Invalid) {
-		p.notef("that holds for publishing it: the draft itself would be saved")
+		p.Notef("that holds for publishing it: the draft itself would be saved")
 		return nil
 	}
 	return err
@@ -115,7 +116,7 @@ func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r clie
 	if err != nil {
 		return plan, err
 	}
-	if p.output != "table" {
+	if p.Output != "table" {
 		err = p.show(plan, nil)
 	} else {
 		err = p.showPlan(plan, false)
@@ -135,43 +136,43 @@ func planRefusalError(plan *client.Plan) error {
 // showPlan prints a plan as text. saved means that the change has already been saved, perhaps as a draft.
 func (p *program) showPlan(plan client.Plan, saved bool) error {
 	p.printPlanDetails(plan)
-	p.notef("%s", formatPlanSummary(plan, saved))
+	p.Notef("%s", formatPlanSummary(plan, saved))
 	return nil
 }
 
 func (p *program) printPlanDetails(plan client.Plan) {
 	for i, g := range plan.Groups {
 		if i > 0 {
-			fmt.Fprintln(p.out)
+			fmt.Fprintln(p.Out)
 		}
-		fmt.Fprintf(p.out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config yet"}[g.From])
+		fmt.Fprintf(p.Out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config yet"}[g.From])
 		for line := range strings.Lines(g.Text) {
-			fmt.Fprint(p.out, "  "+stripControlChars(line))
+			fmt.Fprint(p.Out, "  "+term.StripControlChars(line))
 		}
 	}
 
 	for _, g := range plan.Groups {
 		for _, s := range g.Servers {
 			if s.Note != "" {
-				p.notef("note: %s", stripControlChars(s.Note))
+				p.Notef("note: %s", term.StripControlChars(s.Note))
 			}
 		}
 	}
 
 	for _, b := range plan.Broken {
-		fmt.Fprintf(p.out, "\nwould break %s: %s\n", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
+		fmt.Fprintf(p.Out, "\nwould break %s: %s\n", strings.Join(b.Servers, ", "), term.StripControlChars(b.Reason))
 		if b.Hint != "" {
-			fmt.Fprintf(p.out, "  instead: %s\n", stripControlChars(b.Hint))
+			fmt.Fprintf(p.Out, "  instead: %s\n", term.StripControlChars(b.Hint))
 		}
 	}
 
 	for _, u := range plan.Upgrades {
-		fmt.Fprintln(p.out, formatPendingUpgrade(u))
+		fmt.Fprintln(p.Out, formatPendingUpgrade(u))
 	}
 
 	p.printConfigWarnings(plan.Warnings)
 	for _, b := range plan.Silent {
-		p.notef("%s did not answer: %s", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
+		p.Notef("%s did not answer: %s", strings.Join(b.Servers, ", "), term.StripControlChars(b.Reason))
 	}
 }
 
@@ -179,11 +180,11 @@ func (p *program) printConfigWarnings(warnings []client.BrokenServers) {
 	for _, w := range warnings {
 		about := ""
 		if len(w.Servers) > 0 {
-			about = " for " + summarizeNames(w.Servers)
+			about = " for " + term.SummarizeNames(w.Servers)
 		}
-		p.notef("warning%s: %s", about, stripControlChars(w.Reason))
+		p.Notef("warning%s: %s", about, term.StripControlChars(w.Reason))
 		if w.Hint != "" {
-			p.notef("  instead: %s", stripControlChars(w.Hint))
+			p.Notef("  instead: %s", term.StripControlChars(w.Hint))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) clusterPolicy() *cobra.Command {
@@ -54,11 +55,11 @@ func dropEmpty(all []string) (out []string) {
 }
 
 func (p *program) showPolicy(s client.PolicyState) error {
-	return p.show(s, func(t *table) {
-		t.field("next", s.Next)
-		t.field("channel", cmp.Or(s.Channel, "off"))
+	return p.show(s, func(t *term.Table) {
+		t.Field("next", s.Next)
+		t.Field("channel", cmp.Or(s.Channel, "off"))
 		if s.Channel != "" || s.Apply {
-			t.structFields(s.Policy)
+			writeStructFields(t, s.Policy)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // previewInstalls shows what installs would do. A failure for one server does not hide the others.
@@ -25,10 +26,10 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 		l.Items, problems = append(l.Items, v), append(problems, installProblemError(v.Server, v.Problems))
 	}
 	if len(l.Items) > 0 {
-		problems = append(problems, p.show(l, func(t *table) {
+		problems = append(problems, p.show(l, func(t *term.Table) {
 			for i, v := range l.Items {
 				if i > 0 {
-					fmt.Fprintln(t.w)
+					fmt.Fprintln(t)
 				}
 				writeInstallPreview(t, v)
 			}
@@ -38,57 +39,57 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 	return joinRefusalsFirst(problems)
 }
 
-func writeInstallPreview(t *table, v client.InstallPreview) {
-	t.field("server", v.Server)
-	t.field("cluster", v.Cluster)
-	t.field("Talos", v.TalosVersion)
-	t.field("image", v.Image)
-	t.field("kernel", v.Kernel)
-	t.field("initramfs", v.Initramfs)
+func writeInstallPreview(t *term.Table, v client.InstallPreview) {
+	t.Field("server", v.Server)
+	t.Field("cluster", v.Cluster)
+	t.Field("Talos", v.TalosVersion)
+	t.Field("image", v.Image)
+	t.Field("kernel", v.Kernel)
+	t.Field("initramfs", v.Initramfs)
 
 	if v.Maintenance {
-		t.field("answers", "Talos in maintenance mode: it gets its config and installs itself")
+		t.Field("answers", "Talos in maintenance mode: it gets its config and installs itself")
 	} else {
-		t.field("boot, delivery", v.Boot+", "+v.Delivery)
+		t.Field("boot, delivery", v.Boot+", "+v.Delivery)
 	}
 
-	t.block("safety", wrapText(v.DeliveryNote, maxTextWidth-2))
-	t.field("facts of", cmp.Or(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
-	t.field("disk policy", v.DiskPolicy)
+	t.Block("safety", term.WrapText(v.DeliveryNote, term.MaxTextWidth-2))
+	t.Field("facts of", cmp.Or(t.Ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
+	t.Field("disk policy", v.DiskPolicy)
 	if v.Disk != nil {
-		t.block("disk", formatDisk(*v.Disk))
+		t.Block("disk", formatDisk(*v.Disk))
 	}
 
-	t.field("verdict", v.Verdict)
-	t.block("would be lost", wrapText(strings.Join(v.Contents, ", "), maxTextWidth-2))
-	t.block("would ask", wrapText(v.Question, maxTextWidth-2))
+	t.Field("verdict", v.Verdict)
+	t.Block("would be lost", term.WrapText(strings.Join(v.Contents, ", "), term.MaxTextWidth-2))
+	t.Block("would ask", term.WrapText(v.Question, term.MaxTextWidth-2))
 	for _, m := range v.Meta {
-		t.block(fmt.Sprintf("META 0x%x, %s", m.Key, m.Name), m.Value)
+		t.Block(fmt.Sprintf("META 0x%x, %s", m.Key, m.Name), m.Value)
 	}
 
 	writeProblems(t, "problem", v.Problems)
 	writeProblems(t, "warning", v.Warnings)
-	t.block("steps", strings.Join(v.Steps, "\n"))
+	t.Block("steps", strings.Join(v.Steps, "\n"))
 }
 
-func writeProblems(t *table, title string, all []client.Problem) {
+func writeProblems(t *term.Table, title string, all []client.Problem) {
 	for _, problem := range all {
-		text := wrapText(problem.Text, maxTextWidth-2)
+		text := term.WrapText(problem.Text, term.MaxTextWidth-2)
 		if problem.Hint != "" {
-			text += "\n" + wrapHint(problem.Hint, maxTextWidth-2)
+			text += "\n" + wrapHint(problem.Hint, term.MaxTextWidth-2)
 		}
-		t.block(title, text)
+		t.Block(title, text)
 	}
 }
 
 // writeScripts prints each script's text once, and its command line for each server.
-func writeScripts(t *table, all []client.InstallPreview) {
+func writeScripts(t *term.Table, all []client.InstallPreview) {
 	seen := map[string]bool{}
 	for _, v := range all {
 		for _, s := range v.Scripts {
-			fmt.Fprintf(t.w, "\n# %s, step %q: %s\n", v.Server, s.Step, stripControlChars(s.Line))
+			fmt.Fprintf(t, "\n# %s, step %q: %s\n", v.Server, s.Step, term.StripControlChars(s.Line))
 			if !seen[s.Name] {
-				fmt.Fprintln(t.w, strings.TrimRight(expandTabs(s.Text), "\n"))
+				fmt.Fprintln(t, strings.TrimRight(expandTabs(s.Text), "\n"))
 			}
 			seen[s.Name] = true
 		}
@@ -103,7 +104,7 @@ func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.I
 	if err != nil {
 		return err
 	}
-	err = p.show(plan, func(t *table) { writeInstallPlan(t, plan) })
+	err = p.show(plan, func(t *term.Table) { writeInstallPlan(t, plan) })
 	problems := mapSlice(plan.Servers, func(s client.PlannedInstall) error { return installProblemError(s.Server.Name, s.Problems) })
 	return cmp.Or(err, joinRefusalsFirst(problems))
 }
@@ -132,28 +133,28 @@ func joinRefusalsFirst(all []error) error {
 	return errors.Join(append(refusals, failures...)...)
 }
 
-func writeInstallPlan(t *table, plan client.InstallPlan) {
+func writeInstallPlan(t *term.Table, plan client.InstallPlan) {
 	for i, s := range plan.Servers {
 		if i == 0 {
-			t.row("SERVER", "CLUSTER", "ROLE", "BEGINS", "DONE", "RESTARTS", "WAITS FOR")
+			t.Row("SERVER", "CLUSTER", "ROLE", "BEGINS", "DONE", "RESTARTS", "WAITS FOR")
 		}
 		begins, done := "now", "never"
 		if wait := s.Start.Sub(plan.At); wait > time.Second {
-			begins = "in " + formatDuration(wait)
+			begins = "in " + term.FormatDuration(wait)
 		}
 		if s.Start.IsZero() {
 			begins = ""
 		}
 		if !s.End.IsZero() {
-			done = "in " + formatDuration(s.End.Sub(plan.At))
+			done = "in " + term.FormatDuration(s.End.Sub(plan.At))
 		}
 		if s.End.IsZero() && len(s.Questions) > 0 && len(s.Problems) == 0 {
 			done = "after your answer"
 		}
-		t.row(s.Server.Name, s.Cluster, s.Role, begins, done, fmt.Sprint(s.Restarts), describeLongestWait(s))
+		t.Row(s.Server.Name, s.Cluster, s.Role, begins, done, fmt.Sprint(s.Restarts), describeLongestWait(s))
 	}
 
-	fmt.Fprintln(t.w)
+	fmt.Fprintln(t)
 	finishing := 0
 	for _, s := range plan.Servers {
 		if !s.End.IsZero() {
@@ -161,34 +162,34 @@ func writeInstallPlan(t *table, plan client.InstallPlan) {
 		}
 	}
 
-	switch done := formatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(layoutWithZone); finishing {
+	switch done := term.FormatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(term.LayoutWithZone); finishing {
 	case 0:
-		fmt.Fprintln(t.w, "none of them can finish without you")
+		fmt.Fprintln(t, "none of them can finish without you")
 	case len(plan.Servers):
-		fmt.Fprintln(t.w, "all done in "+done)
+		fmt.Fprintln(t, "all done in "+done)
 	default:
-		fmt.Fprintf(t.w, "%d of %d done in %s\n", finishing, len(plan.Servers), done)
+		fmt.Fprintf(t, "%d of %d done in %s\n", finishing, len(plan.Servers), done)
 	}
 
 	for _, b := range plan.Budgets {
-		fmt.Fprintln(t.w, wrapText(formatBudget(plan, b), maxTextWidth))
+		fmt.Fprintln(t, term.WrapText(formatBudget(plan, b), term.MaxTextWidth))
 	}
-	t.block("safety", wrapText(plan.DeliveryNote, maxTextWidth-2))
+	t.Block("safety", term.WrapText(plan.DeliveryNote, term.MaxTextWidth-2))
 	for _, s := range plan.Servers {
 		writeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
 		writeProblems(t, s.Server.Name+": warning", s.Warnings)
 		for _, q := range s.Questions {
-			t.block(s.Server.Name+" would ask", wrapText(q, maxTextWidth-2))
+			t.Block(s.Server.Name+" would ask", term.WrapText(q, term.MaxTextWidth-2))
 		}
 	}
 
 	for _, s := range plan.Shorter {
-		saves := "shorter by " + formatDuration(secondsToDuration(s.Seconds))
+		saves := "shorter by " + term.FormatDuration(secondsToDuration(s.Seconds))
 		if s.Seconds < 1 {
-			saves = "shorter for each, by " + formatDuration(secondsToDuration(s.Each))
+			saves = "shorter for each, by " + term.FormatDuration(secondsToDuration(s.Each))
 		}
 		if max(s.Seconds, s.Each) >= 1 {
-			t.block(saves, strings.TrimSpace(wrapText(s.What, maxTextWidth-2)+"\n"+s.How))
+			t.Block(saves, strings.TrimSpace(term.WrapText(s.What, term.MaxTextWidth-2)+"\n"+s.How))
 		}
 	}
 }
@@ -201,7 +202,7 @@ func describeLongestWait(s client.PlannedInstall) string {
 	what := ""
 	for _, ph := range s.Phases {
 		if wait := ph.Works.Sub(ph.Start); ph.WaitsFor != "" && wait > longest {
-			longest, what = wait, formatDuration(wait)+" for "+ph.WaitsFor
+			longest, what = wait, term.FormatDuration(wait)+" for "+ph.WaitsFor
 		}
 	}
 	return what
@@ -209,9 +210,9 @@ func describeLongestWait(s client.PlannedInstall) string {
 
 func formatBudget(plan client.InstallPlan, b client.PlannedBudget) string {
 	text := fmt.Sprintf("account %s, %s: %d calls needed, %d allowed in %s, %d used now",
-		b.Account, b.Group, b.Needed, b.Calls, formatDuration(secondsToDuration(b.Seconds)), b.Used)
+		b.Account, b.Group, b.Needed, b.Calls, term.FormatDuration(secondsToDuration(b.Seconds)), b.Used)
 	if back := b.Back.Sub(plan.At); b.Used > 0 && back > 0 {
-		text += ", back in " + formatDuration(back)
+		text += ", back in " + term.FormatDuration(back)
 	}
 	return text
 }

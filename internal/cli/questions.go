@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // An operation needs a person if it asks a question or is paused. A command that waits for it, or for an operation that depends on
@@ -41,7 +42,7 @@ func (p *program) followAndAsk(ctx context.Context, c *client.Client, ids []stri
 
 // askAboutBlockers asks the user about each operation. followed are the IDs that the command waits for.
 func (p *program) askAboutBlockers(ctx context.Context, c *client.Client, blockers []client.Operation, followed []string) error {
-	if !p.isInteractive() || !isTerminalFile(p.err) { // nobody would see the question
+	if !p.IsInteractive() || !term.IsTerminal(p.Err) { // nobody would see the question
 		return errors.Join(mapSlice(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
 	}
 	for _, o := range blockers {
@@ -133,7 +134,7 @@ func listBlockers(ctx context.Context, c *client.Client, ids []string) (blockers
 // newNeedsPersonError says what o waits for, and how to give it that.
 func newNeedsPersonError(o client.Operation, followed []string, why string) error {
 	e := &needsPersonError{
-		text: fmt.Sprintf("%s %s has a question, and %s\n%s", o.Kind, o.Subject(), why, wrapText(o.Question, maxTextWidth)),
+		text: fmt.Sprintf("%s %s has a question, and %s\n%s", o.Kind, o.Subject(), why, term.WrapText(o.Question, term.MaxTextWidth)),
 		hint: "talos-manager operation approve " + o.ID + " --answer …",
 	}
 	if o.State != client.Asking {
@@ -141,7 +142,7 @@ func newNeedsPersonError(o client.Operation, followed []string, why string) erro
 		e.hint = "talos-manager rollout resume " + o.ID
 	}
 	if awaitsApproval(o) {
-		e.text = fmt.Sprintf("%s %s waits for a second person\n%s", o.Kind, o.Subject(), wrapText(o.Question, maxTextWidth))
+		e.text = fmt.Sprintf("%s %s waits for a second person\n%s", o.Kind, o.Subject(), term.WrapText(o.Question, term.MaxTextWidth))
 		e.hint = approvalHint(o.ID)
 	}
 	e.hint += "\nthen follow it: " + followCommand(followed)
@@ -163,18 +164,18 @@ func (p *program) askAtTerminal(ctx context.Context, c *client.Client, o client.
 		o.Asked = &client.Question{}
 	}
 	text, question := describeQuestion(o)
-	p.discardTypeAhead()
-	p.notef("\n%s", stripControlChars(text))
-	defer p.notef("")
+	p.DiscardTypeAhead()
+	p.Notef("\n%s", term.StripControlChars(text))
+	defer p.Notef("")
 
 	for {
 		typed, err := p.promptWhileWaiting(ctx, c, o, question)
 		answer := translateAnswer(*o.Asked, typed)
 		switch {
 		case errors.Is(err, errSettledElsewhere):
-			p.notef("%v", err)
+			p.Notef("%v", err)
 			return "", nil
-		case errors.Is(err, errNoAnswer), err == nil && answer == "":
+		case errors.Is(err, term.ErrNoAnswer), err == nil && answer == "":
 			return "", errUnanswered
 		case err != nil:
 			return "", err
@@ -184,7 +185,7 @@ func (p *program) askAtTerminal(ctx context.Context, c *client.Client, o client.
 		if !hasKind(err, client.Invalid) && !hasKind(err, client.Refused) {
 			return typed, err
 		}
-		p.notef("%s", stripControlChars(err.Error()))
+		p.Notef("%s", term.StripControlChars(err.Error()))
 	}
 }
 
@@ -202,7 +203,7 @@ func (p *program) promptWhileWaiting(ctx context.Context, c *client.Client, o cl
 		cancel(errSettledElsewhere) // without effect if ctx has ended
 	})
 
-	typed, err := p.promptOptional(ctx, question)
+	typed, err := p.PromptOptional(ctx, question)
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func isDiskChoice(q client.Question) bool { return len(q.Disks) > 0 && !q.All }
@@ -31,10 +32,10 @@ func describeQuestion(o client.Operation) (text, prompt string) {
 	q, server := *o.Asked, o.Subject()
 	if o.State != client.Asking {
 		text = fmt.Sprintf("%s %s waits for %s.", o.Kind, server, o.WaitingFor)
-		return wrapText(text+" To continue it, type "+answerResume+". Enter leaves it paused.", maxTextWidth), "Answer: "
+		return term.WrapText(text+" To continue it, type "+answerResume+". Enter leaves it paused.", term.MaxTextWidth), "Answer: "
 	}
 	if len(q.Disks) == 0 {
-		return wrapText(server+" asks: "+o.Question, maxTextWidth), "Answer: "
+		return term.WrapText(server+" asks: "+o.Question, term.MaxTextWidth), "Answer: "
 	}
 
 	title, help, prompt := q.Title+":", "To agree, type "+strings.Join(q.Answers, " ")+". Enter stops.", "Serial number: "
@@ -44,7 +45,7 @@ func describeQuestion(o client.Operation) (text, prompt string) {
 	case q.Shared != "":
 		help, prompt = "No data is deleted. To agree for all servers, type "+q.Shared+". Enter stops.", "Answer: "
 	}
-	return wrapText(title, maxTextWidth) + "\n" + formatAskedDisks(q) + wrapText(help, maxTextWidth), prompt
+	return term.WrapText(title, term.MaxTextWidth) + "\n" + formatAskedDisks(q) + term.WrapText(help, term.MaxTextWidth), prompt
 }
 
 func describeDiskAnswers(q client.Question) string {
@@ -76,8 +77,8 @@ func formatAskedDisks(q client.Question) string {
 		case contents == "":
 			contents = "blank"
 		}
-		fmt.Fprintf(&b, "%3s  serial number %s, %s, %s\n", label, d.Name, formatBytes(d.Disk.SizeBytes), d.Disk.Model)
-		fmt.Fprintf(&b, "%s%s\n", indent, strings.ReplaceAll(wrapText(contents, maxTextWidth-len(indent)), "\n", "\n"+indent))
+		fmt.Fprintf(&b, "%3s  serial number %s, %s, %s\n", label, d.Name, term.FormatBytes(d.Disk.SizeBytes), d.Disk.Model)
+		fmt.Fprintf(&b, "%s%s\n", indent, strings.ReplaceAll(term.WrapText(contents, term.MaxTextWidth-len(indent)), "\n", "\n"+indent))
 	}
 	return b.String()
 }

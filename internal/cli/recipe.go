@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
@@ -42,10 +43,10 @@ func (p *program) recipeList() *cobra.Command {
 				}
 			}
 			all = slices.DeleteFunc(slices.Clone(all), func(r recipe.Recipe) bool { return len(names) > 0 && !slices.Contains(names, r.Name) })
-			return p.show(all, func(t *table) {
-				t.row("NAME", "GROUP", "TALOS", "WHAT IT IS FOR")
+			return p.show(all, func(t *term.Table) {
+				t.Row("NAME", "GROUP", "TALOS", "WHAT IT IS FOR")
 				for _, r := range all {
-					t.row(r.Name, r.Group, formatVersionSpan(r.VersionRange), r.Title)
+					t.Row(r.Name, r.Group, formatVersionSpan(r.VersionRange), r.Title)
 				}
 			})
 		},
@@ -61,28 +62,28 @@ func (p *program) recipeShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.output != "table" {
+			if p.Output != "table" {
 				return p.show(r, nil)
 			}
-			fmt.Fprintf(p.out, "%s\n\n%s\n", r.Title, strings.TrimSpace(r.Description))
+			fmt.Fprintf(p.Out, "%s\n\n%s\n", r.Title, strings.TrimSpace(r.Description))
 			for _, trap := range r.Traps {
-				fmt.Fprintf(p.out, "\nMind: %s\n", strings.TrimSpace(trap))
+				fmt.Fprintf(p.Out, "\nMind: %s\n", strings.TrimSpace(trap))
 			}
 			for _, c := range r.Conflicts {
-				fmt.Fprintf(p.out, "\nNot together with %s: %s\n", c.With, strings.TrimSpace(c.Why))
+				fmt.Fprintf(p.Out, "\nNot together with %s: %s\n", c.With, strings.TrimSpace(c.Why))
 			}
-			fmt.Fprintf(p.out, "\n%s", formatRecipeScope(r))
-			fmt.Fprintln(p.out, "Parameters:")
+			fmt.Fprintf(p.Out, "\n%s", formatRecipeScope(r))
+			fmt.Fprintln(p.Out, "Parameters:")
 			for _, x := range r.Parameters {
-				fmt.Fprintf(p.out, "  %s\n      %s\n", formatParameter(x), strings.ReplaceAll(strings.TrimSpace(x.Help), "\n", "\n      "))
+				fmt.Fprintf(p.Out, "  %s\n      %s\n", formatParameter(x), strings.ReplaceAll(strings.TrimSpace(x.Help), "\n", "\n      "))
 				for _, v := range x.Values {
-					fmt.Fprintf(p.out, "        %s: %s\n", v.Value, v.Help)
+					fmt.Fprintf(p.Out, "        %s: %s\n", v.Value, v.Help)
 				}
 			}
 			if len(r.Parameters) == 0 {
-				fmt.Fprintln(p.out, "  none")
+				fmt.Fprintln(p.Out, "  none")
 			}
-			fmt.Fprintf(p.out, "\nExample:\n  %s\n", formatRecipeExample(r))
+			fmt.Fprintf(p.Out, "\nExample:\n  %s\n", formatRecipeExample(r))
 			return nil
 		},
 	}
@@ -215,7 +216,7 @@ func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
-			return nil, &usageError{text: fmt.Sprintf("--set %s has no value", name), hint: "write --set NAME=VALUE, or NAME=@FILE"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--set %s has no value", name), Hint: "write --set NAME=VALUE, or NAME=@FILE"}
 		}
 		text, err := p.readFlagText("set", value)
 		if err != nil {
@@ -238,23 +239,23 @@ func (p *program) showRecipe(result recipe.Result, version, directory string, fo
 				return err
 			}
 		}
-	case p.output != "table":
+	case p.Output != "table":
 		return p.show(result, nil)
 	default:
 		for i, patch := range result.Patches {
 			if i > 0 {
-				fmt.Fprintln(p.out, "---")
+				fmt.Fprintln(p.Out, "---")
 			}
-			fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, roleSuffix(patch.Role), patch.Text)
+			fmt.Fprintf(p.Out, "# %s%s\n%s", patch.Name, roleSuffix(patch.Role), patch.Text)
 		}
 	}
 
 	if len(result.Patches) == 0 {
-		p.notef("no patch is needed")
+		p.Notef("no patch is needed")
 	}
 	p.printSchematicNeeds(schematicNeeds{result.Schematic.Extensions, result.Schematic.KernelArgs, version})
 	for _, note := range result.Notes {
-		p.notef("\n%s", strings.TrimSpace(note))
+		p.Notef("\n%s", strings.TrimSpace(note))
 	}
 	return nil
 }

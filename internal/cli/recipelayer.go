@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 )
@@ -39,10 +40,10 @@ func (f *recipeLayerFlags) anyGiven(cmd *cobra.Command) bool {
 
 func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *recipeLayerFlags, params recipe.Params) error {
 	if flags.layer == "" {
-		return &usageError{text: "recipe apply: --layer is missing", hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
+		return &term.UsageError{Text: "recipe apply: --layer is missing", Hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
 	}
 	if cmd.Flags().Changed("directory") || cmd.Flags().Changed("force") {
-		return &usageError{text: "recipe apply: --layer and --directory do not go together", hint: "leave --directory and --force out"}
+		return &term.UsageError{Text: "recipe apply: --layer and --directory do not go together", Hint: "leave --directory and --force out"}
 	}
 	l, err := client.ParseLayer(flags.layer)
 	if err != nil {
@@ -69,18 +70,18 @@ func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *r
 
 // showRecipeResult prints what a recipe did or would do to a layer.
 func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef, use client.RecipeUse) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		return p.show(result, nil)
 	}
 	for i, patch := range result.Patches {
 		if i > 0 {
-			fmt.Fprintln(p.out, "---")
+			fmt.Fprintln(p.Out, "---")
 		}
-		fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, roleSuffix(fleet.Role(patch.Role)), stripControlChars(patch.Text))
+		fmt.Fprintf(p.Out, "# %s%s\n%s", patch.Name, roleSuffix(fleet.Role(patch.Role)), term.StripControlChars(patch.Text))
 	}
 
 	for _, name := range result.Removed {
-		p.notef("removed patch %s of an earlier use", name)
+		p.Notef("removed patch %s of an earlier use", name)
 	}
 	if result.Plan != nil {
 		if err := p.showPlan(*result.Plan, result.Saved); err != nil {
@@ -91,7 +92,7 @@ func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef
 	needs := schematicNeeds{result.Extensions, result.KernelArgs, result.TalosVersion}
 	p.printSchematicAdditions(needs, l, result.Schematics, use.Schematic, result.Schematic)
 	for _, note := range result.Notes {
-		p.notef("\n%s", strings.TrimSpace(note))
+		p.Notef("\n%s", strings.TrimSpace(note))
 	}
 	p.printSaveResult(result.Layer, l, needs, use.Draft)
 	return nil
@@ -100,13 +101,13 @@ func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef
 func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, needs schematicNeeds, draft bool) {
 	switch {
 	case v == nil:
-		p.notef("nothing was saved")
+		p.Notef("nothing was saved")
 	case draft && v.Draft != nil:
-		p.notef("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
+		p.Notef("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
 	default:
-		p.notef("%s: saved, revision %.12s", l, v.Revision)
+		p.Notef("%s: saved, revision %.12s", l, v.Revision)
 		if !needs.isEmpty() && len(v.NotOn) > 0 {
-			p.notef("the nodes need these schematic additions in their image: upgrade them before you apply")
+			p.Notef("the nodes need these schematic additions in their image: upgrade them before you apply")
 		}
 		p.printOutdatedNodes(*v)
 	}

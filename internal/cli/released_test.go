@@ -1,14 +1,12 @@
 package cli
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,7 +15,7 @@ import (
 // Scripts of users call commands by what earlier releases named them. Each release adds its list to testdata/released:
 // RELEASED=FILE writes today's.
 func TestReleasedCommandsAndFlagsStay(t *testing.T) {
-	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
+	p := newSilentProgram()
 	today := surface(p.root())
 	if file := os.Getenv("RELEASED"); file != "" {
 		if err := os.WriteFile(file, []byte(strings.Join(today, "\n")+"\n"), 0o600); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -40,10 +41,10 @@ line.`,
 			}
 			in.Server, in.Role = args[0], fleet.Role(role)
 			if in.Role != fleet.ControlPlane && in.Role != fleet.Worker {
-				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker"}
+				return &term.UsageError{Text: fmt.Sprintf("--role: there is no role %q", role), Hint: "controlplane or worker"}
 			}
 			if kind, id, _ := strings.Cut(in.EphemeralDisk, ":"); in.EphemeralDisk != "" && (kind != "wwid" && kind != "uuid" || id == "") {
-				return &usageError{text: fmt.Sprintf("--ephemeral-disk: %q names no disk", in.EphemeralDisk), hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
+				return &term.UsageError{Text: fmt.Sprintf("--ephemeral-disk: %q names no disk", in.EphemeralDisk), Hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
 			}
 			in.TalosVersion = machineconfig.TalosRelease(in.TalosVersion)
 			in.KubernetesVersion = cmp.Or(machineconfig.KubernetesRelease(in.KubernetesVersion), machineconfig.DefaultKubernetesFor(in.TalosVersion))
@@ -99,7 +100,7 @@ line.`,
 func (p *program) moderniseAndReport(in machineconfig.Input) []machineconfig.Patch {
 	var needs schematicNeeds
 	patches := modernisePatches(in, func(patch, part string) {
-		p.notef("%s: %s belongs in the schematic", patch, part)
+		p.Notef("%s: %s belongs in the schematic", patch, part)
 		needs.add(part)
 	})
 	p.suggestNewSchematic(needs)
@@ -201,10 +202,10 @@ func (p *program) writeExplainedConfig(in machineconfig.Input, output outputFlag
 	}
 	out := strings.Join(annotateLines(string(text), sources), "\n") + "\n"
 	for _, r := range e.Removed {
-		p.notef("%s removed %s %s", r.SetBy, r.Kind, r.Path)
+		p.Notef("%s removed %s %s", r.SetBy, r.Kind, r.Path)
 	}
 	for _, name := range e.NoOpPatches {
-		p.notef("%s changed nothing", name)
+		p.Notef("%s changed nothing", name)
 	}
 	return output.write(p, output.path, []byte(out))
 }

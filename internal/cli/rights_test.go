@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 )
 
@@ -30,7 +31,7 @@ var commandRights = sync.OnceValue(func() map[string]string {
 })
 
 func TestTheTableOfRightsHasEveryCommand(t *testing.T) {
-	p := &program{in: strings.NewReader(""), now: time.Now}
+	p := &program{Terminal: term.Terminal{In: strings.NewReader(""), Now: time.Now}}
 	found := 0
 	for _, c := range allCommands(p.root()) {
 		if c.HasSubCommands() && c.Use == c.Name() {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // roleFlags are --role, --cluster and --secrets, which give a role to a person, group or token.
@@ -41,9 +42,9 @@ func (f *roleFlags) bindings() ([]client.RoleBinding, error) {
 	case !flags.Changed("role") && !flags.Changed("cluster") && !flags.Changed("secrets"):
 		return nil, nil
 	case f.role == "":
-		return nil, &usageError{text: f.cmd.CommandPath() + ": which role?", hint: "write --role reader, --role operator or --role administrator"}
+		return nil, &term.UsageError{Text: f.cmd.CommandPath() + ": which role?", Hint: "write --role reader, --role operator or --role administrator"}
 	case flags.Changed("cluster") && len(f.clusters) == 0, slices.ContainsFunc(f.clusters, isBlank):
-		return nil, &usageError{text: "--cluster: a name is empty", hint: "write --cluster prod,staging; leave it out for all clusters"}
+		return nil, &term.UsageError{Text: "--cluster: a name is empty", Hint: "write --cluster prod,staging; leave it out for all clusters"}
 	}
 	return client.BindRole(f.role, f.secrets, mapSlice(f.clusters, strings.TrimSpace)...), nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -69,13 +70,13 @@ func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string
 	if err != nil {
 		return err
 	}
-	return p.show(o, func(t *table) { writeRolloutTable(t, o.Nodes) })
+	return p.show(o, func(t *term.Table) { writeRolloutTable(t, o.Nodes) })
 }
 
-func writeRolloutTable(t *table, all []client.Rolled) {
+func writeRolloutTable(t *term.Table, all []client.Rolled) {
 	for i, n := range all {
 		if i == 0 {
-			t.row("NODE", "TURN", "OPERATION", "WHY")
+			t.Row("NODE", "TURN", "OPERATION", "WHY")
 		}
 		if n.Node != "" {
 			n.Name += " (node " + n.Node + ")"
@@ -83,6 +84,6 @@ func writeRolloutTable(t *table, all []client.Rolled) {
 		if n.Turn == "left out" { // the released value in JSON
 			n.Turn = client.Skipped
 		}
-		t.row(n.Name, n.Turn, n.Operation, n.Why)
+		t.Row(n.Name, n.Turn, n.Operation, n.Why)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -43,7 +44,7 @@ Exit codes:
   talos-manager cluster list`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
+		return &term.UsageError{Text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), Hint: cmd.CommandPath() + " --help"}
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		p.cmd = cmd
@@ -105,12 +106,12 @@ func (p *program) newGroupCommand(name, short, long string, subcommands ...*cobr
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		u := &usageError{text: fmt.Sprintf("%s: there is no command %q", cmd.CommandPath(), args[0]), hint: cmd.CommandPath() + " --help lists them"}
+		u := &term.UsageError{Text: fmt.Sprintf("%s: there is no command %q", cmd.CommandPath(), args[0]), Hint: cmd.CommandPath() + " --help lists them"}
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 			if closest := fleet.SimilarWords(args[0], near); len(closest) > 0 { // cobra's are in the order of the alphabet
 				near = slices.Concat(closest[:1], slices.DeleteFunc(near, func(name string) bool { return name == closest[0] }))
 			}
-			u.hint = "did you mean " + strings.Join(near, " or ") + "?"
+			u.Hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
 		return u
 	}}

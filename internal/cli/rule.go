@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -91,7 +92,7 @@ lose labels and taints that no rule sets any more.`,
 			}
 		}
 		if u == (client.RuleUpdate{}) {
-			return &usageError{text: "rule update: no change is given", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "rule update: no change is given", Hint: cmd.UseLine()}
 		}
 		return p.updateRule(ctx, c, args[0], u, dryRun)
 	})
@@ -148,13 +149,13 @@ func mergeLabelsAndTaints(ctx context.Context, c *client.Client, ref string, u *
 // showRules prints l as a table, or v as JSON or YAML.
 func (p *program) showRules(l client.List[client.Rule], v any) error {
 	p.noteIfNoMatch(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
-	return p.show(v, func(t *table) {
+	return p.show(v, func(t *term.Table) {
 		for i, r := range l.Items {
 			if i == 0 {
-				t.row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
+				t.Row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
 			}
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(r.ID, r.Name, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.age(r.CreatedAt))
+			t.Row(r.ID, r.Name, r.Match, cmp.Or(term.RefName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.Age(r.CreatedAt))
 		}
 	})
 }
@@ -204,7 +205,7 @@ func (p *program) ruleDelete() *cobra.Command {
 			if err := c.DeleteRule(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("rule %s deleted", args[0])
+			p.Notef("rule %s deleted", args[0])
 			return nil
 		}),
 	}

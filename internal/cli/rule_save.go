@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -39,11 +40,11 @@ func (p *program) saveRule(preview client.RulePreview, previewErr error, dryRun 
 	switch {
 	case dryRun && previewErr != nil:
 		return previewErr
-	case dryRun && p.output != "table":
+	case dryRun && p.Output != "table":
 		return p.show(preview, nil)
 	case dryRun:
-		p.printRuleEffects(p.out, preview)
-		p.notef("nothing was saved")
+		p.printRuleEffects(p.Out, preview)
+		p.Notef("nothing was saved")
 		return nil
 	}
 
@@ -55,7 +56,7 @@ func (p *program) saveRule(preview client.RulePreview, previewErr error, dryRun 
 		return err
 	}
 	if previewErr == nil {
-		p.printRuleEffects(p.err, preview)
+		p.printRuleEffects(p.Err, preview)
 	}
 	return nil
 }
@@ -74,12 +75,12 @@ func (p *program) printRuleEffects(w io.Writer, preview client.RulePreview) {
 		return
 	}
 
-	writeIndented(w, "", title+" on "+formatCount(count, "server")+":")
+	writeIndented(w, "", title+" on "+term.FormatCount(count, "server")+":")
 	for _, e := range preview.Effects {
 		writeIndented(w, "  ", e.Text)
 	}
 	if preview.Warning != "" {
-		writeIndented(p.err, "", "warning: "+preview.Warning)
+		writeIndented(p.Err, "", "warning: "+preview.Warning)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) schematicCommand() *cobra.Command {
@@ -36,14 +37,14 @@ overlays for the newest Talos version, or for --talos-version.`,
 			return err
 		}
 		if n.Parts == nil && !parts.hasYAML(cmd) {
-			return &usageError{text: "schematic create: give parts such as --extension, or --file or --yaml", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "schematic create: give parts such as --extension, or --file or --yaml", Hint: cmd.UseLine()}
 		}
 		n.TalosVersion, n.Unchecked = parts.talosVersion, parts.unchecked
 		v, err := c.CreateSchematic(ctx, n)
 		if err != nil {
 			return err
 		}
-		p.notef("schematic %s created", v.Name)
+		p.Notef("schematic %s created", v.Name)
 		p.noteIdenticalSchematics(v)
 		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
 	})
@@ -53,23 +54,23 @@ overlays for the newest Talos version, or for --talos-version.`,
 
 func (p *program) noteIdenticalSchematics(v client.Schematic) {
 	if len(v.SameAs) > 0 {
-		p.notef("it has the same contents as %s, so the factory builds the same images", strings.Join(v.SameAs, ", "))
+		p.Notef("it has the same contents as %s, so the factory builds the same images", strings.Join(v.SameAs, ", "))
 	}
 }
 
 // showSchematics prints l as a table, or v as JSON or YAML.
 func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
-	p.noteIfEmpty(len(l.Items), "schematics", "talos-manager schematic create NAME --extension EXTENSION")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(l.Items), "schematics", "talos-manager schematic create NAME --extension EXTENSION")
+	return p.show(v, func(t *term.Table) {
 		for i, s := range l.Items {
 			if i == 0 {
-				t.row("NAME", "FACTORY ID", "EXTENSIONS", "SAME AS", "AGE")
+				t.Row("NAME", "FACTORY ID", "EXTENSIONS", "SAME AS", "AGE")
 			}
 			var extensions []string
 			if s.Parts != nil {
 				extensions = mapSlice(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
 			}
-			t.row(s.Name, s.FactoryID, strings.Join(extensions, ","), strings.Join(s.SameAs, ","), t.age(s.CreatedAt))
+			t.Row(s.Name, s.FactoryID, strings.Join(extensions, ","), strings.Join(s.SameAs, ","), t.Age(s.CreatedAt))
 		}
 	})
 }
@@ -100,16 +101,16 @@ func (p *program) schematicShow() *cobra.Command {
 				return err
 			}
 			if text {
-				_, err := fmt.Fprintln(p.out, strings.TrimRight(v.YAML, "\n"))
+				_, err := fmt.Fprintln(p.Out, strings.TrimRight(v.YAML, "\n"))
 				return err
 			}
-			return p.show(v, func(t *table) {
-				t.field("name", v.Name)
-				t.field("id", v.ID)
-				t.field("factory id", v.FactoryID)
-				t.field("same as", strings.Join(v.SameAs, ", "))
-				t.field("created", t.ago(v.CreatedAt))
-				t.block("customization", v.YAML)
+			return p.show(v, func(t *term.Table) {
+				t.Field("name", v.Name)
+				t.Field("id", v.ID)
+				t.Field("factory id", v.FactoryID)
+				t.Field("same as", strings.Join(v.SameAs, ", "))
+				t.Field("created", t.Ago(v.CreatedAt))
+				t.Block("customization", v.YAML)
 			})
 		}),
 	}
@@ -141,7 +142,7 @@ the clusters that use it.`,
 		switch {
 		case parts.hasYAML(cmd):
 			if removals.anyGiven() {
-				return &usageError{text: "schematic update: a new text and --remove-… do not go together", hint: "change the text, or leave --file and --yaml out"}
+				return &term.UsageError{Text: "schematic update: a new text and --remove-… do not go together", Hint: "change the text, or leave --file and --yaml out"}
 			}
 			u.YAML, u.Parts = &text, additions
 		case additions != nil || removals.anyGiven():
@@ -149,13 +150,13 @@ the clusters that use it.`,
 				return err
 			}
 		case name == "":
-			return &usageError{text: "schematic update: no change is given", hint: cmd.UseLine()}
+			return &term.UsageError{Text: "schematic update: no change is given", Hint: cmd.UseLine()}
 		}
 		v, err := c.UpdateSchematic(ctx, args[0], u)
 		if err != nil {
 			return err
 		}
-		p.notef("schematic %s changed", v.Name)
+		p.Notef("schematic %s changed", v.Name)
 		p.printPendingUpgrades(v.Upgrades)
 		p.noteIdenticalSchematics(v)
 		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
@@ -171,7 +172,7 @@ func editSchematicParts(ctx context.Context, c *client.Client, ref string, addit
 		return "", nil, err
 	}
 	if v.Parts == nil {
-		return "", nil, &usageError{text: fmt.Sprintf("schematic %s cannot be changed by parts, because it cannot be read", v.Name), hint: "replace it with --file"}
+		return "", nil, &term.UsageError{Text: fmt.Sprintf("schematic %s cannot be changed by parts, because it cannot be read", v.Name), Hint: "replace it with --file"}
 	}
 	if err := removals.removeFrom(v.Name, v.Parts); err != nil {
 		return "", nil, err
@@ -196,7 +197,7 @@ that use it, or the newest. The exit code is 3 if a part is missing: the factory
 		if err != nil {
 			return err
 		}
-		if err := p.show(l, func(t *table) { writeSchematicReports(t, l.Items) }); err != nil {
+		if err := p.show(l, func(t *term.Table) { writeSchematicReports(t, l.Items) }); err != nil {
 			return err
 		}
 		return missingPartsError(args[0], l.Items)
@@ -205,18 +206,18 @@ that use it, or the newest. The exit code is 3 if a part is missing: the factory
 	return cmd
 }
 
-func writeSchematicReports(t *table, all []client.SchematicReport) {
-	t.row("TALOS", "WHAT", "NAME", "STATE", "INSTEAD", "USED BY")
+func writeSchematicReports(t *term.Table, all []client.SchematicReport) {
+	t.Row("TALOS", "WHAT", "NAME", "STATE", "INSTEAD", "USED BY")
 	for _, r := range all {
 		used := strings.Join(r.UsedBy, ", ")
 		for _, m := range r.Missing {
-			t.row(r.TalosVersion, m.Kind, m.Name, cmp.Or(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
+			t.Row(r.TalosVersion, m.Kind, m.Name, cmp.Or(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
 		}
 		for _, x := range r.Renamed {
-			t.row(r.TalosVersion, "extension", x.From, "renamed", x.To, used)
+			t.Row(r.TalosVersion, "extension", x.From, "renamed", x.To, used)
 		}
 		if len(r.Missing)+len(r.Renamed) == 0 {
-			t.row(r.TalosVersion, "", "", "all is there", "", used)
+			t.Row(r.TalosVersion, "", "", "all is there", "", used)
 		}
 	}
 }
@@ -247,13 +248,13 @@ func (p *program) schematicExtensions() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.noteIfEmpty(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
-		return p.show(l, func(t *table) {
+		p.NoteIfEmpty(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
+		return p.show(l, func(t *term.Table) {
 			for i, e := range l.Items {
 				if i == 0 {
-					t.row("EXTENSION", "VERSION", "WHAT IT IS (TALOS "+l.TalosVersion+")")
+					t.Row("EXTENSION", "VERSION", "WHAT IT IS (TALOS "+l.TalosVersion+")")
 				}
-				t.row(e.Name, e.Ref[strings.LastIndex(e.Ref, ":")+1:], strings.TrimSpace(e.Description))
+				t.Row(e.Name, e.Ref[strings.LastIndex(e.Ref, ":")+1:], strings.TrimSpace(e.Description))
 			}
 		})
 	})
@@ -272,13 +273,13 @@ func (p *program) schematicOverlays() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.noteIfEmpty(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
-		return p.show(l, func(t *table) {
+		p.NoteIfEmpty(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
+		return p.show(l, func(t *term.Table) {
 			for i, o := range l.Items {
 				if i == 0 {
-					t.row("OVERLAY", "IMAGE", "VERSION")
+					t.Row("OVERLAY", "IMAGE", "VERSION")
 				}
-				t.row(o.Name, o.Image, o.Ref[strings.LastIndex(o.Ref, ":")+1:])
+				t.Row(o.Name, o.Image, o.Ref[strings.LastIndex(o.Ref, ":")+1:])
 			}
 		})
 	})
@@ -299,7 +300,7 @@ func (p *program) schematicDelete() *cobra.Command {
 			if err := c.DeleteSchematic(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("schematic %s deleted", args[0])
+			p.Notef("schematic %s deleted", args[0])
 			return nil
 		}),
 	}

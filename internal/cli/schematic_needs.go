@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
@@ -31,29 +32,29 @@ func (n *schematicNeeds) add(part string) {
 func (n schematicNeeds) flags() string {
 	var words []string
 	for _, e := range n.extensions {
-		words = append(words, "--extension", quoteForShell(e))
+		words = append(words, "--extension", term.QuoteForShell(e))
 	}
 	for _, a := range n.kernelArgs {
-		words = append(words, "--kernel-arg", quoteForShell(a))
+		words = append(words, "--kernel-arg", term.QuoteForShell(a))
 	}
 	if len(n.extensions) > 0 && machineconfig.IsNewerMinor(machineconfig.NewestTalos(), n.talosVersion) { // extensions get renamed
 		words = append(words, "--talos-version", n.talosVersion)
 	}
-	return stripControlChars(strings.Join(words, " "))
+	return term.StripControlChars(strings.Join(words, " "))
 }
 
 func (p *program) listSchematicNeeds(n schematicNeeds, where string) {
 	for _, e := range n.extensions {
-		p.notef("into %s: extension %s", where, e)
+		p.Notef("into %s: extension %s", where, e)
 	}
 	for _, a := range n.kernelArgs {
-		p.notef("into %s: kernel argument %s", where, a)
+		p.Notef("into %s: kernel argument %s", where, a)
 	}
 }
 
 func (p *program) suggestNewSchematic(n schematicNeeds) {
 	if !n.isEmpty() {
-		p.notef("to make a new schematic of that: %s", fleet.Command("schematic create", fleet.NamePlaceholder, n.flags()))
+		p.Notef("to make a new schematic of that: %s", fleet.Command("schematic create", fleet.NamePlaceholder, n.flags()))
 	}
 }
 
@@ -69,7 +70,7 @@ func (p *program) printSchematicParts(contents client.ConfigContents) {
 	for _, patch := range contents.Patches {
 		for line := range strings.Lines(patch.Text) {
 			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.SchematicCommentPrefix); ok {
-				p.notef("patch %s: %s belongs in the schematic", patch.Name, stripControlChars(part))
+				p.Notef("patch %s: %s belongs in the schematic", patch.Name, term.StripControlChars(part))
 				n.add(part)
 			}
 		}
@@ -94,10 +95,10 @@ func (p *program) printSchematicAdditions(n schematicNeeds, l client.LayerRef, i
 	case len(named) > 0:
 		p.listSchematicNeeds(n, "schematic "+strings.Join(named, " and "))
 		for _, name := range named {
-			p.notef("to add that, for all servers that use it: %s", fleet.Command("schematic update", name, n.flags()))
+			p.Notef("to add that, for all servers that use it: %s", fleet.Command("schematic update", name, n.flags()))
 		}
 		if len(named) < len(inUse) {
-			p.notef("some of the servers have no schematic")
+			p.Notef("some of the servers have no schematic")
 			p.suggestNewSchematic(n)
 		}
 	case len(inUse) > 0:
@@ -116,13 +117,13 @@ func (p *program) suggestUsingSchematic(name string, l client.LayerRef, replaced
 		instead = " in place of " + strings.Join(replaced, " and ")
 	}
 	if l.Scope == client.ScopeCluster {
-		p.notef("to give it to the cluster%s: %s", instead, fleet.Command("cluster update", l.Owner, "--schematic", name))
+		p.Notef("to give it to the cluster%s: %s", instead, fleet.Command("cluster update", l.Owner, "--schematic", name))
 		return
 	}
 
 	server := "SERVER"
 	if l.Scope == client.ScopeServer {
-		server = quoteForShell(l.Owner)
+		server = term.QuoteForShell(l.Owner)
 	}
-	p.notef("to give it to a server%s: %s", instead, fleet.Command("server assign", server, "--schematic", name))
+	p.Notef("to give it to a server%s: %s", instead, fleet.Command("server assign", server, "--schematic", name))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // schematicFlags holds the flags that describe a schematic.
@@ -75,7 +76,7 @@ func (f *schematicFlags) hasYAML(cmd *cobra.Command) bool {
 // read returns the YAML and the parts that the flags describe. parts is nil if no part flag was given.
 func (f *schematicFlags) read(p *program, cmd *cobra.Command) (text string, parts *client.SchematicParts, err error) {
 	if cmd.Flags().Changed("yaml") && cmd.Flags().Changed("file") {
-		return "", nil, &usageError{text: cmd.CommandPath() + ": give either --file or --yaml", hint: cmd.UseLine()}
+		return "", nil, &term.UsageError{Text: cmd.CommandPath() + ": give either --file or --yaml", Hint: cmd.UseLine()}
 	}
 	text = f.yaml
 	if f.file != "" {
@@ -120,7 +121,7 @@ func (f *schematicFlags) readMeta(p *program) ([]client.MetaValue, error) {
 		name, value, ok := strings.Cut(m, "=")
 		key, err := parseMetaKey(name)
 		if err != nil || !ok {
-			return nil, &usageError{text: fmt.Sprintf("--meta: %q is not of the form KEY=VALUE with a KEY from 1 to 255", name), hint: "--meta 0xc=text"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--meta: %q is not of the form KEY=VALUE with a KEY from 1 to 255", name), Hint: "--meta 0xc=text"}
 		}
 		if value, err = p.readFlagText("meta", value); err != nil {
 			return nil, err
@@ -142,7 +143,7 @@ func parseMetaKey(text string) (uint8, error) {
 func (f *schematicFlags) readOverlay(p *program) (*client.Overlay, error) {
 	if f.overlay == "" {
 		if f.overlayImage != "" || len(f.overlayOptions) > 0 {
-			return nil, &usageError{text: "--overlay is missing: which one are its image and options for?", hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
+			return nil, &term.UsageError{Text: "--overlay is missing: which one are its image and options for?", Hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
 		}
 		return nil, nil
 	}
@@ -151,7 +152,7 @@ func (f *schematicFlags) readOverlay(p *program) (*client.Overlay, error) {
 	for _, option := range f.overlayOptions {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || name == "" {
-			return nil, &usageError{text: fmt.Sprintf("--overlay-option: %q is not of the form NAME=VALUE", option), hint: "--overlay-option configTxt=@config.txt"}
+			return nil, &term.UsageError{Text: fmt.Sprintf("--overlay-option: %q is not of the form NAME=VALUE", option), Hint: "--overlay-option configTxt=@config.txt"}
 		}
 		text, err := p.readFlagText("overlay-option", value)
 		if err != nil {
@@ -235,7 +236,7 @@ func (f *schematicRemoveFlags) anyGiven() bool {
 // removeFrom removes the parts from v. A part that is not there is an error, because the user must have meant another.
 func (f *schematicRemoveFlags) removeFrom(schematic string, v *client.SchematicParts) error {
 	missing := func(what, name string) error {
-		return &usageError{text: fmt.Sprintf("schematic update: it has no %s %s", what, name), hint: "talos-manager schematic show " + schematic + " says what it has"}
+		return &term.UsageError{Text: fmt.Sprintf("schematic update: it has no %s %s", what, name), Hint: "talos-manager schematic show " + schematic + " says what it has"}
 	}
 	for _, name := range f.extensions {
 		left := slices.DeleteFunc(slices.Clone(v.Extensions), func(existing string) bool { return existing == name || existing == "siderolabs/"+name })

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) sealKeyCommand() *cobra.Command {
@@ -26,10 +27,10 @@ Earlier backups need the old key: keep it as long as you keep them.`,
 			if err != nil {
 				return err
 			}
-			p.notef("%d secrets are encrypted with the new key %s: keep a copy of %s elsewhere", k.Sealed, k.ID, k.Place)
-			return p.show(k, func(t *table) {
-				t.field("key", k.ID)
-				t.field("is in", k.Place)
+			p.Notef("%d secrets are encrypted with the new key %s: keep a copy of %s elsewhere", k.Sealed, k.ID, k.Place)
+			return p.show(k, func(t *term.Table) {
+				t.Field("key", k.ID)
+				t.Field("is in", k.Place)
 			})
 		}),
 	}

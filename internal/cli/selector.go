@@ -44,8 +44,8 @@ func serverAttributes(s client.Server) map[string]string {
 }
 
 func (s *selectorFlag) needsNodeLabels() bool {
-	return slices.ContainsFunc(s.terms, func(term labels.Requirement) bool {
-		_, ok := serverAttributes(client.Server{})[term.Key()]
+	return slices.ContainsFunc(s.terms, func(req labels.Requirement) bool {
+		_, ok := serverAttributes(client.Server{})[req.Key()]
 		return !ok
 	})
 }
@@ -54,9 +54,9 @@ func (s *selectorFlag) matchesServer(server client.Server, nodeLabels map[string
 	set := labels.Set{}
 	maps.Copy(set, nodeLabels)
 	for key, value := range serverAttributes(server) {
-		for _, term := range s.terms { // attributes match in any case: FSN1-DC8, fsn1-dc8
-			for _, wanted := range term.ValuesUnsorted() {
-				if term.Key() == key && strings.EqualFold(client.NormalizeRole(wanted), value) {
+		for _, req := range s.terms { // attributes match in any case: FSN1-DC8, fsn1-dc8
+			for _, wanted := range req.ValuesUnsorted() {
+				if req.Key() == key && strings.EqualFold(client.NormalizeRole(wanted), value) {
 					value = wanted
 				}
 			}
@@ -99,9 +99,9 @@ func (s *selectorFlag) listServers(ctx context.Context, c *client.Client, f clie
 
 // checkRoles refuses a mistyped role, because role!=wroker would match all servers.
 func (s *selectorFlag) checkRoles() error {
-	for _, term := range s.terms {
-		for _, role := range term.ValuesUnsorted() {
-			if term.Key() != "role" || role == "" {
+	for _, req := range s.terms {
+		for _, role := range req.ValuesUnsorted() {
+			if req.Key() != "role" || role == "" {
 				continue
 			}
 			if _, err := fleet.ParseNodeSelector("role=" + strings.ToLower(role)); err != nil {

@@ -95,7 +95,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting listen (LISTEN): %w", err).WithHint("choose another address: --listen :8081")
 	}
-	options := app.Options{Version: p.build.Version, Log: newLogger(p.err, s), Dial: testHookDial}
+	options := app.Options{Version: p.build.Version, Log: newLogger(p.Err, s), Dial: testHookDial}
 	if s.Pace > 1 {
 		options.Engine.MinTimeout = minPacedTimeout
 	}

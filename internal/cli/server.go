@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -35,11 +36,11 @@ func (p *program) serverList() *cobra.Command {
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
-			if err := p.show(v, func(t *table) { writeServerTable(t, l.Items) }); err != nil {
+			if err := p.show(v, func(t *term.Table) { writeServerTable(t, l.Items) }); err != nil {
 				return err
 			}
-			if more := l.Total - f.Offset - len(l.Items); more > 0 && p.output == "table" {
-				p.notef("%d more: --offset %d", more, f.Offset+len(l.Items))
+			if more := l.Total - f.Offset - len(l.Items); more > 0 && p.Output == "table" {
+				p.Notef("%d more: --offset %d", more, f.Offset+len(l.Items))
 			}
 			return nil
 		}),
@@ -71,20 +72,20 @@ func (p *program) serverList() *cobra.Command {
 	return cmd
 }
 
-func writeServerTable(t *table, all []client.Server) {
+func writeServerTable(t *term.Table, all []client.Server) {
 	const (
 		nodeColumn  = 4  // it comes and goes, so it follows the columns that scripts read
 		wideColumns = 10 // the first of those that only -o wide has; NOW follows them
 	)
 	hasNodeNames := slices.ContainsFunc(all, func(s client.Server) bool { return s.NodeName() != "" })
 	row := func(cells ...string) {
-		if !t.wide {
+		if !t.Wide {
 			cells = slices.Delete(cells, wideColumns, len(cells)-1)
 		}
-		if !t.wide && !hasNodeNames {
+		if !t.Wide && !hasNodeNames {
 			cells = slices.Delete(cells, nodeColumn, nodeColumn+1)
 		}
-		t.row(cells...)
+		t.Row(cells...)
 	}
 	for i, s := range all {
 		if i == 0 {
@@ -95,21 +96,21 @@ func writeServerTable(t *table, all []client.Server) {
 			cluster, role = a.Cluster.Name, a.Role
 		}
 		row(s.Name, serverState(s), cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, s.TalosVersion, s.KubernetesVersion, s.ID, currentActivity(s, t))
-		t.name(s.Arg())
+		t.Name(s.Arg())
 	}
 }
 
 // currentActivity returns the column NOW: a server's running operation or another notable state.
-func currentActivity(s client.Server, t *table) string {
+func currentActivity(s client.Server, t *term.Table) string {
 	switch {
 	case s.Operation != nil && s.Operation.Step != "":
 		return s.Operation.Step
 	case s.Operation != nil:
 		return s.Operation.Kind + " " + s.Operation.State
 	case s.Condition != nil && (s.Condition.Level == "broken" || s.Condition.Code == "stopped" || s.Condition.Code == "in-rescue") && !s.Condition.Since.IsZero():
-		return "since " + t.age(s.Condition.Since)
+		return "since " + t.Age(s.Condition.Since)
 	case !s.MissingSince.IsZero():
-		return "missing for " + t.age(s.MissingSince)
+		return "missing for " + t.Age(s.MissingSince)
 	case s.Cancelled:
 		return "cancelled"
 	case s.Locked:
@@ -127,64 +128,64 @@ func (p *program) serverShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { writeServerDetails(t, s) })
+			return p.show(s, func(t *term.Table) { writeServerDetails(t, s) })
 		}),
 	}
 }
 
-func writeServerDetails(t *table, s client.Server) {
-	t.field("name", s.Name)
-	t.field("id", s.ID)
-	t.field("account", fmt.Sprintf("%s (%s %s)", s.Account.Name, s.Provider, s.ProviderID))
-	t.field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
-	t.field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
+func writeServerDetails(t *term.Table, s client.Server) {
+	t.Field("name", s.Name)
+	t.Field("id", s.ID)
+	t.Field("account", fmt.Sprintf("%s (%s %s)", s.Account.Name, s.Provider, s.ProviderID))
+	t.Field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
+	t.Field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
 	if r := s.ConfigRequest; r != nil {
-		t.field("asks for a config", t.ago(r.At)+", and got none. "+r.Hint)
+		t.Field("asks for a config", t.Ago(r.At)+", and got none. "+r.Hint)
 	}
 	if s.Differs > 0 {
-		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Arg()))
+		t.Field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.Ago(s.DiffersSince), s.Arg()))
 	}
 	if u := s.Upgrade; u != nil {
-		t.field("image", strings.TrimPrefix(u.Text, s.Name+" ")+": "+u.Command)
+		t.Field("image", strings.TrimPrefix(u.Text, s.Name+" ")+": "+u.Command)
 	}
 	if s.Trial != nil {
-		t.field("tries", describeTrial(s))
+		t.Field("tries", describeTrial(s))
 	}
 	if w := s.AtReboot; w != nil {
-		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.ago(w.Since), s.Arg()))
+		t.Field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.Ago(w.Since), s.Arg()))
 	}
-	t.field("power", s.Power)
-	t.field("provider says", s.Status)
-	t.field("IPv4", s.IPv4)
-	t.field("IPv6", s.IPv6)
-	t.field("vSwitch", refName(s.VSwitch))
-	t.field("locked", yesOrEmpty(s.Locked))
-	t.field("cancelled", yesOrEmpty(s.Cancelled))
+	t.Field("power", s.Power)
+	t.Field("provider says", s.Status)
+	t.Field("IPv4", s.IPv4)
+	t.Field("IPv6", s.IPv6)
+	t.Field("vSwitch", term.RefName(s.VSwitch))
+	t.Field("locked", yesOrEmpty(s.Locked))
+	t.Field("cancelled", yesOrEmpty(s.Cancelled))
 	if s.Provider == string(fleet.Manual) { // it appears in no listing
-		t.field("added", t.ago(s.CreatedAt))
+		t.Field("added", t.Ago(s.CreatedAt))
 	} else {
-		t.field("seen", t.ago(s.SeenAt))
+		t.Field("seen", t.Ago(s.SeenAt))
 	}
-	t.field("missing since", t.ago(s.MissingSince))
+	t.Field("missing since", t.Ago(s.MissingSince))
 
 	if a := s.Assignment; a != nil {
-		t.field("cluster", a.Cluster.Name)
-		t.field("role", a.Role)
-		t.field("hostname", a.Hostname)
-		t.field("note", a.HostnameNote)
-		t.field("Talos", fleet.FormatVersions(s.TalosVersion, s.WantedTalosVersion))
-		t.field("Kubernetes", s.KubernetesVersion)
-		t.field("config", refName(a.Config))
-		t.field("schematic", refName(a.Schematic))
-		t.structFields(a)
-		t.field("install disk", a.InstallDisk)
-		t.field("disk policy", a.DiskPolicy)
-		t.field("EPHEMERAL disk", a.EphemeralDisk)
-		t.block("patch", a.Patch)
+		t.Field("cluster", a.Cluster.Name)
+		t.Field("role", a.Role)
+		t.Field("hostname", a.Hostname)
+		t.Field("note", a.HostnameNote)
+		t.Field("Talos", fleet.FormatVersions(s.TalosVersion, s.WantedTalosVersion))
+		t.Field("Kubernetes", s.KubernetesVersion)
+		t.Field("config", term.RefName(a.Config))
+		t.Field("schematic", term.RefName(a.Schematic))
+		writeStructFields(t, a)
+		t.Field("install disk", a.InstallDisk)
+		t.Field("disk policy", a.DiskPolicy)
+		t.Field("EPHEMERAL disk", a.EphemeralDisk)
+		t.Block("patch", a.Patch)
 	}
 
 	if o := s.Operation; o != nil {
-		t.field("operation", strings.TrimSpace(o.ID+" "+o.Kind+" "+o.State+" "+o.Step))
+		t.Field("operation", strings.TrimSpace(o.ID+" "+o.Kind+" "+o.State+" "+o.Step))
 	}
 	writeFacts(t, s)
 }
@@ -207,8 +208,8 @@ func (p *program) serverSync() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
-			problems := []error{p.show(l, func(t *table) { writeSyncTable(t, l.Items) })}
+			p.NoteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
+			problems := []error{p.show(l, func(t *term.Table) { writeSyncTable(t, l.Items) })}
 			for _, s := range l.Items {
 				if s.Error != nil {
 					problems = append(problems, s.Error)
@@ -223,16 +224,16 @@ func (p *program) serverSync() *cobra.Command {
 	return cmd
 }
 
-func writeSyncTable(t *table, all []client.Synced) {
+func writeSyncTable(t *term.Table, all []client.Synced) {
 	for i, s := range all {
 		if i == 0 {
-			t.row("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
+			t.Row("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
 		}
 		if s.Error != nil {
-			t.row(s.Account.Name, "failed")
+			t.Row(s.Account.Name, "failed")
 			continue
 		}
-		t.row(s.Account.Name, strconv.Itoa(len(s.Added)), strconv.Itoa(len(s.Changed)), strconv.Itoa(len(s.Back)), formatCountWithNames(s.Missing))
+		t.Row(s.Account.Name, strconv.Itoa(len(s.Added)), strconv.Itoa(len(s.Changed)), strconv.Itoa(len(s.Back)), formatCountWithNames(s.Missing))
 	}
 }
 
@@ -252,8 +253,8 @@ func (p *program) serverRename() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("server %s is now %s", args[0], s.Name)
-			return p.show(s, func(*table) {})
+			p.Notef("server %s is now %s", args[0], s.Name)
+			return p.show(s, func(*term.Table) {})
 		}),
 	}
 }
@@ -273,8 +274,8 @@ func (p *program) serverVSwitch() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("server %s: vSwitch %s", s.Name, args[1])
-			return p.show(s, func(*table) {})
+			p.Notef("server %s: vSwitch %s", s.Name, args[1])
+			return p.show(s, func(*term.Table) {})
 		}),
 	}
 }
@@ -288,14 +289,14 @@ func (p *program) vswitchCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				p.noteIfEmpty(len(l.Items), "vSwitches", "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync")
-				return p.show(l, func(t *table) {
+				p.NoteIfEmpty(len(l.Items), "vSwitches", "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync")
+				return p.show(l, func(t *term.Table) {
 					for i, v := range l.Items {
 						if i == 0 {
-							t.row("ID", "NAME", "VLAN", "ACCOUNT", "MISSING")
+							t.Row("ID", "NAME", "VLAN", "ACCOUNT", "MISSING")
 						}
-						t.row(v.ID, v.Name, strconv.Itoa(v.VLAN), v.Account.Name, t.age(v.MissingSince))
-						t.name(v.ID)
+						t.Row(v.ID, v.Name, strconv.Itoa(v.VLAN), v.Account.Name, t.Age(v.MissingSince))
+						t.Name(v.ID)
 					}
 				})
 			}),
@@ -311,10 +312,10 @@ func (p *program) sshKeyCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if p.output == "table" {
-					p.notef("fingerprints %s and %s", k.SHA256, k.MD5)
+				if p.Output == "table" {
+					p.Notef("fingerprints %s and %s", k.SHA256, k.MD5)
 				}
-				return p.show(k, func(t *table) { fmt.Fprintln(t.w, k.Public) })
+				return p.show(k, func(t *term.Table) { fmt.Fprintln(t, k.Public) })
 			}),
 		})
 }

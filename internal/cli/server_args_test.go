@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -85,7 +84,7 @@ func TestEveryCommandRefusesAnAmbiguousNameBeforeItBegins(t *testing.T) {
 			}
 		})
 	}
-	visit((&program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}).root())
+	visit(newSilentProgram().root())
 	if count < 80 {
 		t.Errorf("only %d arguments and flags name servers", count)
 	}

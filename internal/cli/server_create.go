@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -67,7 +68,7 @@ func (f *createCommand) run(ctx context.Context, c *client.Client, _ []string) e
 		return err
 	}
 	if f.dryRun {
-		if err := f.show(q, func(t *table) { writeServersQuote(t, q) }); err != nil {
+		if err := f.show(q, func(t *term.Table) { writeServersQuote(t, q) }); err != nil {
 			return err
 		}
 		return f.checkMaxMonthly(q)
@@ -86,10 +87,10 @@ func (f *createCommand) run(ctx context.Context, c *client.Client, _ []string) e
 // completeRequest checks the flags, and puts the count under its role.
 func (f *createCommand) completeRequest() error {
 	if f.request.Type == "" {
-		return &usageError{text: "server create: --type is missing", hint: "to list the types: talos-manager server types"}
+		return &term.UsageError{Text: "server create: --type is missing", Hint: "to list the types: talos-manager server types"}
 	}
 	if limit, err := strconv.ParseFloat(f.maxMonthly, 64); f.maxMonthly != "" && (err != nil || !(limit > 0)) {
-		return &usageError{text: fmt.Sprintf("server create: --max-monthly %q is no amount", f.maxMonthly), hint: "write a number, like 120 or 107.97"}
+		return &term.UsageError{Text: fmt.Sprintf("server create: --max-monthly %q is no amount", f.maxMonthly), Hint: "write a number, like 120 or 107.97"}
 	}
 	switch f.role {
 	case client.ControlPlane:
@@ -97,7 +98,7 @@ func (f *createCommand) completeRequest() error {
 	case client.Worker:
 		f.request.Workers = f.count
 	default:
-		return &usageError{text: fmt.Sprintf("server create: unknown role %q", f.role), hint: "use controlplane or worker"}
+		return &term.UsageError{Text: fmt.Sprintf("server create: unknown role %q", f.role), Hint: "use controlplane or worker"}
 	}
 	return nil
 }
@@ -111,18 +112,18 @@ func (f *createCommand) checkMaxMonthly(q client.Quote) error {
 
 // confirm names the sum, also with --yes, and asks.
 func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
-	t := &table{w: newTableWriter(f.err)}
+	t := term.NewTable(f.Err)
 	writeServersQuote(t, q)
-	if err := t.w.Flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	if err := f.checkMaxMonthly(q); err != nil || f.confirmed {
 		return err
 	}
-	if !f.isInteractive() {
+	if !f.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to agree to this sum: nothing was ordered").WithHint("add --yes if you want that")
 	}
-	return f.confirmYes(ctx, "Order "+formatCount(len(q.Servers), "server")+"?")
+	return f.ConfirmYes(ctx, "Order "+term.FormatCount(len(q.Servers), "server")+"?")
 }
 
 // describeDuration returns "" for the quote of an earlier release.
@@ -130,20 +131,20 @@ func describeDuration(q client.Quote) string {
 	if q.Seconds == 0 {
 		return ""
 	}
-	return "This takes about " + formatDuration(time.Duration(q.Seconds)*time.Second) + "."
+	return "This takes about " + term.FormatDuration(time.Duration(q.Seconds)*time.Second) + "."
 }
 
-func writeServersQuote(t *table, q client.Quote) {
-	t.row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
+func writeServersQuote(t *term.Table, q client.Quote) {
+	t.Row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
 	for _, s := range q.Servers {
-		t.row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
+		t.Row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
 	}
-	fmt.Fprintln(t.w)
+	fmt.Fprintln(t)
 	for _, note := range slices.Concat(q.Notes, []string{describeReplaced(q.Replaces), q.Limits, describeDuration(q)}) {
 		if note != "" {
-			fmt.Fprintln(t.w, stripControlChars(note))
+			fmt.Fprintln(t, term.StripControlChars(note))
 		}
 	}
-	fmt.Fprintf(t.w, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
-	fmt.Fprintf(t.w, "Together %s a month, at today's prices.\n", stripControlChars(fleet.Price(q.Monthly).String()))
+	fmt.Fprintf(t, "For cluster %s, billed to account %s, with IPv4 addresses.\n", q.Cluster, q.Account)
+	fmt.Fprintf(t, "Together %s a month, at today's prices.\n", term.StripControlChars(fleet.Price(q.Monthly).String()))
 }

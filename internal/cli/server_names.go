@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -30,7 +31,7 @@ func (p *program) chooseServers(ctx context.Context, c *client.Client, cluster s
 	for i, r := range resolved {
 		switch {
 		case len(r.Servers) < 2:
-		case !p.isInteractive():
+		case !p.IsInteractive():
 			problems = append(problems, fleet.AmbiguousError(r.Name, mapSlice(r.Servers, func(s client.Candidate) fleet.Candidate { return fleet.Candidate(s) })))
 		case p.chosenServers[r.Name] != "":
 			chosen[i] = p.chosenServers[r.Name]
@@ -71,25 +72,24 @@ func resolveServers(ctx context.Context, c *client.Client, cluster string, names
 
 // askWhichServer lists the servers that a name means, and returns the ID of the chosen one.
 func (p *program) askWhichServer(ctx context.Context, r client.ResolvedName) (string, error) {
-	p.notef("%q means more than one server:", r.Name)
-	w := newTableWriter(p.err)
-	w.width = 0 // any column may be the one that tells them apart
-	t := &table{w: w}
-	t.row("#", "SERVER", "NODE", "CLUSTER", "ADDRESS", "STATE")
+	p.Notef("%q means more than one server:", r.Name)
+	t := term.NewTable(p.Err)
+	t.Width = 0 // any column may be the one that tells them apart
+	t.Row("#", "SERVER", "NODE", "CLUSTER", "ADDRESS", "STATE")
 	for i, s := range r.Servers {
-		t.row(strconv.Itoa(i+1), s.Name, s.Node, s.Cluster, s.Address, s.State)
+		t.Row(strconv.Itoa(i+1), s.Name, s.Node, s.Cluster, s.Address, s.State)
 	}
-	if err := w.Flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return "", err
 	}
 
-	answer, err := p.prompt(ctx, fmt.Sprintf("Which one? [1-%d] ", len(r.Servers)))
+	answer, err := p.Prompt(ctx, fmt.Sprintf("Which one? [1-%d] ", len(r.Servers)))
 	if err != nil {
 		return "", err
 	}
 	n, err := strconv.Atoi(answer)
 	if err != nil || n < 1 || n > len(r.Servers) {
-		return "", &usageError{text: fmt.Sprintf("%q is no number of the list: nothing was done", answer), hint: "answer with the number in the first column"}
+		return "", &term.UsageError{Text: fmt.Sprintf("%q is no number of the list: nothing was done", answer), Hint: "answer with the number in the first column"}
 	}
 	return r.Servers[n-1].ID, nil
 }
@@ -105,25 +105,18 @@ func checkTypedServer(ctx context.Context, c *client.Client, typed, name, ref st
 		return err
 	}
 	if len(resolved) != 2 || len(resolved[0].Servers) != 1 {
-		return checkTypedName(typed, name)
+		return term.CheckTypedName(typed, name)
 	}
 
 	wanted, meant := resolved[0].Servers[0], resolved[1].Servers
 	if slices.ContainsFunc(meant, func(s client.Candidate) bool { return s.ID == wanted.ID }) {
 		return nil
 	}
-	u := &usageError{text: fmt.Sprintf("%q is not %s: nothing was done", typed, name), hint: "type " + strings.Join(slices.Compact([]string{cmp.Or(wanted.Node, name), name}), " or ")}
+	u := &term.UsageError{Text: fmt.Sprintf("%q is not %s: nothing was done", typed, name), Hint: "type " + strings.Join(slices.Compact([]string{cmp.Or(wanted.Node, name), name}), " or ")}
 	if len(meant) > 0 {
-		u.text = fmt.Sprintf("%q is another server, %s: nothing was done", typed, fleet.Candidate(meant[0]))
+		u.Text = fmt.Sprintf("%q is another server, %s: nothing was done", typed, fleet.Candidate(meant[0]))
 	}
 	return u
-}
-
-func checkTypedName(typed, name string) error {
-	if typed != name {
-		return &usageError{text: fmt.Sprintf("%q is not %s: nothing was done", typed, name)}
-	}
-	return nil
 }
 
 // serverNames completes the names of servers and of their nodes.

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverOrders() *cobra.Command {
@@ -27,7 +28,7 @@ created once it has one, and joined when that is a node.
 				return err
 			}
 			p.noteIfNoMatch(len(l.Items), "orders", "")
-			return p.show(l, func(t *table) { writeOrders(t, l.Items) })
+			return p.show(l, func(t *term.Table) { writeOrders(t, l.Items) })
 		}),
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "", "only the orders of this cluster")
@@ -47,20 +48,20 @@ func (p *program) dropOrder(ctx context.Context, c *client.Client, ref string) e
 		return err
 	}
 	if order.ProviderID != "" {
-		p.notef("note: server %s stays at Hetzner, and costs money until somebody deletes it", order.Name)
+		p.Notef("note: server %s stays at Hetzner, and costs money until somebody deletes it", order.Name)
 	}
-	return p.show(order, func(t *table) { writeOrders(t, []client.Order{order}) })
+	return p.show(order, func(t *term.Table) { writeOrders(t, []client.Order{order}) })
 }
 
-func writeOrders(t *table, all []client.Order) {
+func writeOrders(t *term.Table, all []client.Order) {
 	for i, o := range all {
 		if i == 0 {
-			t.row("NAME", "STATE", "CLUSTER", "TYPE", "LOCATION", "AGE", "PROBLEM")
+			t.Row("NAME", "STATE", "CLUSTER", "TYPE", "LOCATION", "AGE", "PROBLEM")
 		}
 		if !o.RetryAt.IsZero() && o.State != "dropped" {
-			o.Problem += "; next try in " + formatDuration(max(o.RetryAt.Sub(t.now), time.Second))
+			o.Problem += "; next try in " + term.FormatDuration(max(o.RetryAt.Sub(t.Now), time.Second))
 		}
-		t.row(o.Name, o.State, o.Cluster, o.Type, o.Location, t.age(o.CreatedAt), o.Problem)
-		t.name(o.Name)
+		t.Row(o.Name, o.State, o.Cluster, o.Type, o.Location, t.Age(o.CreatedAt), o.Problem)
+		t.Name(o.Name)
 	}
 }

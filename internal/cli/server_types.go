@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -33,7 +34,7 @@ A * marks a location in which Hetzner says that the type is sold out. That is on
 			if location != "" {
 				catalog.Types = keepOffersIn(catalog.Types, location)
 			}
-			return p.show(catalog, func(t *table) { writeServerTypes(t, catalog.Types) })
+			return p.show(catalog, func(t *term.Table) { writeServerTypes(t, catalog.Types) })
 		}),
 	}
 	cmd.Flags().StringVar(&account, "account", "", "the Cloud project whose prices count; default: the only one")
@@ -53,8 +54,8 @@ func keepOffersIn(types []client.ServerType, location string) (sold []client.Ser
 }
 
 // writeServerTypes writes a row for each price of each type.
-func writeServerTypes(t *table, types []client.ServerType) {
-	t.row("TYPE", "ARCH", "CORES", "MEMORY", "DISK", "NET A MONTH", "LOCATIONS")
+func writeServerTypes(t *term.Table, types []client.ServerType) {
+	t.Row("TYPE", "ARCH", "CORES", "MEMORY", "DISK", "NET A MONTH", "LOCATIONS")
 	anySoldOut := false
 	for _, v := range types {
 		var prices []client.Price
@@ -74,12 +75,12 @@ func writeServerTypes(t *table, types []client.ServerType) {
 			cores += " own"
 		}
 		for _, price := range prices {
-			t.row(v.Name, v.Architecture, cores, fmt.Sprintf("%g GB", v.MemoryGB), fmt.Sprintf("%d GB", v.DiskGB), price.Net+" "+price.Currency, strings.Join(locations[price], ","))
-			t.name(v.Name)
+			t.Row(v.Name, v.Architecture, cores, fmt.Sprintf("%g GB", v.MemoryGB), fmt.Sprintf("%d GB", v.DiskGB), price.Net+" "+price.Currency, strings.Join(locations[price], ","))
+			t.Name(v.Name)
 		}
 	}
 	if anySoldOut {
-		fmt.Fprintln(t.w, "\n* Hetzner says sold out. Orders often work all the same.")
+		fmt.Fprintln(t, "\n* Hetzner says sold out. Orders often work all the same.")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) sessionCommand() *cobra.Command {
@@ -23,13 +24,13 @@ func (p *program) sessionList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "sessions", "those of admin are never listed")
-			return p.show(l, func(t *table) {
+			p.NoteIfEmpty(len(l.Items), "sessions", "those of admin are never listed")
+			return p.show(l, func(t *term.Table) {
 				for i, s := range l.Items {
 					if i == 0 {
-						t.row("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
+						t.Row("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
 					}
-					t.row(s.ID, s.Person, s.Browser, s.Address, t.age(s.StartedAt), t.age(s.SeenAt))
+					t.Row(s.ID, s.Person, s.Browser, s.Address, t.Age(s.StartedAt), t.Age(s.SeenAt))
 				}
 			})
 		}),
@@ -46,19 +47,19 @@ func (p *program) sessionEnd() *cobra.Command {
 		Example: "  talos-manager session end 3f2a9c01b7de\n  talos-manager session end --person anna", Args: expectArgs("[ID]"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (person == "") == (len(args) == 0) {
-				return &usageError{text: "session end: which sessions?", hint: "give either an ID, or --person NAME"}
+				return &term.UsageError{Text: "session end: which sessions?", Hint: "give either an ID, or --person NAME"}
 			}
 			if person != "" {
 				if err := c.EndSessions(ctx, person); err != nil {
 					return err
 				}
-				p.notef("all sessions of %s ended", person)
+				p.Notef("all sessions of %s ended", person)
 				return nil
 			}
 			if err := c.EndSession(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("session %s ended", args[0])
+			p.Notef("session %s ended", args[0])
 			return nil
 		}),
 	}

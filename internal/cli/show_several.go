@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // acceptSeveralNames lets the last argument of a show command be repeated. The command runs once for each name.
@@ -35,16 +36,16 @@ func (p *program) acceptSeveralNames(cmd *cobra.Command) {
 // showEach shows all names that exist, and fails with the exit code of the first that does not. JSON is one list of items. Texts
 // get a heading as from head and tail, because machine configs and patches do not say whose they are.
 func (p *program) showEach(cmd *cobra.Command, names []string, show func(name string) error) error {
-	if p.output != "table" {
+	if p.Output != "table" {
 		p.collected = &client.List[any]{Items: []any{}}
 	}
 	code := 0
 	for i, name := range names {
 		if p.collected == nil {
 			if i > 0 {
-				fmt.Fprintln(p.out)
+				fmt.Fprintln(p.Out)
 			}
-			fmt.Fprintf(p.out, "==> %s <==\n", stripControlChars(name))
+			fmt.Fprintf(p.Out, "==> %s <==\n", term.StripControlChars(name))
 		}
 		code = cmp.Or(code, p.reportError(cmd.Context(), show(name)))
 		if err := cmd.Context().Err(); err != nil {
@@ -53,12 +54,12 @@ func (p *program) showEach(cmd *cobra.Command, names []string, show func(name st
 	}
 
 	if p.collected != nil && len(p.collected.Items) > 0 {
-		if err := p.printData(p.collected); err != nil {
+		if err := p.PrintData(p.collected); err != nil {
 			return err
 		}
 	}
 	if code != 0 {
-		return exitStatus(code)
+		return term.ExitStatus(code)
 	}
 	return nil
 }

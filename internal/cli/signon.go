@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
@@ -38,7 +39,7 @@ than you have.`,
 			return err
 		}
 		if change.Roles == nil {
-			return &usageError{text: "group set: which role?", hint: "write --role reader, --role operator or --role administrator"}
+			return &term.UsageError{Text: "group set: which role?", Hint: "write --role reader, --role operator or --role administrator"}
 		}
 		g, err := c.SetGroup(ctx, change)
 		if err != nil {
@@ -51,13 +52,13 @@ than you have.`,
 
 // showGroups prints groups as a table, or v as JSON or YAML.
 func (p *program) showGroups(groups []client.Group, v any) error {
-	p.noteIfEmpty(len(groups), "groups", "talos-manager group set NAME --role reader")
-	return p.show(v, func(t *table) {
+	p.NoteIfEmpty(len(groups), "groups", "talos-manager group set NAME --role reader")
+	return p.show(v, func(t *term.Table) {
 		for i, g := range groups {
 			if i == 0 {
-				t.row("NAME", "ROLES", "PEOPLE")
+				t.Row("NAME", "ROLES", "PEOPLE")
 			}
-			t.row(g.Name, access.DescribeBindings(g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
+			t.Row(g.Name, access.DescribeBindings(g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
 		}
 	})
 }
@@ -83,7 +84,7 @@ func (p *program) groupRemove() *cobra.Command {
 			if err := c.RemoveGroup(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("group %s gives no role now", args[0])
+			p.Notef("group %s gives no role now", args[0])
 			return nil
 		}),
 	}
@@ -109,14 +110,14 @@ func (p *program) identityList() *cobra.Command {
 				return err
 			}
 			if len(l.Items) == 0 {
-				p.notef("nobody has logged in by single sign-on")
+				p.Notef("nobody has logged in by single sign-on")
 			}
-			return p.show(l, func(t *table) {
+			return p.show(l, func(t *term.Table) {
 				for n, i := range l.Items {
 					if n == 0 {
-						t.row("PERSON", "GROUPS", "PROBLEM")
+						t.Row("PERSON", "GROUPS", "PROBLEM")
 					}
-					t.row(i.Person, fleet.JoinTruncated(i.Groups, maxNamesInCell), identityProblem(i))
+					t.Row(i.Person, fleet.JoinTruncated(i.Groups, maxNamesInCell), identityProblem(i))
 				}
 			})
 		}),
@@ -142,7 +143,7 @@ func (p *program) identityUnblock() *cobra.Command {
 			if err := c.UnblockIdentity(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("%s may log in again", args[0])
+			p.Notef("%s may log in again", args[0])
 			return nil
 		}),
 	}

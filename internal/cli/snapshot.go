@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -32,13 +33,13 @@ func (p *program) etcdSnapshots() *cobra.Command {
 				}
 				return p.saveSnapshot(ctx, c, args[0], id, save)
 			}
-			p.noteIfEmpty(len(l.Items), "snapshots", "")
-			return p.show(l, func(t *table) {
+			p.NoteIfEmpty(len(l.Items), "snapshots", "")
+			return p.show(l, func(t *term.Table) {
 				for i, s := range l.Items {
 					if i == 0 {
-						t.row("ID", t.timeHeader("MADE"), "OF", "REVISION", "SIZE")
+						t.Row("ID", t.TimeHeader("MADE"), "OF", "REVISION", "SIZE")
 					}
-					t.row(s.ID, formatLocalTime(s.MadeAt, t.now, layoutToMinute), s.Source, fmt.Sprint(s.Revision), formatBytes(s.Size))
+					t.Row(s.ID, term.FormatLocalTime(s.MadeAt, t.Now, term.LayoutToMinute), s.Source, fmt.Sprint(s.Revision), term.FormatBytes(s.Size))
 				}
 			})
 		}),
@@ -59,7 +60,7 @@ func (p *program) saveSnapshot(ctx context.Context, c *client.Client, cluster, i
 	if err := errors.Join(c.ReadEtcdSnapshot(ctx, cluster, id, file), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	p.notef("%s has the snapshot %s", name, id)
+	p.Notef("%s has the snapshot %s", name, id)
 	return nil
 }
 
@@ -83,7 +84,7 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		}
 		defer file.Close()
 		if len(refs) != 1 {
-			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.Target()) + " at a time"}
+			return &term.UsageError{Text: "--" + o.Flag() + " is for one " + string(v.Target()) + " at a time"}
 		}
 		if name == stdinName {
 			name = "stdin"
@@ -92,7 +93,7 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		if err != nil {
 			return err
 		}
-		p.notef("%s is kept as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
+		p.Notef("%s is kept as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
 		options[o.Name] = uploaded.ID
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverSSH() *cobra.Command {
@@ -28,7 +29,7 @@ checked against the one from the boot of the rescue system. You need the ssh pro
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			program, err := exec.LookPath("ssh")
 			if err != nil {
-				return &usageError{text: "ssh is not installed here", hint: "install OpenSSH's client"}
+				return &term.UsageError{Text: "ssh is not installed here", Hint: "install OpenSSH's client"}
 			}
 			dir, err := os.MkdirTemp("", "talos-manager-ssh-")
 			if err != nil {
@@ -40,10 +41,10 @@ checked against the one from the boot of the rescue system. You need the ssh pro
 				return err
 			}
 			cmd := exec.CommandContext(ctx, program, append(options, args[1:]...)...)
-			cmd.Stdin, cmd.Stdout, cmd.Stderr = p.in, p.out, p.err
+			cmd.Stdin, cmd.Stdout, cmd.Stderr = p.In, p.Out, p.Err
 			err = cmd.Run()
 			if e, ok := errors.AsType[*exec.ExitError](err); ok {
-				return exitStatus(e.ExitCode())
+				return term.ExitStatus(e.ExitCode())
 			}
 			return err
 		}),
@@ -83,11 +84,6 @@ func authorizeSSHKey(ctx context.Context, c *client.Client, dir, server string) 
 		"-o", "StrictHostKeyChecking=yes", "-p", strconv.Itoa(access.Port), access.User + "@" + access.Address,
 	}, nil
 }
-
-// exitStatus is an error that only sets the exit code, for example after a child process failed. The reason has already been printed.
-type exitStatus int
-
-func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
 func (p *program) serverBoot() *cobra.Command {
 	var w waitFlags

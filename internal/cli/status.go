@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) statusCommand() *cobra.Command {
@@ -23,11 +24,11 @@ follow the table. The exit code does not depend on their health; that of "cluste
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "clusters", "talos-manager up")
-			if err := p.show(v, func(t *table) { writeStatusTable(t, l.Items) }); err != nil {
+			p.NoteIfEmpty(len(l.Items), "clusters", "talos-manager up")
+			if err := p.show(v, func(t *term.Table) { writeStatusTable(t, l.Items) }); err != nil {
 				return err
 			}
-			if p.output != "table" || p.watch != nil || p.format.noHeaders || len(p.format.columns) > 0 { // only rows are wanted
+			if p.Output != "table" || p.watch != nil || p.Format.NoHeaders || len(p.Format.Columns) > 0 { // only rows are wanted
 				return nil
 			}
 			return p.printCauses(ctx, c, l.Items)
@@ -35,17 +36,17 @@ follow the table. The exit code does not depend on their health; that of "cluste
 	}
 }
 
-func writeStatusTable(t *table, all []client.Cluster) {
+func writeStatusTable(t *term.Table, all []client.Cluster) {
 	for i, c := range all {
 		if i == 0 {
-			t.row("NAME", "STATE", "NODES", "TALOS", "KUBERNETES", "WHY")
+			t.Row("NAME", "STATE", "NODES", "TALOS", "KUBERNETES", "WHY")
 		}
 		s, why := c.Servers, ""
 		if c.Condition != nil {
 			why = c.Condition.Why
 		}
 		nodes := fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes+s.ReadyWorkers, s.ControlPlanes+s.Workers)
-		t.row(c.Name, conditionWord(c.Condition), nodes, c.TalosVersion, c.KubernetesVersion, why)
+		t.Row(c.Name, conditionWord(c.Condition), nodes, c.TalosVersion, c.KubernetesVersion, why)
 	}
 }
 
@@ -60,9 +61,9 @@ func (p *program) printCauses(ctx context.Context, c *client.Client, clusters []
 	}
 	checks.Wait()
 
-	t := p.newTable(p.now())
+	t := p.ResultTable(p.Now())
 	for _, h := range health {
 		writeCauses(t, h.Causes)
 	}
-	return errors.Join(append(problems, t.w.Flush())...)
+	return errors.Join(append(problems, t.Flush())...)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -29,7 +30,7 @@ This needs the permission to read secrets, because the Talos API reveals the joi
 		Example: "  talos-manager talosctl prod -- get members\n  talos-manager talosctl prod -- -n 203.0.113.7 logs kubelet",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash > 1 || dash < 0 && len(args) > 1 { // -o and --context would not reach talosctl
-				return &usageError{text: "talosctl: put -- between the cluster and the arguments of talosctl", hint: cmd.UseLine()}
+				return &term.UsageError{Text: "talosctl: put -- between the cluster and the arguments of talosctl", Hint: cmd.UseLine()}
 			}
 			return expectArgs("CLUSTER", "ARGUMENTS...")(cmd, args)
 		},
@@ -37,7 +38,7 @@ This needs the permission to read secrets, because the Talos API reveals the joi
 		RunE: func(cmd *cobra.Command, args []string) error {
 			program, err := exec.LookPath("talosctl")
 			if err != nil {
-				return &usageError{text: "talosctl is not installed here", hint: "get it from https://github.com/siderolabs/talos/releases"}
+				return &term.UsageError{Text: "talosctl is not installed here", Hint: "get it from https://github.com/siderolabs/talos/releases"}
 			}
 			file, role, err := p.writeTalosconfig(cmd.Context(), args[0])
 			if err != nil {

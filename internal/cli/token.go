@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
 
@@ -31,7 +32,7 @@ removed.`,
 		Args: expectArgs("NAME"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			n := client.NewToken{Name: args[0]}
-			if n.ExpiresAt, err = parseExpiry(expires, p.now()); err != nil {
+			if n.ExpiresAt, err = parseExpiry(expires, p.Now()); err != nil {
 				return err
 			}
 			if n.Roles, err = role.bindings(); err != nil {
@@ -52,15 +53,15 @@ removed.`,
 
 func (p *program) showSecret(t client.CreatedToken) error {
 	if len(t.Roles) > 0 { // earlier releases have none
-		p.notef("rights: %s", access.DescribeBindings(t.Roles))
+		p.Notef("rights: %s", access.DescribeBindings(t.Roles))
 	}
 	p.warnOfSSOExpiry(t.SSOExpiresAt)
 	until := ""
 	if end := earliestExpiry(t.ExpiresAt, t.SSOExpiresAt); !end.IsZero() {
-		until = ", good until " + end.Local().Format(layoutWithZone)
+		until = ", good until " + end.Local().Format(term.LayoutWithZone)
 	}
-	p.notef("token %s%s; it is not shown again:", t.Name, until)
-	return p.show(t, func(out *table) { fmt.Fprintln(out.w, t.Token) })
+	p.Notef("token %s%s; it is not shown again:", t.Name, until)
+	return p.show(t, func(out *term.Table) { fmt.Fprintln(out, t.Token) })
 }
 
 // earliestExpiry returns the earlier of two times, where zero means never.
@@ -73,7 +74,7 @@ func earliestExpiry(a, b time.Time) time.Time {
 
 func (p *program) warnOfSSOExpiry(expiry time.Time) {
 	if !expiry.IsZero() {
-		p.notef("warning: the SSO provider issued no refresh token, so this works for only 15 minutes after each SSO login")
+		p.Notef("warning: the SSO provider issued no refresh token, so this works for only 15 minutes after each SSO login")
 	}
 }
 
@@ -87,7 +88,7 @@ func parseExpiry(text string, now time.Time) (end time.Time, err error) {
 	}
 	lifetime, ok := parseLifetime(text)
 	if !ok {
-		return end, &usageError{text: fmt.Sprintf("--expires: %q is not a time", text), hint: "write 12h, 90d, 4w or 2027-01-31"}
+		return end, &term.UsageError{Text: fmt.Sprintf("--expires: %q is not a time", text), Hint: "write 12h, 90d, 4w or 2027-01-31"}
 	}
 	return now.Add(lifetime), nil
 }
@@ -111,14 +112,14 @@ func (p *program) tokenList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.noteIfEmpty(len(l.Items), "tokens", "talos-manager token create NAME")
+			p.NoteIfEmpty(len(l.Items), "tokens", "talos-manager token create NAME")
 			defer p.noteTokenEnds(l.Items...)
-			return p.show(l, func(t *table) {
+			return p.show(l, func(t *term.Table) {
 				for i, k := range l.Items {
 					if i == 0 {
-						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
+						t.Row("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
 					}
-					t.row(k.Name, k.Actor, t.age(k.CreatedAt), t.formatLastUse(k), t.formatTimeLeft(k.ExpiresAt), k.Owner, access.DescribeBindings(k.Roles))
+					t.Row(k.Name, k.Actor, t.Age(k.CreatedAt), formatLastUse(t, k), formatTimeLeft(t, k.ExpiresAt), k.Owner, access.DescribeBindings(k.Roles))
 				}
 			})
 		}),
@@ -127,37 +128,37 @@ func (p *program) tokenList() *cobra.Command {
 
 // noteTokenEnds warns of the secrets that are about to end.
 func (p *program) noteTokenEnds(tokens ...client.Token) {
-	if p.output != "table" || p.watch != nil {
+	if p.Output != "table" || p.watch != nil {
 		return
 	}
-	now := p.now()
+	now := p.Now()
 	for _, t := range tokens {
 		if t.Previous != nil {
-			p.notef("the previous secret of %s works for %s more", t.Name, formatDuration(t.Previous.ExpiresAt.Sub(now)))
+			p.Notef("the previous secret of %s works for %s more", t.Name, term.FormatDuration(t.Previous.ExpiresAt.Sub(now)))
 		}
 		if t.EndsSoon(now) {
-			p.notef("warning: %s ends in %s; renew it: talos-manager token renew %s", t.Name, formatDuration(t.ExpiresAt.Sub(now)), t.Name)
+			p.Notef("warning: %s ends in %s; renew it: talos-manager token renew %s", t.Name, term.FormatDuration(t.ExpiresAt.Sub(now)), t.Name)
 		}
 	}
 }
 
 // formatLastUse says when a token was last used, and whether that was with its previous secret.
-func (t *table) formatLastUse(k client.Token) string {
+func formatLastUse(t *term.Table, k client.Token) string {
 	if k.Previous != nil && k.Previous.UsedAt.After(k.UsedAt) {
-		return t.age(k.Previous.UsedAt) + " (previous)"
+		return t.Age(k.Previous.UsedAt) + " (previous)"
 	}
-	return cmp.Or(t.age(k.UsedAt), "never")
+	return cmp.Or(t.Age(k.UsedAt), "never")
 }
 
 // formatTimeLeft formats the time left until at, or "never" or "expired".
-func (t *table) formatTimeLeft(at time.Time) string {
+func formatTimeLeft(t *term.Table, at time.Time) string {
 	switch {
 	case at.IsZero():
 		return "never"
-	case !at.After(t.now):
+	case !at.After(t.Now):
 		return "expired"
 	}
-	return "in " + formatDuration(at.Sub(t.now))
+	return "in " + term.FormatDuration(at.Sub(t.Now))
 }
 
 func (p *program) tokenRenew() *cobra.Command {
@@ -171,9 +172,9 @@ used last. If the secret has leaked, give --overlap 0.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			both, ok := parseLifetime(overlap)
 			if !ok && overlap != "0" {
-				return &usageError{text: fmt.Sprintf("--overlap: %q is not a time", overlap), hint: "write 24h, 7d, or 0 to end the previous secret at once"}
+				return &term.UsageError{Text: fmt.Sprintf("--overlap: %q is not a time", overlap), Hint: "write 24h, 7d, or 0 to end the previous secret at once"}
 			}
-			end, err := parseExpiry(expires, p.now())
+			end, err := parseExpiry(expires, p.Now())
 			if err != nil {
 				return err
 			}
@@ -183,9 +184,9 @@ used last. If the secret has leaked, give --overlap 0.`,
 			}
 
 			if t.PreviousExpiresAt.IsZero() {
-				p.notef("the previous secret has ended")
+				p.Notef("the previous secret has ended")
 			} else {
-				p.notef("the previous secret works until %s", t.PreviousExpiresAt.Local().Format(layoutWithZone))
+				p.Notef("the previous secret works until %s", t.PreviousExpiresAt.Local().Format(term.LayoutWithZone))
 			}
 			return p.showSecret(t)
 		}),
@@ -208,9 +209,9 @@ func (p *program) tokenUpdate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.notef("token %s belongs to %s", t.Name, t.Owner)
-			p.notef("hint: to change its secret too: talos-manager token renew %s", t.Name)
-			return p.show(t, func(*table) {})
+			p.Notef("token %s belongs to %s", t.Name, t.Owner)
+			p.Notef("hint: to change its secret too: talos-manager token renew %s", t.Name)
+			return p.show(t, func(*term.Table) {})
 		}),
 	}
 	cmd.Flags().StringVar(&change.Owner, "owner", "", "name of the new owner")
@@ -227,7 +228,7 @@ func (p *program) tokenDelete() *cobra.Command {
 			if err := c.DeleteToken(ctx, args[0]); err != nil {
 				return err
 			}
-			p.notef("token %s revoked", args[0])
+			p.Notef("token %s revoked", args[0])
 			return nil
 		}),
 	}

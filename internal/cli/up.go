@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -80,10 +81,10 @@ stays open, the exit code is 11. --yes orders servers only together with --type.
 				u.cluster.Name = args[0]
 			}
 			if u.flags.namesFirewall = cmd.Flags().Changed("firewall"); !u.flags.namesFirewall {
-				u.flags.firewall = u.isInteractive() && !u.flags.yes // only a person who sees the proposal gets it
+				u.flags.firewall = u.IsInteractive() && !u.flags.yes // only a person who sees the proposal gets it
 			}
 			if cmd.Flags().Changed("count") && u.flags.cloud.count < 1 {
-				return &usageError{text: "up: --count must be at least 1", hint: "it is the number of all servers of the cluster"}
+				return &term.UsageError{Text: "up: --count must be at least 1", Hint: "it is the number of all servers of the cluster"}
 			}
 			if err := u.checkFlags(); err != nil {
 				return err
@@ -128,7 +129,7 @@ func (o *upFlags) addsServers() bool { return o.namesServers() || o.cloud.isSet(
 // checkFlags refuses mistakes that show without a manager.
 func (u *upRun) checkFlags() (err error) {
 	if u.token != "" && !strings.HasPrefix(u.token, "tm_") {
-		return &usageError{text: "up: --token is for the API token of a manager, which begins with tm_", hint: "give the token of a Cloud project by HCLOUD_TOKEN or --token-stdin"}
+		return &term.UsageError{Text: "up: --token is for the API token of a manager, which begins with tm_", Hint: "give the token of a Cloud project by HCLOUD_TOKEN or --token-stdin"}
 	}
 	if u.answers, err = parseInstallAnswers(u.flags.answers); err != nil {
 		return err
@@ -138,7 +139,7 @@ func (u *upRun) checkFlags() (err error) {
 
 // checkAnswersForNewManager lists everything that a script must add, before a manager is started for nothing.
 func (u *upRun) checkAnswersForNewManager() error {
-	if u.isInteractive() {
+	if u.IsInteractive() {
 		return nil
 	}
 	problems := []error{u.checkCredentialsGiven()}
@@ -152,7 +153,7 @@ func (u *upRun) checkAnswersForNewManager() error {
 }
 
 func missingAnswer(what, hint string) error {
-	return &usageError{text: "up: nobody is at a terminal to name " + what, hint: hint}
+	return &term.UsageError{Text: "up: nobody is at a terminal to name " + what, Hint: hint}
 }
 
 func missingServers() error {
@@ -185,7 +186,7 @@ func (u *upRun) run(ctx context.Context) error {
 	}
 	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
 	if u.cluster.ID != "" && u.flags.namesFirewall && u.flags.firewall != u.cluster.Firewall {
-		return &usageError{text: "up: --firewall is for a new cluster, and " + u.cluster.Name + " exists", hint: "leave it out, and use the command cluster firewall"}
+		return &term.UsageError{Text: "up: --firewall is for a new cluster, and " + u.cluster.Name + " exists", Hint: "leave it out, and use the command cluster firewall"}
 	}
 
 	installs, err := u.startInstalls(ctx)
@@ -214,7 +215,7 @@ func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
 		return func() {}, nil //nolint:nilerr // see above
 	}
 	if !filelock.TryLock(f) {
-		u.notef("waiting for another talos-manager up on this computer; it may have a question")
+		u.Notef("waiting for another talos-manager up on this computer; it may have a question")
 		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return filelock.TryLock(f), nil })
 	}
 	if err != nil {
@@ -245,9 +246,9 @@ func chooseCluster(all []client.Cluster, name string) client.Cluster {
 func (u *upRun) listClusters(all client.List[client.Cluster]) error {
 	if u.flags.addsServers() {
 		names := mapSlice(all.Items, func(c client.Cluster) string { return c.Name })
-		return &usageError{text: "up: which cluster? There are " + summarizeNames(names), hint: u.commandLineWith("CLUSTER")}
+		return &term.UsageError{Text: "up: which cluster? There are " + term.SummarizeNames(names), Hint: u.commandLineWith("CLUSTER")}
 	}
-	defer u.notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
+	defer u.Notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
 	return u.showClusters(all, all)
 }
 
@@ -262,40 +263,40 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 	}
 	if !isComplete(h) {
 		problem := fmt.Errorf("cluster %s is not healthy:\n  %s", u.cluster.Name, strings.Join(healthProblems(h), "\n  "))
-		return errors.Join(u.show(u.cluster, func(t *table) { writeHealthTable(t, h); writeCauses(t, h.Causes) }), problem, err)
+		return errors.Join(u.show(u.cluster, func(t *term.Table) { writeHealthTable(t, h); writeCauses(t, h.Causes) }), problem, err)
 	}
 	if err != nil {
 		return err
 	}
 
 	defer u.noteWhyNoPodStarts(h.Kubernetes)
-	return u.show(u.cluster, func(t *table) {
+	return u.show(u.cluster, func(t *term.Table) {
 		state := "healthy"
 		if len(h.Kubernetes.Awaits) > 0 {
 			state = "installed"
 		}
-		fmt.Fprintf(t.w, "Cluster %s is %s: %s, Kubernetes %s.\n",
-			u.cluster.Name, state, formatCount(len(h.Nodes), "node"), stripControlChars(h.Kubernetes.Version))
-		fmt.Fprintf(t.w, "  use it\t%s get nodes\n", kubectl)
-		fmt.Fprintf(t.w, "  look at it\t%s\n", u.client.URL())
-		fmt.Fprintf(t.w, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
+		fmt.Fprintf(t, "Cluster %s is %s: %s, Kubernetes %s.\n",
+			u.cluster.Name, state, term.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
+		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
+		fmt.Fprintf(t, "  look at it\t%s\n", u.client.URL())
+		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
 		if u.cluster.Firewall {
-			fmt.Fprintf(t.w, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
+			fmt.Fprintf(t, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
 		}
-		fmt.Fprintf(t.w, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
+		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {
-			fmt.Fprintf(t.w, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
-			fmt.Fprintf(t.w, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
+			fmt.Fprintf(t, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
+			fmt.Fprintf(t, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
 		}
 	})
 }
 
 func (u *upRun) noteWhyNoPodStarts(k client.KubernetesHealth) {
 	if k.SchedulingWarning != "" {
-		u.notef("Warning: %s", stripControlChars(k.SchedulingWarning))
+		u.Notef("Warning: %s", term.StripControlChars(k.SchedulingWarning))
 	}
 	if len(k.Awaits) > 0 {
-		u.notef("Install your %s now. Until then, no ordinary pod can start.", stripControlChars(strings.Join(k.Awaits, " and ")))
+		u.Notef("Install your %s now. Until then, no ordinary pod can start.", term.StripControlChars(strings.Join(k.Awaits, " and ")))
 	}
 }
 
@@ -326,11 +327,4 @@ func healthProblems(h client.ClusterHealth) []string {
 		problems = append(problems, "it has no nodes")
 	}
 	return problems
-}
-
-func formatCount(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
@@ -63,7 +64,7 @@ func (u *upRun) findGivenAccount(ctx context.Context) error {
 
 	if len(found.Items) == 0 {
 		names := mapSlice(accounts.Items, func(a client.Account) string { return a.Name })
-		return fleet.Errorf(fleet.Conflict, "no account of the manager has the given credentials; it has %s", summarizeNames(names)).
+		return fleet.Errorf(fleet.Conflict, "no account of the manager has the given credentials; it has %s", term.SummarizeNames(names)).
 			WithHint("leave them out, to use these accounts.\n" +
 				"If they are for another project: talos-manager account add --name NAME\n" +
 				"If they replace those of an account: talos-manager account rotate ACCOUNT")
@@ -82,7 +83,7 @@ func (u *upRun) ensureAccount(ctx context.Context) error {
 		synced, err := u.client.SyncServers(ctx)
 		for _, s := range synced.Items {
 			if s.Error != nil {
-				u.notef("warning: %s\nhint: %s", stripControlChars(s.Error.Message), stripControlChars(s.Error.Hint))
+				u.Notef("warning: %s\nhint: %s", term.StripControlChars(s.Error.Message), term.StripControlChars(s.Error.Hint))
 			}
 		}
 		return err
@@ -97,30 +98,30 @@ func (u *upRun) ensureAccount(ctx context.Context) error {
 		return err
 	}
 	if a.Problem != "" {
-		u.notef("warning: account %s: %s", a.Name, stripControlChars(a.Problem))
+		u.Notef("warning: account %s: %s", a.Name, term.StripControlChars(a.Problem))
 	}
 	return nil
 }
 
 func (u *upRun) askForAccount(ctx context.Context) (n client.NewAccount, err error) {
-	if err := u.checkCredentialsGiven(); err != nil && !u.isInteractive() {
+	if err := u.checkCredentialsGiven(); err != nil && !u.IsInteractive() {
 		return n, err
 	}
 
 	n = u.givenAccount()
 	switch {
 	case n.Token != "" && !u.flags.stdin.token:
-		u.notef("The token of the Cloud project comes from %s.", cmp.Or(nameIfSet("HCLOUD_TOKEN"), "HETZNER_CLOUD_API_TOKEN"))
+		u.Notef("The token of the Cloud project comes from %s.", cmp.Or(nameIfSet("HCLOUD_TOKEN"), "HETZNER_CLOUD_API_TOKEN"))
 	case n.Password != "" && !u.flags.stdin.password:
-		u.notef("The Robot password comes from HETZNER_WEBSERVICE_PASSWORD.")
+		u.Notef("The Robot password comes from HETZNER_WEBSERVICE_PASSWORD.")
 	case n.Provider == "":
-		u.notef("Create a token in your Cloud project: Security, API tokens, Read & Write.\nFor dedicated servers, press Enter instead.")
+		u.Notef("Create a token in your Cloud project: Security, API tokens, Read & Write.\nFor dedicated servers, press Enter instead.")
 		n = client.NewAccount{Name: "cloud", Provider: client.HetznerCloud}
-		if n.Token, err = u.promptOptionalSecret(ctx, "API token (not shown): "); err != nil {
+		if n.Token, err = u.PromptOptionalSecret(ctx, "API token (not shown): "); err != nil {
 			return n, err
 		}
 		if n.Token == "" {
-			u.notef("Create a user in Robot: Settings, Web service and app settings.")
+			u.Notef("Create a user in Robot: Settings, Web service and app settings.")
 			n = client.NewAccount{Name: "robot", Provider: client.HetznerRobot}
 		}
 	}

@@ -33,7 +33,7 @@ func (u *upRun) checkDestroyed(ctx context.Context) (bool, error) {
 	case !u.cluster.BootstrappedAt.IsZero():
 		return false, nil
 	}
-	u.noteWrapped("Cluster " + u.cluster.Name + " was destroyed. This builds a new, empty cluster with the same secrets and patches, " +
+	u.NoteWrapped("Cluster " + u.cluster.Name + " was destroyed. This builds a new, empty cluster with the same secrets and patches, " +
 		"so earlier credentials (kubeconfig and talosconfig) still work at its new address.")
 	return true, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -51,7 +52,7 @@ func (u *upRun) askForMissingCloudFlags(ctx context.Context, size int) error {
 	}
 
 	if size == 0 {
-		u.notef("\nTwo servers are a control plane and a worker. With more, three are control\nplanes, and one of them may fail: take at least four then.")
+		u.Notef("\nTwo servers are a control plane and a worker. With more, three are control\nplanes, and one of them may fail: take at least four then.")
 	}
 	proposal := strconv.Itoa(max(2, size+1))
 	_, err := u.askWithDefault(ctx, "Number of servers in cluster "+u.cluster.Name, proposal, func(answer string) error {
@@ -77,7 +78,7 @@ func (u *upRun) askForLocation(ctx context.Context, catalog client.Catalog) erro
 		return nil
 	}
 
-	u.notef("\nLocations: %s", stripControlChars(strings.Join(locations, ", ")))
+	u.Notef("\nLocations: %s", term.StripControlChars(strings.Join(locations, ", ")))
 	location, err := u.askForOneOf(ctx, "Location", locations[0], locations)
 	f.locations = []string{location}
 	return err
@@ -97,9 +98,9 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 		return fleet.Errorf(fleet.Invalid, "no server type is sold in %q", f.locations[0]).WithHint("leave out --location, to choose from a list")
 	}
 
-	u.notef("\nServer types in %s, at today's prices:", f.locations[0])
-	t := &table{w: newTableWriter(u.err)}
-	t.row("  TYPE", "CPU", "MEMORY", "DISK", "NET A MONTH")
+	u.Notef("\nServer types in %s, at today's prices:", f.locations[0])
+	t := term.NewTable(u.Err)
+	t.Row("  TYPE", "CPU", "MEMORY", "DISK", "NET A MONTH")
 	for _, s := range types {
 		price := s.Offers[0].Monthly.Net + " " + s.Offers[0].Monthly.Currency
 		if s.Offers[0].SoldOut {
@@ -109,9 +110,9 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 		if s.Dedicated {
 			cpu += ", dedicated"
 		}
-		t.row("  "+s.Name, cpu, fmt.Sprintf("%g GB", s.MemoryGB), fmt.Sprintf("%d GB", s.DiskGB), price)
+		t.Row("  "+s.Name, cpu, fmt.Sprintf("%g GB", s.MemoryGB), fmt.Sprintf("%d GB", s.DiskGB), price)
 	}
-	if err := t.w.Flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 
@@ -154,7 +155,7 @@ func (u *upRun) askForOneOf(ctx context.Context, question, proposal string, choi
 // askWithDefault asks again after each mistake. Enter takes the proposal.
 func (u *upRun) askWithDefault(ctx context.Context, question, proposal string, check func(answer string) error) (string, error) {
 	for {
-		answer, err := u.promptOptional(ctx, question+" ["+proposal+"]: ")
+		answer, err := u.PromptOptional(ctx, question+" ["+proposal+"]: ")
 		if err != nil {
 			return "", err
 		}
@@ -164,6 +165,6 @@ func (u *upRun) askWithDefault(ctx context.Context, question, proposal string, c
 		if err = check(answer); err == nil {
 			return answer, nil
 		}
-		u.notef("%s", err)
+		u.Notef("%s", err)
 	}
 }

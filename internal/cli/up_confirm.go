@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -22,7 +23,7 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
 		note += " Keep this computer awake until the servers have joined."
 	}
-	u.notef("\n%s\n", stripControlChars(u.describeWork(w, note)))
+	u.Notef("\n%s\n", term.StripControlChars(u.describeWork(w, note)))
 
 	sum, ordered := w.addedCost()
 	switch {
@@ -30,12 +31,12 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 		return nil
 	case ordered+len(servers)+len(w.toRetry()) == 0: // it only drops unfilled orders, which needs no confirmation
 		return nil
-	case !u.isInteractive():
+	case !u.IsInteractive():
 		return missingConfirmation(ordered > 0)
 	case ordered > 0:
-		return u.confirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", formatCount(ordered, "server"), sum))
+		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", term.FormatCount(ordered, "server"), sum))
 	}
-	return u.confirmYes(ctx, "Install Talos on "+formatCount(len(servers)+len(w.toRetry()), "server")+"?")
+	return u.ConfirmYes(ctx, "Install Talos on "+term.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
 }
 
 // findDeliveryNote returns what it means for safety if a machine config is pushed, or "".
@@ -63,7 +64,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	}
 	list := func(title string, names []string) {
 		const indent = 18
-		if text := wrapText(strings.Join(names, ", "), maxTextWidth-indent); text != "" {
+		if text := term.WrapText(strings.Join(names, ", "), term.MaxTextWidth-indent); text != "" {
 			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
 		}
 	}
@@ -97,7 +98,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	}
 	for _, text := range paragraphs {
 		if text != "" {
-			lines = append(lines, "", wrapText(text, maxTextWidth))
+			lines = append(lines, "", term.WrapText(text, term.MaxTextWidth))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -130,7 +131,7 @@ func (u *upRun) describeRestarts(w upWork) string {
 	}
 	subject := "These servers"
 	if len(w.quote.Servers)+len(w.toRetry()) > 0 {
-		subject = "The servers that you have (" + summarizeNames(names) + ")"
+		subject = "The servers that you have (" + term.SummarizeNames(names) + ")"
 	}
 	return subject + " restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w)
 }

@@ -37,7 +37,7 @@ func (u *upRun) awaitCluster(ctx context.Context, installs []watchedOperation) (
 	}
 	select {
 	case <-u.interrupted:
-		u.notef("the work continues; %s", u.continueHint())
+		u.Notef("the work continues; %s", u.continueHint())
 	default:
 	}
 	return h, err
@@ -51,11 +51,11 @@ func (u *upRun) awaitHealth(ctx context.Context) (h client.ClusterHealth, err er
 	}
 	noted := false
 	err = wait.Until(ctx, "cluster "+u.cluster.Name+" to be healthy", healthPollInterval, func(ctx context.Context) (bool, error) {
-		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isComplete(h) || u.now().Sub(last) > healthTimeout {
+		if h, err = u.client.ClusterHealth(ctx, u.cluster.ID); err != nil || isComplete(h) || u.Now().Sub(last) > healthTimeout {
 			return true, err
 		}
 		if !noted {
-			u.noteWrapped("Waiting until the cluster is healthy: " + healthProblems(h)[0])
+			u.NoteWrapped("Waiting until the cluster is healthy: " + healthProblems(h)[0])
 		}
 		noted = true
 		return false, nil
@@ -84,11 +84,11 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 	if len(installs) == 0 {
 		return nil
 	}
-	view := newProgressView(u.err)
+	view := newProgressView(u.Err)
 	view.summarize = installSummary{}.nextLine
 	orders := u.newOrderWatcher(view, installs)
-	u.notef("The full logs are at %s/operations", u.client.URL())
-	defer u.notef("")
+	u.Notef("The full logs are at %s/operations", u.client.URL())
+	defer u.Notef("")
 
 	for {
 		blocksOthers, err := u.newBlockCheck(ctx)

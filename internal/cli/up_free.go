@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -24,11 +25,11 @@ func (u *upRun) listFreeServers(ctx context.Context) ([]client.Server, error) {
 	}
 
 	if names := namesOf(filterServers(l.Items, u.isForeignNode)); len(names) > 0 {
-		u.noteWrapped("Left out, because they are nodes of another Talos cluster: " + summarizeNames(names) + "; " + freeNodeHint("NAME"))
+		u.NoteWrapped("Left out, because they are nodes of another Talos cluster: " + term.SummarizeNames(names) + "; " + freeNodeHint("NAME"))
 	}
 	free := filterServers(l.Items, func(s client.Server) bool { return u.checkFree(s) == nil })
 	if silent := filterServers(free, u.isSilent); len(silent) > 0 {
-		u.noteWrapped(describeSilent(silent) + ` Patterns and "all" leave such servers out; name one to take it.`)
+		u.NoteWrapped(describeSilent(silent) + ` Patterns and "all" leave such servers out; name one to take it.`)
 	}
 	return free, nil
 }
@@ -65,7 +66,7 @@ func (u *upRun) isForeignNode(s client.Server) bool {
 func (u *upRun) isSilent(s client.Server) bool { return u.foreignNodes[s.ID].Silent }
 
 func describeSilent(servers []client.Server) string {
-	return "No answer on port 50000 from " + summarizeNames(namesOf(servers)) + ": switched off, or a firewall may hide a running Talos node."
+	return "No answer on port 50000 from " + term.SummarizeNames(namesOf(servers)) + ": switched off, or a firewall may hide a running Talos node."
 }
 
 func freeNodeHint(server string) string {
@@ -77,7 +78,7 @@ func (u *upRun) checkFree(s client.Server) error {
 	reason, hint := "", "choose another one"
 	switch {
 	case s.Assignment != nil:
-		reason = "it belongs to cluster " + refName(&s.Assignment.Cluster)
+		reason = "it belongs to cluster " + term.RefName(&s.Assignment.Cluster)
 	case u.account.ID != "" && s.Account.ID != u.account.ID:
 		reason, hint = "the given credentials are for account "+u.account.Name+", and it is in account "+s.Account.Name, "leave the credentials out, to use all accounts"
 	case s.Operation != nil:

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	kubeconfig "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -45,7 +46,7 @@ func (u *upRun) ensureKubeconfig(ctx context.Context) (kubectl string, err error
 	case existing.CurrentContext:
 		return "kubectl", nil
 	default:
-		return "kubectl --context " + quoteForShell(name), nil
+		return "kubectl --context " + term.QuoteForShell(name), nil
 	}
 }
 
@@ -61,9 +62,9 @@ func (u *upRun) updateOwnContexts(ctx context.Context) error {
 	}
 	for _, file := range findOwnContexts(cluster) {
 		if updated, err := file.updateEndpoint(cluster.Endpoint); err != nil {
-			u.notef("warning: %s keeps the old endpoint: %v", file.path, err)
+			u.Notef("warning: %s keeps the old endpoint: %v", file.path, err)
 		} else if len(updated) > 0 {
-			u.notef("Updated context %s in %s: its endpoint is now %s.", strings.Join(updated, ", "), file.path, cluster.Endpoint)
+			u.Notef("Updated context %s in %s: its endpoint is now %s.", strings.Join(updated, ", "), file.path, cluster.Endpoint)
 		}
 	}
 	return nil
@@ -126,9 +127,9 @@ func (u *upRun) addKubeconfig(ctx context.Context, file string, existing *kubeco
 		return err
 	}
 
-	u.notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
+	u.Notef("Added context %s to %s, as the current one.", added.CurrentContext, file)
 	if before := existing.CurrentContext; before != "" && before != added.CurrentContext {
-		u.notef("To switch back: kubectl config use-context %s", stripControlChars(quoteForShell(before)))
+		u.Notef("To switch back: kubectl config use-context %s", term.StripControlChars(term.QuoteForShell(before)))
 	}
 	u.warnIfEndpointDown(ctx, u.client, u.cluster.ID)
 	return nil

@@ -174,14 +174,14 @@ func firstUsableName(base string, isUsable func(string) bool) string {
 }
 
 func (u *upRun) printLocalManager(r app.Running) {
-	u.notef("A manager runs in the background now, for this computer only.")
-	u.notef("  web page  %s, as admin", r.URL)
+	u.Notef("A manager runs in the background now, for this computer only.")
+	u.Notef("  web page  %s, as admin", r.URL)
 	if _, err := os.Stat(u.local.passwordFile()); err == nil {
-		u.notef("  password  %s", u.local.passwordFile())
+		u.Notef("  password  %s", u.local.passwordFile())
 	}
-	u.notef("  data      %s", u.local.DataDir)
-	u.notef("  stop it   kill %d", r.PID)
-	u.notef("After a restart of this computer, start it again: talos-manager up\n")
+	u.Notef("  data      %s", u.local.DataDir)
+	u.Notef("  stop it   kill %d", r.PID)
+	u.Notef("After a restart of this computer, start it again: talos-manager up\n")
 }
 
 // addStoppedManagerHint names up if the manager that does not answer is a local one that has stopped.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -60,9 +61,9 @@ func (u *upRun) checkCloudFlags() error {
 	case !f.isSet():
 		return nil
 	case u.flags.namesServers():
-		return &usageError{
-			text: "up: one run takes either servers that exist, or new ones",
-			hint: "run it with --servers first, and then with --type, --location and --count; or the other way round",
+		return &term.UsageError{
+			Text: "up: one run takes either servers that exist, or new ones",
+			Hint: "run it with --servers first, and then with --type, --location and --count; or the other way round",
 		}
 	case u.mayAskForOrders():
 		return nil
@@ -78,11 +79,11 @@ func (u *upRun) checkCloudFlags() error {
 		return nil
 	}
 	slices.Sort(missing)
-	return &usageError{text: "up: new servers also need " + strings.Join(missing, ", "), hint: "as in: --type cpx32 --location fsn1 --count 5"}
+	return &term.UsageError{Text: "up: new servers also need " + strings.Join(missing, ", "), Hint: "as in: --type cpx32 --location fsn1 --count 5"}
 }
 
 // mayAskForOrders is false with --yes, which must never agree to a sum that follows from questions.
-func (u *upRun) mayAskForOrders() bool { return u.isInteractive() && !u.flags.yes }
+func (u *upRun) mayAskForOrders() bool { return u.IsInteractive() && !u.flags.yes }
 
 func (u *upRun) findOrders(ctx context.Context) (w orderWork, err error) {
 	l, err := u.client.Orders(ctx, u.cluster.ID)
@@ -170,7 +171,7 @@ func (u *upRun) quoteMissingServers(ctx context.Context, w *upWork) (err error) 
 	u.noteIgnoredFlags(*w)
 	if f.count > 0 && f.count <= w.size() {
 		if f.count < w.size() {
-			u.noteWrapped(fmt.Sprintf("note: cluster %s has %d servers, more than --count. up removes none: server destroy does.", u.cluster.Name, w.size()))
+			u.NoteWrapped(fmt.Sprintf("note: cluster %s has %d servers, more than --count. up removes none: server destroy does.", u.cluster.Name, w.size()))
 		}
 		return nil
 	}
@@ -211,7 +212,7 @@ func (u *upRun) dropUnwantedRetry(w *upWork) error {
 	if u.cluster.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "up: %s", text).WithHint("%s\n%s", hint, dropOrderHint(o))
 	}
-	u.noteWrapped("note: " + text + "; " + hint)
+	u.NoteWrapped("note: " + text + "; " + hint)
 	w.operation = client.Operation{}
 	return nil
 }
@@ -229,7 +230,7 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 	if !failed {
 		e = &client.Error{Kind: client.OperationFailed, Message: "cluster " + u.cluster.Name + " lacks servers"}
 		if len(left) > 0 {
-			e.Message += ": " + summarizeNames(mapSlice(left, describeStoppedOrder))
+			e.Message += ": " + term.SummarizeNames(mapSlice(left, describeStoppedOrder))
 		}
 	}
 	if i := slices.IndexFunc(left, isUnfilled); i >= 0 {
@@ -310,7 +311,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 		}
 		return op, err
 	}
-	u.notef("%s", strings.TrimSpace(describeDuration(w.quote)+" Ctrl-C stops only this command, not the orders and installs."))
+	u.Notef("%s", strings.TrimSpace(describeDuration(w.quote)+" Ctrl-C stops only this command, not the orders and installs."))
 	u.cluster, err = u.client.Cluster(ctx, u.cluster.Name)
 	return ordered.Operation, err
 }
@@ -319,7 +320,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 func (u *upRun) checkSizeUnchanged(ctx context.Context, asked upWork) error {
 	now, err := u.findWork(ctx)
 	if err == nil && now.size() != asked.size()+len(asked.replaced) {
-		return fleet.Errorf(fleet.Conflict, "cluster %s has %s now, so nothing was ordered", u.cluster.Name, formatCount(now.size(), "server")).WithHint("%s", u.continueHint())
+		return fleet.Errorf(fleet.Conflict, "cluster %s has %s now, so nothing was ordered", u.cluster.Name, term.FormatCount(now.size(), "server")).WithHint("%s", u.continueHint())
 	}
 	return err
 }

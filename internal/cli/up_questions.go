@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -28,7 +29,7 @@ func parseInstallAnswers(values []string) (installAnswers, error) {
 		case server != "" && answer != "":
 			a.byServer[server] = append(a.byServer[server], answer)
 		default:
-			return a, &usageError{text: fmt.Sprintf("--answer: %q names no server", value), hint: "write --answer SERVER=SERIAL, --answer smallest or --answer hide"}
+			return a, &term.UsageError{Text: fmt.Sprintf("--answer: %q names no server", value), Hint: "write --answer SERVER=SERIAL, --answer smallest or --answer hide"}
 		}
 	}
 	return a, nil
@@ -93,7 +94,7 @@ func (u *upRun) answerQuestions(ctx context.Context, installs []watchedOperation
 		switch answer := u.answers.find(o.Server.ID, *o.Asked); {
 		case answer != "":
 			err = sendAnswer(ctx, u.client, o, answer)
-		case u.isInteractive():
+		case u.IsInteractive():
 			err = u.askAndRemember(ctx, o)
 		default:
 			unanswered = append(unanswered, unansweredError(o.Subject(), o.Question, answerHint(o)))
@@ -112,7 +113,7 @@ func unansweredError(server, question, hint string) error {
 // answerHint names the flags that answer a question.
 func answerHint(o client.Operation) string {
 	q := o.Asked
-	flags := mapSlice(q.Answers, func(answer string) string { return "--answer " + quoteForShell(o.Server.Arg()+"="+answer) })
+	flags := mapSlice(q.Answers, func(answer string) string { return "--answer " + term.QuoteForShell(o.Server.Arg()+"="+answer) })
 	switch {
 	case q.Shared != "":
 		return "add --answer " + q.Shared + ", which loses nothing"

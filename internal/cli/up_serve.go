@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
@@ -92,7 +93,7 @@ func checkNoSettingIsLost(dir string) error {
 	}
 	return fleet.Errorf(fleet.Refused, "the manager of %s last ran with settings that up would drop: %s", dir, strings.Join(lost, ", ")).
 		WithHint("start it yourself, with these settings, or once without them to drop them: %s",
-			fleet.Command("serve", "", "--data-dir", quoteForShell(dir), "--listen", quoteForShell(last["LISTEN"])))
+			fleet.Command("serve", "", "--data-dir", term.QuoteForShell(dir), "--listen", term.QuoteForShell(last["LISTEN"])))
 }
 
 func isServing(ctx context.Context, url string) bool {
@@ -191,7 +192,7 @@ func (p *program) reportFailedStart(dir string, exit *exec.ExitError) error {
 	}
 
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	p.notef("The manager did not start. Its log, %s, ends with:", file)
-	p.notef("%s", stripControlChars(strings.Join(lines[max(0, len(lines)-10):], "\n")))
-	return exitStatus(max(1, exit.ExitCode()))
+	p.Notef("The manager did not start. Its log, %s, ends with:", file)
+	p.Notef("%s", term.StripControlChars(strings.Join(lines[max(0, len(lines)-10):], "\n")))
+	return term.ExitStatus(max(1, exit.ExitCode()))
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -27,7 +28,7 @@ type serverChoice struct {
 // chooseAdditions takes the servers and roles from the flags. It asks for them only while no install has begun in the cluster.
 func (u *upRun) chooseAdditions(ctx context.Context, members []client.Server, isNew bool) (c serverChoice, err error) {
 	c.members = members
-	asks := isNew && u.isInteractive() && !u.flags.namesServers()
+	asks := isNew && u.IsInteractive() && !u.flags.namesServers()
 	if !asks && !u.flags.namesServers() {
 		if isNew && len(members) == 0 {
 			return c, missingServers()
@@ -50,7 +51,7 @@ func (u *upRun) chooseAdditions(ctx context.Context, members []client.Server, is
 	}
 
 	c.planes = proposeControlPlanes(members, c.added, isNew)
-	if isNew && u.isInteractive() && !u.flags.yes && len(members)+len(c.added) > 1 {
+	if isNew && u.IsInteractive() && !u.flags.yes && len(members)+len(c.added) > 1 {
 		c.planes, err = u.askForControlPlanes(ctx, c, asks)
 	}
 	return c, err
@@ -68,7 +69,7 @@ func (u *upRun) takeServersFromFlags(ctx context.Context, c *serverChoice, isNew
 	names, planeNames := slices.Clone(u.flags.servers), slices.Clone(u.flags.controlPlanes)
 	if !isNew {
 		if slices.ContainsFunc(slices.Concat(names, planeNames), isPattern) {
-			u.noteWrapped(`note: patterns and "all" choose servers only for a new cluster. To add servers to ` + u.cluster.Name + ", name them.")
+			u.NoteWrapped(`note: patterns and "all" choose servers only for a new cluster. To add servers to ` + u.cluster.Name + ", name them.")
 		}
 		names, planeNames = slices.DeleteFunc(names, isPattern), slices.DeleteFunc(planeNames, isPattern)
 	}
@@ -184,7 +185,7 @@ func namesOf(servers []client.Server) []string {
 func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Server, error) {
 	c.offersNew = u.offersNewServers(ctx, c)
 	if len(c.free)+len(c.members) == 0 && c.offersNew {
-		u.notef("\nThere is no free server for cluster %s, so it needs new Cloud servers.", u.cluster.Name)
+		u.Notef("\nThere is no free server for cluster %s, so it needs new Cloud servers.", u.cluster.Name)
 		return nil, errWantsNewServers
 	}
 	if len(c.free)+len(c.members) == 0 {
@@ -194,28 +195,28 @@ func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Ser
 		return nil, nil
 	}
 
-	u.notef("\nFree servers:")
-	t := &table{w: newTableWriter(u.err)}
-	t.row("  #", "NAME", "PRODUCT", "LOCATION", "ADDRESS")
+	u.Notef("\nFree servers:")
+	t := term.NewTable(u.Err)
+	t.Row("  #", "NAME", "PRODUCT", "LOCATION", "ADDRESS")
 	for i, s := range c.free {
 		address := s.Address()
 		if u.isSilent(s) {
 			address += " (no answer)"
 		}
-		t.row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, address)
+		t.Row(fmt.Sprintf("%3d", i+1), s.Name, s.Product, s.Location, address)
 	}
-	if err := t.w.Flush(); err != nil {
+	if err := t.Flush(); err != nil {
 		return nil, err
 	}
 
 	question := "Servers for cluster " + u.cluster.Name + ": "
 	if len(c.members) > 0 {
-		u.notef("Cluster %s has %s already.", u.cluster.Name, stripControlChars(summarizeNames(namesOf(c.members))))
+		u.Notef("Cluster %s has %s already.", u.cluster.Name, term.StripControlChars(term.SummarizeNames(namesOf(c.members))))
 		question = "More servers [none]: "
 	}
-	u.notef("Answer with numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
+	u.Notef("Answer with numbers (1,3 or 1-3), names, a pattern (worker-*) or all.")
 	if c.offersNew {
-		u.notef("For new Cloud servers instead, answer %s.", answerNew)
+		u.Notef("For new Cloud servers instead, answer %s.", answerNew)
 	}
 	return u.askUntilValid(ctx, c, question, c.free, func(servers []client.Server) error {
 		if len(servers)+len(c.members) == 0 {
@@ -232,12 +233,12 @@ func (u *upRun) askForControlPlanes(ctx context.Context, c serverChoice, listSho
 		listed = nil
 	}
 	c.free = c.added // all and patterns mean the chosen servers
-	proposal := summarizeNames(namesOf(c.planes))
+	proposal := term.SummarizeNames(namesOf(c.planes))
 	if proposal == "" {
 		proposal = "no more"
 	}
 
-	u.notef("\nControl planes run the Kubernetes API. With three, one of them may fail.")
+	u.Notef("\nControl planes run the Kubernetes API. With three, one of them may fail.")
 	planes, err := u.askUntilValid(ctx, c, "Control planes ["+proposal+"]: ", listed, func(servers []client.Server) error {
 		if i := slices.IndexFunc(servers, func(s client.Server) bool { return !containsServer(c.added, s) }); i >= 0 {
 			return fmt.Errorf("%s is not among the servers that you chose", servers[i].Name)
@@ -253,7 +254,7 @@ func (u *upRun) askForControlPlanes(ctx context.Context, c serverChoice, listSho
 // askUntilValid asks for servers that are not in the cluster yet, again after each mistake.
 func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question string, listed []client.Server, check func([]client.Server) error) ([]client.Server, error) {
 	for {
-		answer, err := u.promptOptional(ctx, question)
+		answer, err := u.PromptOptional(ctx, question)
 		if err != nil {
 			return nil, err
 		}
@@ -273,7 +274,7 @@ func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question stri
 		if err == nil || ctx.Err() != nil || hasKind(err, client.Unavailable) {
 			return servers, err
 		}
-		u.notef("%s", stripControlChars(strings.TrimSpace(err.Error()+"\n"+hintOf(err))))
+		u.Notef("%s", term.StripControlChars(strings.TrimSpace(err.Error()+"\n"+hintOf(err))))
 	}
 }
 

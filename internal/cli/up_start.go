@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -41,13 +42,13 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 		if isNew || u.flags.addsServers() || len(w.unstarted)+len(w.stopped)+len(w.toRetry()) > 0 {
 			return nil, err
 		}
-		u.noteWrapped("note: " + err.Error()) // nothing would use them
+		u.NoteWrapped("note: " + err.Error()) // nothing would use them
 	}
 	if err := u.chooseServersOrOrders(ctx, &w, isNew); err != nil {
 		return nil, err
 	}
 	for _, s := range filterServers(w.named, func(s client.Server) bool { return containsServer(w.unavailable, s) }) {
-		u.noteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
+		u.NoteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
 	}
 	u.dropUnnamedMembers(&w)
 	if err := cmp.Or(u.dropUnwantedRetry(&w), u.resolveAnswers(ctx)); err != nil {
@@ -180,7 +181,7 @@ func (u *upRun) dropUnnamedMembers(w *upWork) {
 
 	w.unstarted = slices.DeleteFunc(w.unstarted, func(s client.Server) bool { return containsServer(left, s) })
 	w.stopped = slices.DeleteFunc(w.stopped, func(o client.Operation) bool { return containsServer(left, client.Server{ID: o.Server.ID}) })
-	u.noteWrapped("Assigned, but not installed: " + summarizeNames(namesOf(left)) + ". To install such a server, name it with --servers.")
+	u.NoteWrapped("Assigned, but not installed: " + term.SummarizeNames(namesOf(left)) + ". To install such a server, name it with --servers.")
 }
 
 // checkUnstarted refuses members that are nodes of another cluster, as checkFree does for other servers.
@@ -197,7 +198,7 @@ func (u *upRun) checkUnstarted(ctx context.Context, members []client.Server) err
 }
 
 func dropServerHint(server string) string {
-	return "To go on without it, leave it out of --servers after this: talos-manager server assign " + quoteForShell(server) + " --cluster ''"
+	return "To go on without it, leave it out of --servers after this: talos-manager server assign " + term.QuoteForShell(server) + " --cluster ''"
 }
 
 func (u *upRun) isStoppedInstall(o client.Operation) bool {
@@ -291,10 +292,10 @@ func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
 	}
 
 	if len(notes) > 1 {
-		notes[0] += ". The same goes for " + formatCount(len(notes)-1, "more server")
+		notes[0] += ". The same goes for " + term.FormatCount(len(notes)-1, "more server")
 	}
 	if len(notes) > 0 {
-		u.noteWrapped("note: " + notes[0])
+		u.NoteWrapped("note: " + notes[0])
 	}
 	return nil
 }
@@ -355,7 +356,7 @@ func (u *upRun) checkPlan(ctx context.Context, servers []string) error {
 		for _, problem := range s.Problems {
 			problems = append(problems, &client.Error{Kind: client.Refused, Message: problem.Text, Hint: strings.TrimSpace(problem.Hint + "\n" + dropServerHint(s.Server.Arg()))})
 		}
-		if len(s.Questions) > 0 && len(s.Problems) == 0 && !u.isInteractive() && !u.answers.hasAnyFor(s.Server.ID) {
+		if len(s.Questions) > 0 && len(s.Problems) == 0 && !u.IsInteractive() && !u.answers.hasAnyFor(s.Server.ID) {
 			problems = append(problems, u.checkAsksNothing(ctx, s.Server))
 		}
 	}
@@ -363,7 +364,7 @@ func (u *upRun) checkPlan(ctx context.Context, servers []string) error {
 		return err
 	}
 	if !plan.End.IsZero() {
-		u.notef("This takes about %s. Ctrl-C stops only this command, not the installs.", formatDuration(plan.End.Sub(plan.At)))
+		u.Notef("This takes about %s. Ctrl-C stops only this command, not the installs.", term.FormatDuration(plan.End.Sub(plan.At)))
 	}
 	return nil
 }
@@ -374,7 +375,7 @@ func (u *upRun) checkAsksNothing(ctx context.Context, server client.Ref) error {
 	if err != nil || v.Question == "" {
 		return err
 	}
-	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+quoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question\n"+dropServerHint(server.Arg()))
+	return unansweredError(server.Name, v.Question, "if you want that, add --answer "+term.QuoteForShell(server.Arg()+"=SERIAL")+" with a serial number from the question\n"+dropServerHint(server.Arg()))
 }
 
 // watchFromNow calls get, which may also continue the operation, and prepares to follow only the new log lines.

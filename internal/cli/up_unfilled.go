@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -69,7 +70,7 @@ func (u *upRun) checkRepeatsOrders(w upWork, unanswered client.Order) error {
 func (u *upRun) noteIgnoredFlags(w upWork) {
 	others := slices.DeleteFunc(withoutServer(w.unfinished()), u.flags.cloud.matches)
 	if len(others) > 0 {
-		u.noteWrapped("note: --type and --location do not apply to orders that are in progress or belong to a node pool: " + summarizeNames(orderNames(others)))
+		u.NoteWrapped("note: --type and --location do not apply to orders that are in progress or belong to a node pool: " + term.SummarizeNames(orderNames(others)))
 	}
 }
 
@@ -87,7 +88,7 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 	up := func(serverType, location string, count int) string {
 		command := fmt.Sprintf("talos-manager up %s --type %s --location %s --count %d", u.cluster.Name, serverType, location, count)
 		if account := u.flags.cloud.account; account != "" {
-			command += " --account " + quoteForShell(account)
+			command += " --account " + term.QuoteForShell(account)
 		}
 		return command
 	}
@@ -100,7 +101,7 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 		lines = append(lines, fmt.Sprintf("For one control plane and workers: %s && %s",
 			fleet.Command("server destroy", held.Name, "--wait"), up(o.Type, o.Location, w.size())))
 	} else if w.size() > 0 && !slices.ContainsFunc(w.orders, isUnanswered) {
-		lines = append(lines, "To stay at "+formatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
+		lines = append(lines, "To stay at "+term.FormatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
 	}
 	return strings.Join(append(lines, "To delete the cluster and its servers: talos-manager down "+u.cluster.Name), "\n")
 }
@@ -112,7 +113,7 @@ func (u *upRun) saveKubeconfigOfPartialCluster(ctx context.Context) (err error) 
 	}
 	kubectl, err := u.ensureKubeconfig(ctx)
 	if err == nil {
-		u.notef("Cluster %s runs with the nodes that have joined: %s get nodes\n", u.cluster.Name, kubectl)
+		u.Notef("Cluster %s runs with the nodes that have joined: %s get nodes\n", u.cluster.Name, kubectl)
 	}
 	return err
 }
@@ -122,5 +123,5 @@ func describeReplaced(orders []client.Order) string {
 		return ""
 	}
 	names := mapSlice(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
-	return "This drops " + formatCount(len(orders), "unfilled order") + ": " + summarizeNames(names) + "."
+	return "This drops " + term.FormatCount(len(orders), "unfilled order") + ": " + term.SummarizeNames(names) + "."
 }

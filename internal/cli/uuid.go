@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 func (p *program) serverOverrideUUID() *cobra.Command {
@@ -25,8 +26,8 @@ does not change now. "server install --override-uuid" makes a random one if the 
 			if err != nil {
 				return err
 			}
-			p.notef("the next install of server %s gives Talos the UUID %s", s.Name, cmp.Or(s.UUIDOverride, "of its board"))
-			return p.show(s, func(*table) {})
+			p.Notef("the next install of server %s gives Talos the UUID %s", s.Name, cmp.Or(s.UUIDOverride, "of its board"))
+			return p.show(s, func(*term.Table) {})
 		}),
 	}
 }

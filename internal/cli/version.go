@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 type buildInfo struct {
@@ -54,18 +55,18 @@ func (p *program) versionCommand() *cobra.Command {
 					v.Server = &s
 				}
 			}
-			err := p.show(v, func(t *table) {
-				t.field("client", v.Client.Version)
-				t.field("commit", v.Client.Commit)
-				t.field("go", v.Client.Go)
+			err := p.show(v, func(t *term.Table) {
+				t.Field("client", v.Client.Version)
+				t.Field("commit", v.Client.Commit)
+				t.Field("go", v.Client.Go)
 				if v.Server != nil {
-					t.field("server", v.Server.Version)
-					t.field("server commit", v.Server.Commit)
-					t.field("newest Talos", v.Server.Talos)
-					t.field("default Kubernetes", v.Server.Kubernetes)
+					t.Field("server", v.Server.Version)
+					t.Field("server commit", v.Server.Commit)
+					t.Field("newest Talos", v.Server.Talos)
+					t.Field("default Kubernetes", v.Server.Kubernetes)
 				}
 			})
-			if _, noManager := errors.AsType[*usageError](managerErr); err != nil || clientOnly || noManager {
+			if _, noManager := errors.AsType[*term.UsageError](managerErr); err != nil || clientOnly || noManager {
 				return err
 			}
 			return managerErr

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
 // watchedOperation is an operation to follow, starting after the log line afterSeq.
@@ -35,11 +36,11 @@ func lastLogSeq(ctx context.Context, c *client.Client, id string) (int64, error)
 
 // watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
 func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []watchedOperation) error {
-	view, ids := newProgressView(p.err), operationIDsOf(ops)
+	view, ids := newProgressView(p.Err), operationIDsOf(ops)
 	err := p.followAndAsk(ctx, c, ids, func(ctx context.Context, onEvent func(client.Event)) error { return view.follow(ctx, c, ops, onEvent) })
 	if ctx.Err() != nil {
 		if _, timedOut := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !timedOut {
-			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ids))
+			fmt.Fprintf(p.Err, "the work continues; follow it: %s\n", followCommand(ids))
 		}
 		return context.Cause(ctx)
 	}
@@ -70,8 +71,8 @@ func newProgressView(w io.Writer) *progressView {
 		w: w, lastState: map[string]client.Operation{}, heldLines: map[string]client.LogLine{}, shownStep: map[string]string{},
 		columns: func() int { return 80 },
 	}
-	if terminalWidth(w) > 0 && os.Getenv("TERM") != "dumb" {
-		v.isTerminal, v.columns = true, func() int { return terminalWidth(w) }
+	if term.Width(w) > 0 && os.Getenv("TERM") != "dumb" {
+		v.isTerminal, v.columns = true, func() int { return term.Width(w) }
 	}
 	return v
 }
@@ -219,7 +220,7 @@ func (v *progressView) printStateChange(id, subject string, o client.Operation) 
 		v.printStep(at, id, subject, o.Step)
 	}
 	if o.Final() && previous.State != o.State {
-		text := o.State + " after " + formatDuration(o.FinishedAt.Sub(o.CreatedAt))
+		text := o.State + " after " + term.FormatDuration(o.FinishedAt.Sub(o.CreatedAt))
 		if o.Outcome != "" {
 			text += ": " + o.Outcome
 		}
@@ -237,7 +238,7 @@ func isBehind(o client.Operation, step string) bool {
 
 func (v *progressView) printLine(at time.Time, subject, text string) {
 	v.clearStatus()
-	fmt.Fprintf(v.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), v.subjectWidth, subject, strings.ReplaceAll(strings.TrimRight(stripControlChars(text), "\n"), "\n", "\n          "))
+	fmt.Fprintf(v.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), v.subjectWidth, subject, strings.ReplaceAll(strings.TrimRight(term.StripControlChars(text), "\n"), "\n", "\n          "))
 }
 
 func (v *progressView) clearStatus() {
@@ -265,7 +266,7 @@ func (v *progressView) redrawStatus() {
 		v.clearStatus()
 		return
 	}
-	text := []rune(stripControlChars(fmt.Sprintf("%d of %d under way: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
+	text := []rune(term.StripControlChars(fmt.Sprintf("%d of %d under way: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
 	if maxWidth := v.columns() - 1; len(text) > maxWidth {
 		text = append(text[:maxWidth-1], '…')
 	}

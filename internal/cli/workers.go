@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -80,7 +81,7 @@ func (w *workersCommand) run(ctx context.Context, c *client.Client, args []strin
 		return err
 	}
 	if w.dryRun {
-		return w.show(plan, func(t *table) { writeGroupPlans(t.w, plan) })
+		return w.show(plan, func(t *term.Table) { writeGroupPlans(t, plan) })
 	}
 
 	if err := w.confirm(ctx, plan); err != nil {
@@ -93,23 +94,23 @@ func (w *workersCommand) run(ctx context.Context, c *client.Client, args []strin
 		return err
 	}
 	if w.change.End {
-		w.notef("group %s has ended", plan.Name)
-		return w.show(plan, func(*table) {})
+		w.Notef("group %s has ended", plan.Name)
+		return w.show(plan, func(*term.Table) {})
 	}
 	return w.showGroups(ctx, c, cluster, true)
 }
 
 // confirm shows the plan. It asks if that costs money, deletes a server, or lets the manager delete one later.
 func (w *workersCommand) confirm(ctx context.Context, plan client.WorkerGroupPlan) error {
-	writeGroupPlans(w.err, plan)
+	writeGroupPlans(w.Err, plan)
 	question := describeConsent(plan.Change.GroupConsent)
 	switch {
 	case w.confirmed || question == "" && !w.change.End && (w.change.ReplaceAfter == "" || w.change.ReplaceAfter == "never"):
 		return nil
-	case !w.isInteractive():
+	case !w.IsInteractive():
 		return fleet.Errorf(fleet.Refused, "nothing was changed: nobody is at a terminal to confirm it").WithHint("add --yes if you want that")
 	}
-	return w.confirmYes(ctx, wrapText(stripControlChars("Change group "+plan.Name+question)+"?", maxTextWidth-len(" [y/N] y")))
+	return w.ConfirmYes(ctx, term.WrapText(term.StripControlChars("Change group "+plan.Name+question)+"?", term.MaxTextWidth-len(" [y/N] y")))
 }
 
 // describeConsent returns the part of a question that asks for a sum and for removals, with a leading comma.
@@ -139,11 +140,11 @@ func (w *workersCommand) showGroups(ctx context.Context, c *client.Client, clust
 		if err != nil {
 			return err
 		}
-		if len(groups.Items) == 0 && w.output == "table" {
-			w.noteWrapped(fmt.Sprintf("%s has no group of workers. To make one, add --type, --location and --count", cluster))
+		if len(groups.Items) == 0 && w.Output == "table" {
+			w.NoteWrapped(fmt.Sprintf("%s has no group of workers. To make one, add --type, --location and --count", cluster))
 			return nil
 		}
-		return w.show(groups, func(t *table) { t.writeGroups(groups.Items...) })
+		return w.show(groups, func(t *term.Table) { writeGroups(t, groups.Items...) })
 	}
 
 	g, err := w.findGroup(ctx, c, cluster)
@@ -153,7 +154,7 @@ func (w *workersCommand) showGroups(ctx context.Context, c *client.Client, clust
 	if w.wait.wait {
 		g, err = w.awaitGroup(ctx, c, g)
 	}
-	return errors.Join(err, w.show(g, func(t *table) { t.writeGroups(g) }))
+	return errors.Join(err, w.show(g, func(t *term.Table) { writeGroups(t, g) }))
 }
 
 func (w *workersCommand) findGroup(ctx context.Context, c *client.Client, cluster string) (client.WorkerGroup, error) {
@@ -213,32 +214,32 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 	}
 }
 
-func (t *table) writeGroups(groups ...client.WorkerGroup) {
+func writeGroups(t *term.Table, groups ...client.WorkerGroup) {
 	for i, g := range groups {
 		if i > 0 {
-			fmt.Fprintln(t.w)
+			fmt.Fprintln(t)
 		}
 		status := g.Summary
 		if !g.NextTry.IsZero() {
-			status += ", next try at " + formatLocalTime(g.NextTry, t.now, "15:04")
+			status += ", next try at " + term.FormatLocalTime(g.NextTry, t.Now, "15:04")
 		}
-		writeIndented(t.w, "", "Group "+g.Name+": "+status)
+		writeIndented(t, "", "Group "+g.Name+": "+status)
 		if g.Hint != "" {
-			writeIndented(t.w, "  ", "hint: "+g.Hint)
+			writeIndented(t, "  ", "hint: "+g.Hint)
 		}
 		replaced := "a dead node is replaced after " + g.ReplaceAfter
 		if g.ReplaceAfter == "never" {
 			replaced = "a dead node is never replaced"
 		}
-		writeIndented(t.w, "", fmt.Sprintf("New servers are %s in %s; %s.", g.Type, strings.Join(g.Locations, ", "), replaced))
+		writeIndented(t, "", fmt.Sprintf("New servers are %s in %s; %s.", g.Type, strings.Join(g.Locations, ", "), replaced))
 		if len(g.Members) == 0 {
 			continue
 		}
 
-		fmt.Fprintln(t.w)
-		t.row("NAME", "STATE", "TYPE", "LOCATION", "CREATED BY")
+		fmt.Fprintln(t)
+		t.Row("NAME", "STATE", "TYPE", "LOCATION", "CREATED BY")
 		for _, m := range g.Members {
-			t.row(m.Name, m.State, m.Type, m.Location, map[bool]string{false: "the manager", true: "somebody else"}[m.Foreign])
+			t.Row(m.Name, m.State, m.Type, m.Location, map[bool]string{false: "the manager", true: "somebody else"}[m.Foreign])
 		}
 	}
 }

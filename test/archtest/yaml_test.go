@@ -23,7 +23,7 @@ var directYAML = map[string]string{
 	"internal/machineconfig/rejected.go":        "combines patches that parse.Patch has loaded",
 	"internal/machineconfig/diff/shape.go":      "loads constant texts",
 	"internal/machineconfig/jsonpatch_apply.go": "converts a config that has passed the limits",
-	"internal/cli/output.go":                    "reads its own JSON",
+	"internal/cli/term/data.go":                 "reads its own JSON",
 	"internal/machineconfig/sops/encrypt.go":    "reads the secrets that the manager wrote",
 	"internal/operation/install/disk.go":        "reads a stored secrets bundle",
 	"internal/simulator/":                       "must not share our code",

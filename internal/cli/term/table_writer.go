@@ -1,4 +1,4 @@
-package cli
+package term
 
 import (
 	"fmt"
@@ -16,16 +16,16 @@ import (
 // file or pipe gets every column.
 type tableWriter struct {
 	tab   *tabwriter.Writer
-	width int        // of the terminal; 0 if there is none
+	Width int        // of the terminal; 0 if there is none
 	rows  [][]string // of the pending table, header first
 }
 
 func newTableWriter(w io.Writer) *tableWriter {
-	return &tableWriter{tab: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), width: terminalWidth(w)}
+	return &tableWriter{tab: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), Width: Width(w)}
 }
 
-// terminalWidth returns 0 if w is not a terminal.
-func terminalWidth(w io.Writer) int {
+// Width returns the number of columns of w, or 0 if w is not a terminal.
+func Width(w io.Writer) int {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0
@@ -49,18 +49,18 @@ func (w *tableWriter) Flush() error {
 }
 
 func (w *tableWriter) flushRows() {
-	for _, r := range fitToWidth(w.rows, w.width) {
+	for _, r := range fitToWidth(w.rows, w.Width) {
 		fmt.Fprintln(w.tab, strings.Join(r, "\t"))
 	}
 	w.rows = nil
 }
 
-// alignRows fits a table to width, and returns the text of each row. A wrapped row has several lines.
-func alignRows(rows [][]string, width int) (texts []string) {
+// AlignRows fits a table to width, and returns the text of each row. A wrapped row has several lines.
+func AlignRows(rows [][]string, width int) (texts []string) {
 	var aligned strings.Builder
 	w := newTableWriter(&aligned)
-	w.rows, w.width = rows, width
-	must(w.Flush())
+	w.rows, w.Width = rows, width
+	_ = w.Flush() // a strings.Builder accepts every write
 
 	fitted := fitToWidth(rows, width)
 	for i, line := range slices.Collect(strings.Lines(aligned.String())) {
@@ -110,7 +110,7 @@ func fitToWidth(rows [][]string, width int) [][]string {
 			out = append(out, r)
 			continue
 		}
-		for i, line := range strings.Split(wrapText(r[last], available), "\n") {
+		for i, line := range strings.Split(WrapText(r[last], available), "\n") {
 			if i > 0 {
 				r = make([]string, last+1)
 			}

@@ -1,5 +1,5 @@
 //go:build !linux && !darwin
 
-package cli
+package term
 
 func flushInput(int) error { return nil }

@@ -1,4 +1,4 @@
-package cli
+package term
 
 import (
 	"testing"
@@ -15,12 +15,12 @@ func TestALocalTimeMatchesTheStatedZone(t *testing.T) {
 		t.Fatal(err)
 	}
 	winter, summer := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC), time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
-	now := &table{now: winter}
+	now := &Table{Now: winter}
 	for want, got := range map[string]string{
-		"TIME (CET)":                       now.timeHeader("TIME"),
-		"2026-12-01 13:00:00":              formatLocalTime(winter, winter, time.DateTime),
-		"2026-07-01 14:00:00 CEST":         formatLocalTime(summer, winter, time.DateTime),
-		"0s ago (2026-12-01 13:00:00 CET)": now.ago(winter),
+		"TIME (CET)":                       now.TimeHeader("TIME"),
+		"2026-12-01 13:00:00":              FormatLocalTime(winter, winter, time.DateTime),
+		"2026-07-01 14:00:00 CEST":         FormatLocalTime(summer, winter, time.DateTime),
+		"0s ago (2026-12-01 13:00:00 CET)": now.Ago(winter),
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)
