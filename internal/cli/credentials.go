@@ -328,7 +328,7 @@ func replaceFile(file string, text []byte) error {
 	defer os.Remove(f.Name())
 
 	_, err = f.Write(text)
-	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), file)

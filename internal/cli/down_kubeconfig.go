@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -126,7 +125,9 @@ func (d *downRun) saveRemovalNote(c client.Cluster) {
 	text, _ := json.Marshal(client.Cluster{Name: c.Name, Authorities: c.Authorities, FormerAuthorities: c.FormerAuthorities})
 	path, err := d.removalNotePath(c.Name)
 	if err == nil {
-		err = cmp.Or(os.MkdirAll(filepath.Dir(path), 0o700), replaceFile(path, text))
+		if err = os.MkdirAll(filepath.Dir(path), 0o700); err == nil {
+			err = replaceFile(path, text)
+		}
 	}
 	if err != nil && len(findOwnContexts(c)) > 0 {
 		d.Notef("warning: if this command is interrupted, remove the kubectl context yourself: %v", err)

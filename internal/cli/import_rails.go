@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -46,7 +45,10 @@ the others are, and the exit code is 3.`,
 			return err
 		}
 		if p.Output != "table" {
-			return cmp.Or(p.show(r, nil), missingRecordsError(r))
+			if err := p.show(r, nil); err != nil {
+				return err
+			}
+			return missingRecordsError(r)
 		}
 		p.printRailsImport(r)
 		p.printRailsSummary(r, imp.DryRun, describeDataLocation(settings))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -369,7 +368,10 @@ func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(wait.Until(ctx, "an active operation of "+args[0], 20*time.Millisecond, func(ctx context.Context) (bool, error) {
 		if args[1] == "differs" {
 			s, err = a.Store.Server(ctx, s.ID)
-			return s.DriftedFields > 0, cmp.Or(err, a.Reconciler.CompareConfigs(ctx))
+			if err != nil {
+				return false, err
+			}
+			return s.DriftedFields > 0, a.Reconciler.CompareConfigs(ctx)
 		}
 		all, err := a.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true})
 		return len(all) > 0, err

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +77,10 @@ func (p *program) showLeftovers(l client.Leftovers) error {
 	for _, item := range l.Items {
 		p.Notef("%s: %s", item.Name, item.Next)
 	}
-	return cmp.Or(err, leftoverProblems(l))
+	if err != nil {
+		return err
+	}
+	return leftoverProblems(l)
 }
 
 func leftoverProblems(l client.Leftovers) error {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,7 +42,13 @@ nodes do the same with the old patch and the new one. A part that only control p
 				return withFileName(args[0], err)
 			}
 			if p.Output != "table" {
-				return cmp.Or(p.show(result, nil), unusableResultError(args[0], version, result), behaviorChangeError(args[0], result))
+				if err := p.show(result, nil); err != nil {
+					return err
+				}
+				if err := unusableResultError(args[0], version, result); err != nil {
+					return err
+				}
+				return behaviorChangeError(args[0], result)
 			}
 			if inPlace {
 				output.path, output.force = args[0], true

@@ -121,7 +121,10 @@ func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r clie
 	} else {
 		err = p.showPlan(plan, false)
 	}
-	return plan, cmp.Or(err, planRefusalError(&plan))
+	if err == nil {
+		err = planRefusalError(&plan)
+	}
+	return plan, err
 }
 
 // planRefusalError returns the error that saving the planned change would return, or nil. plan may be nil.

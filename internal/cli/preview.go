@@ -104,9 +104,11 @@ func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.I
 	if err != nil {
 		return err
 	}
-	err = p.show(plan, func(t *term.Table) { writeInstallPlan(t, plan) })
+	if err := p.show(plan, func(t *term.Table) { writeInstallPlan(t, plan) }); err != nil {
+		return err
+	}
 	problems := mapSlice(plan.Servers, func(s client.PlannedInstall) error { return installProblemError(s.Server.Name, s.Problems) })
-	return cmp.Or(err, joinRefusalsFirst(problems))
+	return joinRefusalsFirst(problems)
 }
 
 // installProblemError returns an error of the kind that an install with these problems ends with under --wait, or nil.

@@ -134,7 +134,13 @@ func (u *upRun) checkFlags() (err error) {
 	if u.answers, err = parseInstallAnswers(u.flags.answers); err != nil {
 		return err
 	}
-	return cmp.Or(u.checkCloudFlags(), fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)), fleet.DiskPolicy(u.flags.diskPolicy).Check())
+	if err := u.checkCloudFlags(); err != nil {
+		return err
+	}
+	if err := fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)); err != nil {
+		return err
+	}
+	return fleet.DiskPolicy(u.flags.diskPolicy).Check()
 }
 
 // checkAnswersForNewManager lists everything that a script must add, before a manager is started for nothing.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -107,7 +106,10 @@ func (u *upRun) followInstalls(ctx context.Context, installs []watchedOperation)
 			continue
 		}
 		if len(blockers) == 0 {
-			return cmp.Or(err, u.joinFailures(ctx, installs))
+			if err != nil {
+				return err
+			}
+			return u.joinFailures(ctx, installs)
 		}
 		others := slices.DeleteFunc(blockers, func(o client.Operation) bool { return slices.Contains(ids, o.ID) && !awaitsApproval(o) })
 		if err = u.answerQuestions(ctx, installs); err == nil {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -51,7 +50,10 @@ func (u *upRun) startInstalls(ctx context.Context) (installs []watchedOperation,
 		u.NoteWrapped("Left out: " + s.Name + ". " + s.Condition.Why)
 	}
 	u.dropUnnamedMembers(&w)
-	if err := cmp.Or(u.dropUnwantedRetry(&w), u.resolveAnswers(ctx)); err != nil {
+	if err := u.dropUnwantedRetry(&w); err != nil {
+		return nil, err
+	}
+	if err := u.resolveAnswers(ctx); err != nil {
 		return nil, err
 	}
 	u.wantedSize = w.size() + len(w.added) + len(w.quote.Servers)
@@ -87,7 +89,10 @@ func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool
 
 func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []watchedOperation, err error) {
 	lacksEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint
-	if err := cmp.Or(u.checkControlPlanes(*w), u.checkNoSecondControlPlane(*w)); err != nil {
+	if err := u.checkControlPlanes(*w); err != nil {
+		return nil, err
+	}
+	if err := u.checkNoSecondControlPlane(*w); err != nil {
 		return nil, err
 	}
 	if err := u.checkUnstarted(ctx, w.unstarted); err != nil {

@@ -1,7 +1,6 @@
 package machineconfig
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -131,7 +130,10 @@ func (o *jsonPatchOp) diagnose(before configpatcher.Input, cause error) error {
 	}
 	var config any
 	text, err := before.Bytes()
-	if err := cmp.Or(err, yamlnode.Unmarshal(text, &config, yamlnode.Stored)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := yamlnode.Unmarshal(text, &config, yamlnode.Stored); err != nil {
 		return err
 	}
 	if o.op == "test" {

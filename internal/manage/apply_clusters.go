@@ -82,7 +82,10 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 	if policy := fleet.DiskPolicy(doc.DiskPolicy); cmp.Or(policy, fleet.CleanOnly) != cmp.Or(c.DiskPolicy, fleet.CleanOnly) {
 		c.DiskPolicy = policy
 	}
-	if err := cmp.Or(atField("diskPolicy", c.DiskPolicy.Check()), atField("privateNetwork", checkPrivateNetwork(c))); err != nil {
+	if err := atField("diskPolicy", c.DiskPolicy.Check()); err != nil {
+		return "", err
+	}
+	if err := atField("privateNetwork", checkPrivateNetwork(c)); err != nil {
 		return "", err
 	}
 	if doc.Secrets != (fleetfile.Value{}) {
@@ -90,21 +93,37 @@ func (a *applier) stageCluster(ctx context.Context, doc fleetfile.Cluster) (id s
 	}
 
 	if old, exists := a.before.Clusters[c.ID]; exists { // the policy first, because it decides what the version means
-		err = cmp.Or(a.stagePolicy(ctx, c, doc.Policy), a.changeCluster(ctx, old, c, doc))
+		if err = a.stagePolicy(ctx, c, doc.Policy); err == nil {
+			err = a.changeCluster(ctx, old, c, doc)
+		}
 	} else {
-		err = cmp.Or(a.createCluster(ctx, c, doc), a.stagePolicy(ctx, c, doc.Policy))
+		if err = a.createCluster(ctx, c, doc); err == nil {
+			err = a.stagePolicy(ctx, c, doc.Policy)
+		}
 	}
 	if err != nil {
 		return "", err
 	}
-	return c.ID, cmp.Or(
-		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer),
-		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes),
-		a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers),
-		a.stageGates(c, doc.Gates),
-		a.stageBackups(c, doc.Backups),
-		a.stageFirewall(c, doc.Firewall),
-	)
+	return c.ID, a.stageClusterParts(ctx, c, doc)
+}
+
+func (a *applier) stageClusterParts(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) error {
+	if err := a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeCluster, c.ID, ""}, doc.Layer); err != nil {
+		return err
+	}
+	if err := a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.ControlPlane}, doc.ControlPlanes); err != nil {
+		return err
+	}
+	if err := a.stageLayer(ctx, c.Name, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}, doc.Workers); err != nil {
+		return err
+	}
+	if err := a.stageGates(c, doc.Gates); err != nil {
+		return err
+	}
+	if err := a.stageBackups(c, doc.Backups); err != nil {
+		return err
+	}
+	return a.stageFirewall(c, doc.Firewall)
 }
 
 func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) (err error) {
@@ -137,13 +156,19 @@ func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetf
 
 // checkClusterFields is like checkCluster, and names the field where it can.
 func checkClusterFields(c fleet.Cluster) error {
-	return cmp.Or(
-		fleet.CheckName("cluster", c.Name),
-		atField("endpoint", fleet.CheckEndpoint(c.Name, endpointWithPort(c))),
-		atField("talosVersion", machineconfig.CheckTalosVersion(c.NextTalos())),
-		atField("kubernetesVersion", machineconfig.CheckVersions(c.NextTalos(), c.NextKubernetes())),
-		checkCluster(c),
-	)
+	if err := fleet.CheckName("cluster", c.Name); err != nil {
+		return err
+	}
+	if err := atField("endpoint", fleet.CheckEndpoint(c.Name, endpointWithPort(c))); err != nil {
+		return err
+	}
+	if err := atField("talosVersion", machineconfig.CheckTalosVersion(c.NextTalos())); err != nil {
+		return err
+	}
+	if err := atField("kubernetesVersion", machineconfig.CheckVersions(c.NextTalos(), c.NextKubernetes())); err != nil {
+		return err
+	}
+	return checkCluster(c)
 }
 
 func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte, error) {

@@ -28,7 +28,10 @@ func (a *applier) stageSchematic(ctx context.Context, doc fleetfile.Schematic) (
 	}
 
 	a.after.Schematics[s.ID] = s
-	if err := cmp.Or(fleet.CheckName("schematic", s.Name), a.m.Factory.ValidateSchematic(s.YAML)); err != nil {
+	if err := fleet.CheckName("schematic", s.Name); err != nil {
+		return "", err
+	}
+	if err := a.m.Factory.ValidateSchematic(s.YAML); err != nil {
 		return "", err
 	}
 	if !exists {

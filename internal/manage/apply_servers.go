@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -154,7 +153,13 @@ func (a *applier) stageAssignment(ctx context.Context, s fleet.Server, to fleet.
 		return atField(firstChangedField(from, to), fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("if that is a mistake, put the old value back. Otherwise, %s", fleet.AdviceOf(err)))
 	}
 	if from.Assigned() {
-		if err := cmp.Or(a.m.checkNotInstalling(ctx, s), a.m.checkControlPlaneRemoval(ctx, s, to, false), a.m.checkStaysUnderApproval(ctx, s, to)); err != nil {
+		if err := a.m.checkNotInstalling(ctx, s); err != nil {
+			return err
+		}
+		if err := a.m.checkControlPlaneRemoval(ctx, s, to, false); err != nil {
+			return err
+		}
+		if err := a.m.checkStaysUnderApproval(ctx, s, to); err != nil {
 			return err
 		}
 	}

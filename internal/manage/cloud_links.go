@@ -141,14 +141,19 @@ func checkGroupFitsNetwork(ctx context.Context, driver provider.Driver, c fleet.
 		return nil
 	}
 	catalog, err := cloud.Catalog(ctx)
+	if err != nil {
+		return err
+	}
 	for _, t := range catalog.Types {
 		for _, offer := range t.Offers {
 			if t.Name == g.Type && slices.Contains(g.Locations, offer.Location) {
-				err = cmp.Or(err, c.CheckNewServer(fleet.Worker, g.AccountID, offer.Location, offer.Zone))
+				if err := c.CheckNewServer(fleet.Worker, g.AccountID, offer.Location, offer.Zone); err != nil {
+					return err
+				}
 			}
 		}
 	}
-	return err
+	return nil
 }
 
 // cloudObject is a load balancer or a network with its account.

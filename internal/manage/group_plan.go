@@ -124,7 +124,10 @@ func (p *groupPlan) planSettings() (err error) {
 	case g.Count < 0 || g.Count > maxGroupSize:
 		return atField("count", fleet.Errorf(fleet.Invalid, "a group has 0 to %d workers, not %d", maxGroupSize, g.Count))
 	}
-	return cmp.Or(fleet.CheckName("group", g.Name), fleet.CheckName("server", p.cluster.Name+"-"+g.Name+"-1000"))
+	if err := fleet.CheckName("group", g.Name); err != nil {
+		return err
+	}
+	return fleet.CheckName("server", p.cluster.Name+"-"+g.Name+"-1000")
 }
 
 func parseReplaceAfter(text string) (time.Duration, error) {

@@ -63,11 +63,12 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, req ReplaceReq
 	if err := checkAssignment(to, plan.Assignment, c); err != nil {
 		return plan, err
 	}
-	return plan, layers.WithTrial(ctx, func(t *patches.Trial) error {
+	err = layers.WithTrial(ctx, func(t *patches.Trial) error {
 		plan.inheritLayer(t.Records(), oldServer, replacement, req)
 		_, err := t.CheckAssignment(ctx, patches.ServerChange{Before: replacement, After: to, Contents: &plan.Contents})
 		return err
 	})
+	return plan, err
 }
 
 // AssignReplacement assigns a server as PlanReplacement decided. A node that already has this assignment is left unchanged.

@@ -146,7 +146,10 @@ func (m *Manager) checkSchematicBuildable(ctx context.Context, subject string, s
 		return nil
 	}
 
-	return cmp.Or(err, imagefactory.UnsupportedError(subject, r))
+	if err != nil {
+		return err
+	}
+	return imagefactory.UnsupportedError(subject, r)
 }
 
 // checkAssignmentBuildable runs checkBuildable for the server's assignment after the change.

@@ -117,7 +117,8 @@ func (r *Runner) storedApproval(ctx context.Context, id string) (a approval, err
 	if err != nil || text == nil {
 		return a, err
 	}
-	return a, json.Unmarshal(text, &a)
+	err = json.Unmarshal(text, &a)
+	return a, err
 }
 
 // approvalAdvice tells the requester how an operation gets its yes.

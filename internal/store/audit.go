@@ -252,7 +252,8 @@ func (t *tx) lockAuditLog(ctx context.Context) (last int64, err error) {
 		return 0, err
 	}
 	t.markChangedForReaders(AuditTable, "")
-	return last, t.QueryRowContext(ctx, `SELECT COALESCE(MAX(seq), 0) FROM audit_log`).Scan(&last)
+	err = t.QueryRowContext(ctx, `SELECT COALESCE(MAX(seq), 0) FROM audit_log`).Scan(&last)
+	return last, err
 }
 
 // protectAuditLog creates the triggers that refuse every change to an entry.

@@ -24,7 +24,8 @@ func (s *Store) AuditCursor(ctx context.Context, receiver string) (c AuditCursor
 	if err != nil || text == "" {
 		return c, err
 	}
-	return c, json.Unmarshal([]byte(text), &c)
+	err = json.Unmarshal([]byte(text), &c)
+	return c, err
 }
 
 // SwapAuditCursor writes the cursor of a receiver if it is still old, and reports whether it did.

@@ -175,7 +175,10 @@ func (t *tx) deletePending(ctx context.Context, id string) (bool, error) {
 }
 
 func selectPending(ctx context.Context, q queryer, condition string, args ...any) ([]AuditEntry, error) {
-	scan := func(r row) (e AuditEntry, err error) { return e, r.Scan(jsonAdapter{&e}) }
+	scan := func(r row) (e AuditEntry, err error) {
+		err = r.Scan(jsonAdapter{&e})
+		return e, err
+	}
 	return queryAll(rights.Unscoped(ctx), q, scan, `SELECT entry FROM audit_pending WHERE `+condition+` ORDER BY at, id`, args...)
 }
 

@@ -53,11 +53,12 @@ func (s *Store) CreateConfigCode(ctx context.Context, code ConfigCode) (ConfigCo
 	s.fillIDAndTime(&code.ID, &code.CreatedAt)
 	code.UUID = strings.ToLower(code.UUID)
 	code.ServedAt, code.ServedTo, code.Attempts, code.Refusal = time.Time{}, "", 0, ""
-	return code, s.write(ctx, "arm server "+code.ServerID, func(t *tx) error {
+	err := s.write(ctx, "arm server "+code.ServerID, func(t *tx) error {
 		err := t.upsert(ctx, "arms", "server_id", nil, configCodeColumns(&code))
 		t.markChanged("arms", code.ID)
 		return err
 	})
+	return code, err
 }
 
 // ConfigCodeByHash returns the record of a code even if it has expired, so that a refusal can say why. The fleet.NotFound error

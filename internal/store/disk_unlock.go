@@ -16,7 +16,8 @@ func (s *Store) DiskUnlockWindows(ctx context.Context) (map[string]time.Time, er
 		return nil, err
 	}
 	all := map[string]time.Time{}
-	return all, json.Unmarshal([]byte(text), &all)
+	err = json.Unmarshal([]byte(text), &all)
+	return all, err
 }
 
 // AllowDiskUnlock lets a server's encrypted disks be unlocked from any address until the given time.

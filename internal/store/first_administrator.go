@@ -29,9 +29,10 @@ func (s *Store) FirstAdministrator(ctx context.Context) (Generation, error) {
 // lockFirstAdministrator returns the current generation. Transactions that could take the last administrator away wait here for
 // each other.
 func lockFirstAdministrator(ctx context.Context, t *tx) (g Generation, err error) {
-	return g, t.QueryRowContext(ctx, `
+	err = t.QueryRowContext(ctx, `
 		INSERT INTO settings (name, value) VALUES ($1, '') ON CONFLICT (name) DO UPDATE SET value = settings.value RETURNING value`,
 		generationSetting).Scan(&g)
+	return g, err
 }
 
 // DisableFirstAdministrator switches the first administrator off. The error is fleet.Refused if no person could take over.

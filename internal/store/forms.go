@@ -24,7 +24,8 @@ func (s *Store) SaveForm(ctx context.Context, body []byte, until time.Time) (id 
 // SavedForm returns a stored form. The error is fleet.NotFound if it has expired or was deleted.
 func (s *Store) SavedForm(ctx context.Context, id string) ([]byte, error) {
 	scan := func(r row) (body []byte, err error) {
-		return body, r.Scan(s.scanSealed(&body, "sent_forms", "body", &id))
+		err = r.Scan(s.scanSealed(&body, "sent_forms", "body", &id))
+		return body, err
 	}
 	all, err := queryAll(ctx, s.reader, scan, `SELECT body FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now()))
 	if err != nil {

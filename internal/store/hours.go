@@ -73,7 +73,8 @@ type ClusterEvent struct {
 // ClusterEvents lists the events of all clusters, their configs and all servers since a time, without their texts.
 func (s *Store) ClusterEvents(ctx context.Context, since time.Time) ([]ClusterEvent, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (e ClusterEvent, err error) {
-		return e, r.Scan(timeAdapter{&e.At}, &e.Verb, &e.Subject, &e.TargetID, &e.Actor, &e.ClusterID)
+		err = r.Scan(timeAdapter{&e.At}, &e.Verb, &e.Subject, &e.TargetID, &e.Actor, &e.ClusterID)
+		return e, err
 	}, `
 		SELECT at, verb, subject, target_id, actor, COALESCE(servers.cluster_id, '') FROM events JOIN servers ON servers.id = target_id WHERE at >= $1
 		UNION ALL

@@ -95,7 +95,8 @@ func isCancelledStepRunning(ctx context.Context, q queryer, op fleet.Operation, 
 	f := sameTargetFilter(op)
 	f.and("state = 'cancelled' AND lease_until > $?", toMicros(dbNow))
 	f.and("lease_until < $?", toMicros(dbNow.Add(maxLease)))
-	return running, q.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM operations`+f.where()+`)`, f.args...).Scan(&running)
+	err = q.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM operations`+f.where()+`)`, f.args...).Scan(&running)
+	return running, err
 }
 
 // journalRow is an operation together with its input and claim.

@@ -292,7 +292,8 @@ func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 		id, text string
 	}
 	all, err := queryAll(ctx, t, func(r row) (p patch, err error) {
-		return p, r.Scan(&p.id, s.scanSealedText(&p.text, "servers", "patch", &p.id))
+		err = r.Scan(&p.id, s.scanSealedText(&p.text, "servers", "patch", &p.id))
+		return p, err
 	}, `SELECT id, patch FROM servers WHERE patch IS NOT NULL ORDER BY id`)
 	if err != nil {
 		return err

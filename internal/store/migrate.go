@@ -139,7 +139,8 @@ func (s *Store) schemaVersion(ctx context.Context) (version int, err error) {
 
 // readSchemaVersion expects the table schema_versions to exist.
 func readSchemaVersion(ctx context.Context, q queryer) (version int, err error) {
-	return version, q.QueryRowContext(ctx, `SELECT COALESCE(MAX(version), 0) FROM schema_versions`).Scan(&version)
+	err = q.QueryRowContext(ctx, `SELECT COALESCE(MAX(version), 0) FROM schema_versions`).Scan(&version)
+	return version, err
 }
 
 func (s *Store) runMigration(ctx context.Context, version int, file string) error {

@@ -57,7 +57,8 @@ func scanNodeGroup(r row) (g NodeGroup, err error) {
 // NodesByLocation counts the nodes of a cluster for each role and location, workers first. Each Sample has only these two fields.
 func (s *Store) NodesByLocation(ctx context.Context, clusterID string) ([]NodeGroup, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (g NodeGroup, err error) {
-		return g, r.Scan(&g.Sample.Assignment.Role, &g.Sample.Location, &g.Count)
+		err = r.Scan(&g.Sample.Assignment.Role, &g.Sample.Location, &g.Count)
+		return g, err
 	}, `SELECT role, location, COUNT(*) FROM servers WHERE cluster_id = $1 AND NOT draft AND `+isNodeSQL+` GROUP BY role, location`, clusterID)
 	slices.SortFunc(all, func(a, b NodeGroup) int {
 		return cmp.Or(cmp.Compare(b.Sample.Assignment.Role, a.Sample.Assignment.Role), cmp.Compare(a.Sample.Location, b.Sample.Location))

@@ -58,7 +58,8 @@ type SentNotice struct {
 }
 
 func scanSentNotice(r row) (t SentNotice, err error) {
-	return t, r.Scan(&t.Key, timeAdapter{&t.SentAt}, timeAdapter{&t.ResolvedSentAt}, &t.Severity)
+	err = r.Scan(&t.Key, timeAdapter{&t.SentAt}, timeAdapter{&t.ResolvedSentAt}, &t.Severity)
+	return t, err
 }
 
 func (s *Store) SentNotices(ctx context.Context, notifierID string) ([]SentNotice, error) {

@@ -294,8 +294,10 @@ func (s *Store) OperationCounts(ctx context.Context) (map[fleet.OperationState]i
 		state fleet.OperationState
 		n     int
 	}
-	all, err := queryAll(ctx, s.reader, func(r row) (c count, err error) { return c, r.Scan(&c.state, &c.n) },
-		`SELECT state, COUNT(*) FROM operations GROUP BY state`)
+	all, err := queryAll(ctx, s.reader, func(r row) (c count, err error) {
+		err = r.Scan(&c.state, &c.n)
+		return c, err
+	}, `SELECT state, COUNT(*) FROM operations GROUP BY state`)
 	counts := map[fleet.OperationState]int{}
 	for _, c := range all {
 		counts[c.state] = c.n

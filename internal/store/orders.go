@@ -68,7 +68,8 @@ func (e *Edit) CreateOrder(ctx context.Context, o fleet.Order) (fleet.Order, err
 	}
 	e.s.fillIDAndTime(&o.ID, &o.CreatedAt)
 	e.t.markChangedForReaders("orders", o.ID)
-	return o, wrapNameTaken(e.t.insert(ctx, "orders", orderColumns(&o)), "server", o.Name)
+	err := wrapNameTaken(e.t.insert(ctx, "orders", orderColumns(&o)), "server", o.Name)
+	return o, err
 }
 
 // UpdateOrder writes an order that is still in the state from. Otherwise the error is ErrStale.

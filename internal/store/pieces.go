@@ -84,7 +84,8 @@ func (r *pieceReader) loadNext() error {
 
 	key := r.pieces.sealKey(r.next)
 	all, err := queryAll(r.ctx, r.store.reader, func(piece row) (data []byte, err error) {
-		return data, piece.Scan(r.store.scanSealed(&data, r.pieces.table, "data", &key))
+		err = piece.Scan(r.store.scanSealed(&data, r.pieces.table, "data", &key))
+		return data, err
 	}, `SELECT data FROM `+r.pieces.table+f.where(), f.args...)
 	if err != nil {
 		return r.store.wrapError("read "+r.pieces.what, err)

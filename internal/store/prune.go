@@ -25,8 +25,10 @@ func (s *Store) Prune(ctx context.Context, before time.Time, maxCount int) (even
 }
 
 func (s *Store) pruneTable(ctx context.Context, table, timeColumn, condition string, before time.Time, maxCount int) (removed int64, err error) {
-	last, err := queryAll(ctx, s.reader, func(r row) (t time.Time, err error) { return t, r.Scan(timeAdapter{&t}) },
-		`SELECT `+timeColumn+` FROM `+table+` ORDER BY `+timeColumn+` DESC, id DESC LIMIT 1 OFFSET $1`, maxCount)
+	last, err := queryAll(ctx, s.reader, func(r row) (t time.Time, err error) {
+		err = r.Scan(timeAdapter{&t})
+		return t, err
+	}, `SELECT `+timeColumn+` FROM `+table+` ORDER BY `+timeColumn+` DESC, id DESC LIMIT 1 OFFSET $1`, maxCount)
 	if err != nil {
 		return 0, s.wrapError("count "+table, err)
 	}

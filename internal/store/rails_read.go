@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -47,8 +46,10 @@ func readRailsPostgres(ctx context.Context, address string) (RailsTables, error)
 		return nil, err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	if l, err := readPostgresLayout(ctx, conn); err != nil || !l.rails {
-		return nil, cmp.Or(s.wrapError("ask the database", err), notRailsError(s.name))
+	if l, err := readPostgresLayout(ctx, conn); err != nil {
+		return nil, s.wrapError("ask the database", err)
+	} else if !l.rails {
+		return nil, notRailsError(s.name)
 	}
 
 	tables := RailsTables{}

@@ -54,7 +54,10 @@ func nameTakenError(kind, name string) error {
 	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", kind, name).WithHint("choose another name")
 }
 
-func scanText(r row) (text string, err error) { return text, r.Scan(&text) }
+func scanText(r row) (text string, err error) {
+	err = r.Scan(&text)
+	return text, err
+}
 
 // joinFewNames lists about five names and counts the rest.
 func joinFewNames(names []string) string { return fleet.JoinTruncated(names, 5) }

@@ -57,7 +57,8 @@ func (e *Edit) CreateRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error)
 	}
 	r = fleet.NameRules(append(all, r))[len(all)]
 	e.t.markChanged("rules", r.ID)
-	return r, ruleError(e.t.insert(ctx, "rules", append(ruleUpdateColumns(&r), column{"id", r.ID})), r)
+	err = ruleError(e.t.insert(ctx, "rules", append(ruleUpdateColumns(&r), column{"id", r.ID})), r)
+	return r, err
 }
 
 // UpdateRule is Edit.UpdateRule in a transaction of its own.

@@ -16,7 +16,10 @@ type NamedRecord struct {
 
 // SearchByName returns up to limit accounts, clusters, configs and schematics whose name or endpoint contains search, ignoring case.
 func (s *Store) SearchByName(ctx context.Context, search string, limit int) ([]NamedRecord, error) {
-	all, err := queryAll(ctx, s.reader, func(r row) (n NamedRecord, err error) { return n, r.Scan(&n.Kind, &n.ID, &n.Name, &n.Detail) }, `
+	all, err := queryAll(ctx, s.reader, func(r row) (n NamedRecord, err error) {
+		err = r.Scan(&n.Kind, &n.ID, &n.Name, &n.Detail)
+		return n, err
+	}, `
 		SELECT kind, id, name, detail FROM (
 		SELECT 'cluster' AS kind, id, name, endpoint AS detail FROM clusters WHERE LOWER(name || ' ' || endpoint) LIKE $1 ESCAPE '!'
 		UNION ALL SELECT 'account', id, name, provider FROM accounts WHERE LOWER(name) LIKE $1 ESCAPE '!'
@@ -57,7 +60,10 @@ func (s *Store) ClusterNames(ctx context.Context) (map[string]string, error) {
 }
 
 func (s *Store) queryNames(ctx context.Context, kind, query string, args ...any) (map[string]string, error) {
-	all, err := queryAll(ctx, s.reader, func(r row) (n NamedRecord, err error) { return n, r.Scan(&n.ID, &n.Name) }, query, args...)
+	all, err := queryAll(ctx, s.reader, func(r row) (n NamedRecord, err error) {
+		err = r.Scan(&n.ID, &n.Name)
+		return n, err
+	}, query, args...)
 	names := make(map[string]string, len(all))
 	for _, n := range all {
 		names[n.ID] = n.Name

@@ -22,7 +22,8 @@ func (s *Store) EnsureSecret(ctx context.Context, name, value string) (stored st
 // Secret returns one of the program's own secrets. The error is fleet.NotFound if it does not exist.
 func (s *Store) Secret(ctx context.Context, name string) (string, error) {
 	scan := func(r row) (value string, err error) {
-		return value, r.Scan(s.scanSealedText(&value, "own_secrets", "value", &name))
+		err = r.Scan(s.scanSealedText(&value, "own_secrets", "value", &name))
+		return value, err
 	}
 	all, err := queryAll(ctx, s.reader, scan, `SELECT value FROM own_secrets WHERE name = $1`, name)
 	if err != nil {

@@ -33,7 +33,10 @@ func (s *Store) VisibleServers(ctx context.Context) (map[string]time.Time, error
 		id string
 		at time.Time
 	}
-	all, err := queryAll(ctx, s.reader, func(r row) (j joined, err error) { return j, r.Scan(&j.id, timeAdapter{&j.at}) }, `
+	all, err := queryAll(ctx, s.reader, func(r row) (j joined, err error) {
+		err = r.Scan(&j.id, timeAdapter{&j.at})
+		return j, err
+	}, `
 		SELECT id, COALESCE((SELECT MAX(at) FROM "events" other WHERE other.target_id = servers.id AND other.cluster_id <> servers.cluster_id), 0)
 		FROM servers`)
 	since := make(map[string]time.Time, len(all))

@@ -40,7 +40,8 @@ func (s *Store) EnsureSSHKey(ctx context.Context, generate func() (SSHKey, error
 func (s *Store) readSSHKey(ctx context.Context) (SSHKey, bool, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (k SSHKey, err error) {
 		var name string
-		return k, r.Scan(&name, &k.Public, s.scanSealed(&k.Private, "ssh_keys", "private", &name), timeAdapter{&k.CreatedAt})
+		err = r.Scan(&name, &k.Public, s.scanSealed(&k.Private, "ssh_keys", "private", &name), timeAdapter{&k.CreatedAt})
+		return k, err
 	}, `SELECT name, public, private, created_at FROM ssh_keys WHERE name = $1`, sshKeyName)
 	if err != nil || len(all) == 0 {
 		return SSHKey{}, false, s.wrapError("read the SSH key", err)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -42,14 +41,20 @@ func (s *Store) AdvanceRevision(ctx context.Context, accountID, intent string, p
 			const cause = "the database is older than the state at Hetzner"
 			text := fmt.Sprintf("%s (revision %d, not %d): paused all node pools, and stopped all operations", cause, revision, published)
 			revision = published
-			err = cmp.Or(e.stopStaleWork(ctx, cause), e.Audit(ctx, "talos-manager", "database.stale", "account", accountID, text))
+			if err := e.stopStaleWork(ctx, cause); err != nil {
+				return err
+			}
+			err = e.Audit(ctx, "talos-manager", "database.stale", "account", accountID, text)
 		case intent != storedIntent:
 			revision++
 			err = e.SetSetting(ctx, intentSetting+accountID, intent)
 		default:
 			return nil
 		}
-		return cmp.Or(err, e.SetSetting(ctx, revisionSetting+accountID, strconv.FormatInt(revision, 10)))
+		if err != nil {
+			return err
+		}
+		return e.SetSetting(ctx, revisionSetting+accountID, strconv.FormatInt(revision, 10))
 	})
 	return revision, stale, err
 }

@@ -54,7 +54,10 @@ func (s server) run(ctx context.Context, step, id string, stdin io.Reader) (fact
 	cmd.WaitDelay = 10 * time.Second // a shared connection (ControlPersist) may keep the pipes open
 
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return nil, cmp.Or(ctx.Err(), s.explain(err, strings.TrimSpace(stderr.String())))
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		return nil, s.explain(err, strings.TrimSpace(stderr.String()))
 	}
 
 	f := facts{}

@@ -31,7 +31,13 @@ func NewPlan(s fleet.FirewallSettings, f Facts) (Plan, error) {
 		return Plan{}, nil
 	}
 	own, err := parseOwnPorts(s.Ports)
-	if err := cmp.Or(err, checkCNIs(f), CheckBalancer(s, f)); err != nil {
+	if err != nil {
+		return Plan{}, err
+	}
+	if err := checkCNIs(f); err != nil {
+		return Plan{}, err
+	}
+	if err := CheckBalancer(s, f); err != nil {
 		return Plan{}, err
 	}
 

@@ -2,10 +2,10 @@ package installer
 
 import (
 	"bufio"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -226,7 +226,10 @@ func (c *cache) createTemporary() (temporaryFile, error) {
 // fill writes the file, and returns a reader of its contents.
 func (f temporaryFile) fill(write func(io.Writer) error) (*io.SectionReader, error) {
 	w := bufio.NewWriterSize(f, bufferSize)
-	if err := cmp.Or(write(w), w.Flush()); err != nil {
+	if err := write(w); err != nil {
+		return nil, err
+	}
+	if err := w.Flush(); err != nil {
 		return nil, err
 	}
 	size, err := f.Seek(0, io.SeekCurrent)
@@ -234,7 +237,7 @@ func (f temporaryFile) fill(write func(io.Writer) error) (*io.SectionReader, err
 }
 
 func (f temporaryFile) commit(path string) error {
-	if err := cmp.Or(f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), path)

@@ -86,7 +86,7 @@ func (c *bootChange) writeArchive(ctx context.Context, w io.Writer, list []byte)
 			return fleet.Errorf(fleet.KindOf(err), "read extension %s: %w", e.ID(), err)
 		}
 	}
-	return cmp.Or(archive.Close(), frame.Close())
+	return errors.Join(archive.Close(), frame.Close())
 }
 
 func (c *bootChange) writeExtension(ctx context.Context, archive *cpio.Writer, e fleet.Extension) error {

@@ -3,7 +3,6 @@ package installer
 import (
 	"archive/tar"
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -166,7 +165,10 @@ func (c *cache) rewriteLayer(ctx context.Context, layer v1.Descriptor, entry int
 			_, err := io.Copy(archive, contents)
 			return err
 		})
-		return cmp.Or(err, archive.Close())
+		if err != nil {
+			return err
+		}
+		return archive.Close()
 	})
 	rewritten.MediaType = types.OCIUncompressedLayer
 	return rewritten, err

@@ -87,7 +87,10 @@ func TestTheSchemaAcceptsWhatReadAccepts(t *testing.T) {
 		"{kind: Rule, name: a, match: db, labels: {a: 1, b: true, c: }}",
 		"{kind: Account, name: a, provider: manual}\n---\n",
 	} {
-		if err := cmp.Or(validate(text), validate(string(Write(mustRead(t, text))))); err != nil {
+		if err := validate(text); err != nil {
+			t.Errorf("%v\nin:\n%s", err, text)
+		}
+		if err := validate(string(Write(mustRead(t, text)))); err != nil {
 			t.Errorf("%v\nin:\n%s", err, text)
 		}
 	}

@@ -102,7 +102,10 @@ func (a *Access) readPendingSignOn(r *http.Request) (pending pendingSignOn, ok b
 		return pending, false
 	}
 	plain, err := a.store.OpenCookie(c.Name, sealed)
-	return pending, err == nil && json.Unmarshal(plain, &pending) == nil && a.now().Before(pending.ExpiresAt)
+	if err != nil || json.Unmarshal(plain, &pending) != nil {
+		return pending, false
+	}
+	return pending, a.now().Before(pending.ExpiresAt)
 }
 
 // admit returns the person of an account that the provider has vouched for. The first login adds the person.

@@ -74,7 +74,10 @@ func (a *Access) CreateToken(ctx context.Context, n client.NewToken) (client.Cre
 	if err := CheckCovers(ctx, t.Roles); err != nil {
 		return client.CreatedToken{}, err
 	}
-	if err := cmp.Or(h.checkEnd(t), a.checkRate(h)); err != nil {
+	if err := h.checkEnd(t); err != nil {
+		return client.CreatedToken{}, err
+	}
+	if err := a.checkRate(h); err != nil {
 		return client.CreatedToken{}, err
 	}
 
@@ -129,7 +132,10 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 			return fleet.Errorf(fleet.Conflict, "somebody else has just changed it").WithHint("try again")
 		}
 		*stored = renew(*stored, sha256Hex(text), r, a.now())
-		return cmp.Or(a.checkEndIsAhead(*stored), h.checkEnd(*stored))
+		if err := a.checkEndIsAhead(*stored); err != nil {
+			return err
+		}
+		return h.checkEnd(*stored)
 	})
 	if err != nil {
 		return client.CreatedToken{}, err

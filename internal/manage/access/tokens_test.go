@@ -300,6 +300,16 @@ func TestRenewalsCannotFillTheAuditLog(t *testing.T) {
 	l.renew(l.inSession("anna"), "ci", 0)
 }
 
+func TestRefusedTokensDoNotCountTowardTheRateLimit(t *testing.T) {
+	l := newTokenLab(t)
+	expiring := l.create(l.inSession("anna"), client.NewToken{Name: "visitor", ExpiresAt: l.now().Add(time.Hour)})
+	for range refusalBurst {
+		_, err := l.CreateToken(l.withToken(expiring), client.NewToken{Name: "permanent"})
+		l.wantError(err, fleet.Forbidden, "token visitor")
+	}
+	l.create(l.inSession("anna"), client.NewToken{Name: "permanent"})
+}
+
 func TestBadTokensAreRefusedWithoutAQuery(t *testing.T) {
 	l := newTokenLab(t)
 	secret := l.create(l.inSession("anna"), client.NewToken{Name: "ci"})

@@ -100,7 +100,10 @@ func (o *Operations) reasonToSpare(ctx context.Context, s deadServer) (string, e
 	if fleet.KindOf(err) == fleet.NotFound {
 		return "the group of " + s.Name + " has ended", nil
 	}
-	if err = cmp.Or(err, o.lookAtGroup(ctx, &f)); err != nil {
+	if err != nil {
+		return "", err
+	}
+	if err := o.lookAtGroup(ctx, &f); err != nil {
 		return "", err
 	}
 	switch m, isMember := f.member(s.ID); {
@@ -200,7 +203,10 @@ func (o *Operations) releaseDeadServer(ctx context.Context, run *workflow.Run, s
 
 	err = o.editGroup(ctx, f.group, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
-		return cmp.Or(releaseMember(ctx, e, g, m.GroupMember, true), e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name))
+		if err := releaseMember(ctx, e, g, m.GroupMember, true); err != nil {
+			return err
+		}
+		return e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name)
 	})
 	if err != nil {
 		return o.WaitIfBusy(err, "another change of the group")

@@ -60,7 +60,10 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 			n.Server, n.Err = m.Assign(ctx, actor, n.Server.ID, client.AssignmentChange{Cluster: &cluster.ID, Role: new(string(n.Role)), Hostname: &n.Hostname})
 		}
 		if n.Err == nil {
-			n.Err = cmp.Or(checkAdoptable(n.Server), checkMatchesAssignment(n.Server, n.RunningNode))
+			n.Err = checkAdoptable(n.Server)
+		}
+		if n.Err == nil {
+			n.Err = checkMatchesAssignment(n.Server, n.RunningNode)
 		}
 		if n.Err == nil {
 			n.Server.Assignment.Hostname = cmp.Or(n.Server.Assignment.Hostname, n.Hostname)

@@ -193,7 +193,9 @@ func (o *Operations) sendStored(ctx context.Context, records []store.ProviderFir
 		}
 		switch {
 		case isPause(err):
-			pause = cmp.Or(pause, o.withProviderTimeout(err))
+			if pause == nil {
+				pause = o.withProviderTimeout(err)
+			}
 		case err != nil:
 			failure = cmp.Or(failure, err)
 		case isCut: // without a timeout, so that the next batch gets its own

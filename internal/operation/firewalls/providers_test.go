@@ -1,7 +1,6 @@
 package firewalls_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -123,7 +122,10 @@ func TestProvidersGetTheirRulesAndTheOriginalsBack(t *testing.T) {
 		// An update has ended with rules in effect that shut the manager out, and could not take them back.
 		record, err := l.Store.ProviderFirewall(t.Context(), l.ServerID(t, "worker-1"))
 		record.Change = &store.FirewallChange{Old: worker.Firewall, New: provider.Firewall{On: true}, Answered: true}
-		if err := cmp.Or(err, l.Store.SaveProviderFirewall(t.Context(), &record)); err != nil {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Store.SaveProviderFirewall(t.Context(), &record); err != nil {
 			t.Fatal(err)
 		}
 		setByHand(t, l, "worker-1", record.Change.New)

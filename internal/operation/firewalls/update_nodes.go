@@ -138,7 +138,9 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []Member, onTrial
 		case kind != fleet.Unavailable && kind != fleet.Forbidden && m.IsNode():
 			err = cmp.Or(err, errs[i])
 		case u.waitsFor(m):
-			err = cmp.Or(err, u.silentNodePause(m, errs[i]))
+			if err == nil {
+				err = u.silentNodePause(m, errs[i])
+			}
 		default:
 			u.skipped[m.ID], skips = u.plan.Ingress.Of(m.Assignment.Role).Hash, true
 		}

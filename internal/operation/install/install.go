@@ -42,7 +42,16 @@ func (o Options) Check() error {
 	if o.Wipe && o.DiskPolicy != "" && o.DiskPolicy != fleet.WipeAll {
 		return fleet.Errorf(fleet.Invalid, "wipe and the disk policy %s contradict each other", o.DiskPolicy).WithHint("leave out one of them")
 	}
-	return cmp.Or(o.DiskPolicy.Check(), o.Delivery.Check(), o.Boot.Check(), fleet.CheckImageSHA256(o.ImageSHA256))
+	if err := o.DiskPolicy.Check(); err != nil {
+		return err
+	}
+	if err := o.Delivery.Check(); err != nil {
+		return err
+	}
+	if err := o.Boot.Check(); err != nil {
+		return err
+	}
+	return fleet.CheckImageSHA256(o.ImageSHA256)
 }
 
 func (o Options) effectiveDiskPolicy(s fleet.Server, c fleet.Cluster) fleet.DiskPolicy {
@@ -67,7 +76,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	}
 
 	options = o.withDelivery(s, options)
-	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery), o.checkNotAwaitingRetry(ctx, s)); err != nil {
+	if err := o.checkCanStart(ctx, s, options.Delivery); err != nil {
 		return fleet.Operation{}, err
 	}
 	if options.Boot == fleet.BootKexec {
@@ -99,7 +108,21 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 	if err := cmp.Or(err, v.Refusal); err != nil {
 		return err
 	}
-	return cmp.Or(o.firewalls.CheckAdmitsManager(ctx, s), o.checkExtensions(ctx, s))
+	if err := o.firewalls.CheckAdmitsManager(ctx, s); err != nil {
+		return err
+	}
+	return o.checkExtensions(ctx, s)
+}
+
+// checkCanStart has the checks that a new install and its dry run share.
+func (o *Operations) checkCanStart(ctx context.Context, s fleet.Server, delivery fleet.Delivery) error {
+	if err := o.checkServerAndConfig(ctx, s); err != nil {
+		return err
+	}
+	if err := o.precheckDelivery(s, delivery); err != nil {
+		return err
+	}
+	return o.checkNotAwaitingRetry(ctx, s)
 }
 
 func (o *Operations) checkInstallable(s fleet.Server) error {
@@ -249,7 +272,10 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 	}
 
 	// The records may have changed since the request, and an install that another operation starts has had no check yet.
-	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
+	if err := o.checkServerAndConfig(ctx, s); err != nil {
+		return err
+	}
+	if err := o.precheckDelivery(s, options.Delivery); err != nil {
 		return err
 	}
 	if s, err = o.refreshAddresses(ctx, run, s, driver); err != nil {

@@ -67,7 +67,7 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 		fails(err)
 		problems[len(problems)-1].Kind = fleet.KindOf(err)
 	}
-	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery), o.checkNotAwaitingRetry(ctx, s)); err != nil {
+	if err := o.checkCanStart(ctx, s, options.Delivery); err != nil {
 		if ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}

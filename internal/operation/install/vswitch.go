@@ -1,7 +1,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -143,8 +142,10 @@ func (o *Operations) wasMovedByLeader(ctx context.Context, run *workflow.Run, le
 
 // moveBatch has Robot move all servers of the batch if this operation is its leader. It reports whether its own server has been moved.
 func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, v fleet.VSwitch, leader batchLeader) (ownMoved bool, err error) {
-	if otherLeader, err := o.isOtherLeaderActive(ctx, run, leader); otherLeader || err != nil {
-		return false, cmp.Or(err, o.batchPause(leader))
+	if otherLeader, err := o.isOtherLeaderActive(ctx, run, leader); err != nil {
+		return false, err
+	} else if otherLeader {
+		return false, o.batchPause(leader)
 	}
 	all, err := o.listMoves(ctx, s.AccountID, v.ID, 1)
 	if err != nil {

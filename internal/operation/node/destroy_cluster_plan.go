@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -85,7 +84,10 @@ func (o *Operations) findDoomed(ctx context.Context, req operation.Request) (d d
 	}
 	for _, s := range members {
 		own, err := o.ownershipOf(ctx, s)
-		if err := cmp.Or(err, own.checkUnprotected()); err != nil {
+		if err != nil {
+			return d, err
+		}
+		if err := own.checkUnprotected(); err != nil {
 			return d, err
 		}
 		doomed := doomedServer{ID: s.ID, Name: s.Name, OrderID: own.order.ID}
@@ -101,7 +103,8 @@ func (o *Operations) findDoomed(ctx context.Context, req operation.Request) (d d
 				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or let them leave first")
 		}
 	}
-	return d, o.addUnassignedOrders(ctx, c, &d)
+	err = o.addUnassignedOrders(ctx, c, &d)
+	return d, err
 }
 
 // addUnassignedOrders adds the orders that have no server yet, or whose server never became a member.
@@ -123,7 +126,10 @@ func (o *Operations) addUnassignedOrders(ctx context.Context, c fleet.Cluster, d
 				continue
 			}
 			own, err := o.ownershipByOrder(ctx, order)
-			if err := cmp.Or(err, own.checkUnprotected()); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := own.checkUnprotected(); err != nil {
 				return err
 			}
 			if !own.ours {

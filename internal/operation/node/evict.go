@@ -422,5 +422,6 @@ func (o *Operations) downtimeStateOf(ctx context.Context, operationID string) (s
 	if err != nil || len(data) == 0 {
 		return state, err
 	}
-	return state, json.Unmarshal(data, &state)
+	err = json.Unmarshal(data, &state)
+	return state, err
 }

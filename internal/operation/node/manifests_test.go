@@ -65,7 +65,10 @@ func TestInlineManifestsAreSyncedWithoutRevertingOtherTools(t *testing.T) {
 
 		configMaps, helm := l.Clientset(t).Core.ConfigMaps("default"), metav1.PatchOptions{FieldManager: "helm"}
 		_, err := configMaps.Patch(t.Context(), "helmed", types.MergePatchType, []byte(`{"data": {"a": "helm"}}`), helm)
-		if err := cmp.Or(err, configMaps.Delete(t.Context(), "deleted", metav1.DeleteOptions{})); err != nil {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := configMaps.Delete(t.Context(), "deleted", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		op := applyInlineManifest(t, l, helmed, deleted, fmt.Sprintf(secret, "second-dummy"), configMapManifest("edited", "two"))

@@ -46,7 +46,8 @@ func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (inst
 	if err != nil || text == "" {
 		return installer, err
 	}
-	return installer, json.Unmarshal([]byte(text), &installer)
+	err = json.Unmarshal([]byte(text), &installer)
+	return installer, err
 }
 
 // stagedTalos returns the Talos version that the node may run from its next boot on, and a warning that says so. Both are "" if

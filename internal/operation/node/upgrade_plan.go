@@ -62,7 +62,8 @@ func (o *Operations) upgradePlanOf(ctx context.Context, operationID string) (u u
 	if err != nil || len(data) == 0 {
 		return u, err
 	}
-	return u, json.Unmarshal(data, &u)
+	err = json.Unmarshal(data, &u)
+	return u, err
 }
 
 func (u *upgradePlan) upToDateMessage(req operation.Request) string {

@@ -38,7 +38,8 @@ func (c *Controller) ControlOf(ctx context.Context, id string) (control Control,
 	if err != nil || text == "" {
 		return control, err
 	}
-	return control, json.Unmarshal([]byte(text), &control)
+	err = json.Unmarshal([]byte(text), &control)
+	return control, err
 }
 
 // Pause keeps a roll-out from starting more nodes until it is resumed.

@@ -60,8 +60,10 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) 
 			progressed, err = true, sc.handleFailedNode(ctx, &sc.state.Nodes[failed[0]])
 		case len(active)+len(pending) == 0:
 			if len(sc.state.IndexesWithStatus(NodeDone)) > 0 { // otherwise nothing has changed
-				if open, err := sc.pollGates(ctx, active); err != nil || !open {
-					return cmp.Or(err, sc.pause(active))
+				if open, err := sc.pollGates(ctx, active); err != nil {
+					return err
+				} else if !open {
+					return sc.pause(active)
 				}
 			}
 			if progressed, err = sc.finishRound(ctx); err == nil && !progressed {

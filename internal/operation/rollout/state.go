@@ -104,5 +104,6 @@ func (c *Controller) State(ctx context.Context, id string) (state State, err err
 	if err != nil || len(data) == 0 {
 		return state, err
 	}
-	return state, json.Unmarshal(data, &state)
+	err = json.Unmarshal(data, &state)
+	return state, err
 }

@@ -93,7 +93,11 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 	}
 	q.Text = q.Title + " " + q.Detail + " Answer retry to keep waiting, skip to continue with the others, or stop to end the rollout."
 	m.Asked = missing
-	return cmp.Or(run.SetBuffered(missingKey, m), workflow.Ask(q)) // stored with the question, which clears an earlier answer
+	// This is stored with the question, which clears an earlier answer.
+	if err := run.SetBuffered(missingKey, m); err != nil {
+		return err
+	}
+	return workflow.Ask(q)
 }
 
 // takeMissingAnswer returns the stored wait, after applying the answer to its question if there is one.

@@ -68,7 +68,10 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 	if len(all) == 0 {
 		return nil, nil
 	}
-	if err := cmp.Or(c.keepClaimOwners(ctx, all), c.keepCNIs(ctx, all)); err != nil {
+	if err := c.keepClaimOwners(ctx, all); err != nil {
+		return nil, err
+	}
+	if err := c.keepCNIs(ctx, all); err != nil {
 		return nil, err
 	}
 	return all, nil

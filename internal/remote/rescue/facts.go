@@ -37,7 +37,8 @@ func parseFacts(sections map[string]string, before, after time.Time) (fleet.Fact
 	if err := parseStorage(&f, sections); err != nil {
 		return f, err
 	}
-	return f, parseNetwork(&f, sections)
+	err := parseNetwork(&f, sections)
+	return f, err
 }
 
 // architecturesByUname maps the kernel's machine names to the architectures that Talos runs on.

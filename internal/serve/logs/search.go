@@ -260,7 +260,8 @@ func (s *searcher) searchSource(ctx context.Context, src source) error {
 		if err != nil {
 			return err
 		}
-		firstErr = cmp.Or(firstErr, s.searchChunk(src.node.key, in, start, h, &newerLines))
+		err = s.searchChunk(src.node.key, in, start, h, &newerLines)
+		firstErr = cmp.Or(firstErr, err) // a damaged chunk must not hide the others
 		end = start
 	}
 	return firstErr
@@ -286,7 +287,8 @@ func (s *searcher) searchOldestFirst(ctx context.Context, key string, in *os.Fil
 		if ctx.Err() != nil {
 			break
 		}
-		firstErr = cmp.Or(firstErr, s.searchChunk(key, in, p.start, p.head, &p.late))
+		err := s.searchChunk(key, in, p.start, p.head, &p.late)
+		firstErr = cmp.Or(firstErr, err)
 	}
 	return firstErr
 }

@@ -39,10 +39,23 @@ func (k *kubeRuntime) kubeletConfigError() error {
 	if err := s.validate(minorVersion(imageTag(spec.Image()))); err != nil {
 		return fmt.Errorf("failed to validate kubelet configuration, error: invalid configuration: %w", err)
 	}
-	if err := cmp.Or(validateReserved("kube", s.KubeReserved), validateReserved("system", s.SystemReserved), s.validateEviction(), s.validateManagers()); err != nil {
+	if err := s.validateResources(); err != nil {
 		return fmt.Errorf("failed to run Kubelet: %w", err)
 	}
 	return nil
+}
+
+func (s kubeletSettings) validateResources() error {
+	if err := validateReserved("kube", s.KubeReserved); err != nil {
+		return err
+	}
+	if err := validateReserved("system", s.SystemReserved); err != nil {
+		return err
+	}
+	if err := s.validateEviction(); err != nil {
+		return err
+	}
+	return s.validateManagers()
 }
 
 // setDefaults fills in the defaults of Talos (kubelet_spec.go) and of the kubelet (pkg/kubelet/apis/config/v1beta1/defaults.go).

@@ -1,7 +1,6 @@
 package squashfs
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -33,7 +32,10 @@ func buildTree(files []File) (*node, error) {
 		}
 		given[f.Path] = true
 
-		if err := cmp.Or(validatePath(f.Path), validateContents(f)); err != nil {
+		if err := validatePath(f.Path); err != nil {
+			return nil, fmt.Errorf("pack %q: %w", f.Path, err)
+		}
+		if err := validateContents(f); err != nil {
 			return nil, fmt.Errorf("pack %q: %w", f.Path, err)
 		}
 		if f.Mode.IsDir() && isShared(f.Path) {

@@ -44,7 +44,7 @@ func (im *importer) parse(file, text string) (docs []*node, err error) {
 }
 
 // checkNotEncrypted refuses encrypted values outside the fields with the given key, because the output would show them.
-func checkNotEncrypted(except string, nodes ...*node) (err error) {
+func checkNotEncrypted(except string, nodes ...*node) error {
 	for _, n := range nodes {
 		if n.key == except || n.key == "sops" {
 			continue
@@ -52,9 +52,11 @@ func checkNotEncrypted(except string, nodes ...*node) (err error) {
 		if strings.HasPrefix(n.yaml.Value, "ENC[") {
 			return errorAt(n.at, "%s is encrypted, and this field cannot be secret: import a decrypted copy of the file", n.name())
 		}
-		err = cmp.Or(err, checkNotEncrypted(except, n.children...))
+		if err := checkNotEncrypted(except, n.children...); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // parseOne returns the fields of all documents of a text as one mapping.

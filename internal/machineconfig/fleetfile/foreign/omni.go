@@ -66,7 +66,9 @@ func (t *omniTemplate) load() error {
 	if f.sealed {
 		raw, _ := readText(t.main) // read has decoded and parsed it already
 		encrypted, _ := t.parse(t.main, raw)
-		err = cmp.Or(err, checkNotEncrypted("inline", encrypted...))
+		if err == nil {
+			err = checkNotEncrypted("inline", encrypted...)
+		}
 	}
 	if err != nil {
 		return err

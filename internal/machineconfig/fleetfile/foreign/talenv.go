@@ -1,7 +1,6 @@
 package foreign
 
 import (
-	"cmp"
 	"os"
 	"regexp"
 	"strings"
@@ -119,7 +118,9 @@ func (t *talhelper) expandFile(path, text string) (string, error) {
 	t.expanded = 0
 	docs, err := t.parse(path, text)
 	for _, doc := range docs {
-		err = cmp.Or(err, t.expandNode(doc))
+		if err == nil {
+			err = t.expandNode(doc)
+		}
 	}
 	return encode(docs...), err
 }

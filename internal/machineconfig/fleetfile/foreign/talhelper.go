@@ -26,14 +26,23 @@ func Talhelper(path string, o Options) (Result, error) {
 		return Result{}, err
 	}
 	t := &talhelper{l, map[string]string{}, map[string]string{}, map[string]string{}, 0}
-	if err := cmp.Or(t.readEnv(), t.expandNode(t.root)); err != nil {
+	if err := t.readEnv(); err != nil {
+		return Result{}, err
+	}
+	if err := t.expandNode(t.root); err != nil {
 		return Result{}, err
 	}
 
 	t.readCluster("endpoint")
 	t.cluster.Variables = map[string]fleetfile.Value{}
 	t.root.skipFields(map[string]string{"imageFactory": otherFactory})
-	if err := cmp.Or(t.readNodes(), t.readBundle(), t.readPatches()); err != nil {
+	if err := t.readNodes(); err != nil {
+		return Result{}, err
+	}
+	if err := t.readBundle(); err != nil {
+		return Result{}, err
+	}
+	if err := t.readPatches(); err != nil {
 		return Result{}, err
 	}
 	return t.result()

@@ -57,22 +57,26 @@ var unsupportedNodeFields = map[string]string{
 }
 
 // readFields adds a patch for each shorthand.
-func (t *talhelper) readFields() (err error) {
+func (t *talhelper) readFields() error {
 	for _, f := range clusterShorthands {
 		s := source{t.root.get(f.field), clusterLevel, t.withRole(f.role)}
 		if f.role != "" {
 			s.level = roleLevel
 		}
 		if isSet(s.node) {
-			err = cmp.Or(err, t.readField(f, s))
+			if err := t.readField(f, s); err != nil {
+				return err
+			}
 		}
 	}
 	for _, f := range nodeShorthands {
 		for _, s := range t.sources(f.field, f.override) {
-			err = cmp.Or(err, t.readField(f, s))
+			if err := t.readField(f, s); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 func (t *talhelper) readField(f shorthand, s source) error {

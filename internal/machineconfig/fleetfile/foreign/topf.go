@@ -43,7 +43,13 @@ func Topf(path string, o Options) (Result, error) {
 	}
 
 	t.readCluster("clusterEndpoint")
-	if err := cmp.Or(t.readNodes(), t.readBundle(), t.readPatches()); err != nil {
+	if err := t.readNodes(); err != nil {
+		return Result{}, err
+	}
+	if err := t.readBundle(); err != nil {
+		return Result{}, err
+	}
+	if err := t.readPatches(); err != nil {
 		return Result{}, err
 	}
 	return t.result()
@@ -126,21 +132,27 @@ func (t *topf) readPatches() error {
 	if _, err := os.Stat(folder); err != nil {
 		return errorAt(cmp.Or(field, t.root).at, "%v", err)
 	}
-	err := cmp.Or(
-		t.readFolder(filepath.Join(folder, "all"), clusterLevel, t.withRole("")),
-		t.readFolder(filepath.Join(folder, "control-plane"), roleLevel, t.withRole(fleet.ControlPlane)),
-		t.readFolder(filepath.Join(folder, "worker"), roleLevel, t.withRole(fleet.Worker)),
-	)
+	if err := t.readFolder(filepath.Join(folder, "all"), clusterLevel, t.withRole("")); err != nil {
+		return err
+	}
+	if err := t.readFolder(filepath.Join(folder, "control-plane"), roleLevel, t.withRole(fleet.ControlPlane)); err != nil {
+		return err
+	}
+	if err := t.readFolder(filepath.Join(folder, "worker"), roleLevel, t.withRole(fleet.Worker)); err != nil {
+		return err
+	}
 
 	hosts, _ := os.ReadDir(filepath.Join(folder, "node"))
 	for _, host := range hosts {
 		if i := slices.IndexFunc(t.nodes, func(m *member) bool { return m.entry.value("host") == host.Name() }); i >= 0 {
-			err = cmp.Or(err, t.readFolder(filepath.Join(folder, "node", host.Name()), serverLevel, t.nodes[i:i+1]))
+			if err := t.readFolder(filepath.Join(folder, "node", host.Name()), serverLevel, t.nodes[i:i+1]); err != nil {
+				return err
+			}
 		} else if host.IsDir() {
 			t.root.skip("the patches in node/%s: no node has this host", host.Name())
 		}
 	}
-	return err
+	return nil
 }
 
 // readFolder adds the patches in a folder and its subfolders, in the order of their names.

@@ -103,7 +103,8 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 		return d, err
 	}
 	if q.asksWhy() {
-		return d, s.addCauses(ctx, &d, q, found)
+		err = s.addCauses(ctx, &d, q, found)
+		return d, err
 	}
 
 	if err := s.addNamedRecords(ctx, &d, q.text); err != nil {
@@ -126,7 +127,8 @@ func (s *Site) search(ctx context.Context, q query) (searchData, error) {
 	}
 	d.add("Do", actions...)
 	d.add("Go to", pages...)
-	return d, s.addOperations(ctx, &d, q, servers)
+	err = s.addOperations(ctx, &d, q, servers)
+	return d, err
 }
 
 // add appends hits to the named group, and creates the group if necessary.
