@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
-	"net/http"
 	"reflect"
 	"time"
 
@@ -15,14 +13,11 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-const (
-	pollInterval      = time.Second      // catches changes that sent no notification
-	heartbeatInterval = 15 * time.Second // keeps proxies and clients from closing the stream
-	writeTimeout      = 10 * time.Second // for a client that does not read
-)
+const pollInterval = time.Second // catches changes that sent no notification
 
 // operationStreamResponse documents the response of followOperation.
 func operationStreamResponse(h huma.API) func(*huma.Operation) {
@@ -63,26 +58,22 @@ func (a *api) followOperation(ctx context.Context, in *struct {
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		_, w := humago.Unwrap(c)
-		w.Header().Set("Content-Type", "text/event-stream")
-		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
 		convert := func(o fleet.Operation) (client.Operation, error) { return a.toOperationDetails(c.Context(), o, n) }
-		s := &stream{store: a.store, id: o.ID, convert: convert, lastSeq: after, w: w, control: http.NewResponseController(w)}
+		s := &stream{store: a.store, id: o.ID, convert: convert, lastSeq: after, events: httpd.NewEventWriter(w)}
 		if err := s.run(c.Context()); err != nil && c.Context().Err() == nil {
 			a.Log.Debug("event stream", "operation", o.ID, "error", err)
 		}
 	}}, nil
 }
 
-// stream writes server-sent events to one client. Its run method follows an operation; log streams use only write.
+// stream sends the log and the state of an operation to one client.
 type stream struct {
 	store     *store.Store
 	id        string
 	convert   func(fleet.Operation) (client.Operation, error)
 	lastSeq   int64  // of the last log line sent
 	lastState []byte // JSON of the operation as last sent
-	w         http.ResponseWriter
-	control   *http.ResponseController
+	events    *httpd.EventWriter
 }
 
 // run sends events until the operation finishes, ctx is done or the client disconnects.
@@ -90,7 +81,7 @@ func (s *stream) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := s.store.Changes(ctx)
-	poll, heartbeat := time.NewTicker(pollInterval), time.NewTicker(heartbeatInterval)
+	poll, heartbeat := time.NewTicker(pollInterval), time.NewTicker(httpd.HeartbeatInterval)
 	defer poll.Stop()
 	defer heartbeat.Stop()
 
@@ -112,7 +103,8 @@ func (s *stream) run(ctx context.Context) error {
 			case <-poll.C:
 				relevant = true
 			case <-heartbeat.C:
-				if err := s.write([]byte(": still here\n\n")); err != nil {
+				s.events.Heartbeat()
+				if err := s.events.Flush(); err != nil {
 					return err
 				}
 			}
@@ -132,12 +124,10 @@ func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
 		return false, err
 	}
 
-	var out bytes.Buffer
 	for _, l := range lines {
 		s.lastSeq = l.Seq
-		if err := s.appendEvent(&out, "log", toLogLine(l)); err != nil {
-			return false, err
-		}
+		s.events.SetID(s.lastSeq)
+		s.events.JSON("log", toLogLine(l))
 	}
 
 	current, err := s.convert(o)
@@ -147,15 +137,11 @@ func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
 	if changed, err := s.updateLastState(current); err != nil {
 		return false, err
 	} else if changed {
-		if err := s.appendEvent(&out, "state", current); err != nil {
-			return false, err
-		}
+		s.events.SetID(s.lastSeq)
+		s.events.JSON("state", current)
 	}
 
-	if out.Len() > 0 {
-		err = s.write(out.Bytes())
-	}
-	return o.State.IsFinal(), err
+	return o.State.IsFinal(), s.events.Flush()
 }
 
 // updateLastState remembers o and reports whether it differs from the state sent last. It ignores UpdatedAt, which every log line changes.
@@ -167,19 +153,4 @@ func (s *stream) updateLastState(o client.Operation) (bool, error) {
 	}
 	s.lastState = state
 	return true, nil
-}
-
-func (s *stream) appendEvent(out *bytes.Buffer, name string, v any) error {
-	data, err := json.Marshal(v)
-	fmt.Fprintf(out, "id: %d\nevent: %s\ndata: %s\n\n", s.lastSeq, name, data)
-	return err
-}
-
-func (s *stream) write(text []byte) error {
-	// Not every ResponseWriter supports deadlines; those of net/http do.
-	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
-	if _, err := s.w.Write(text); err != nil {
-		return err
-	}
-	return s.control.Flush()
 }

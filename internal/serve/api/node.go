@@ -1,11 +1,8 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 )
 
 func (a *api) nodeRoutes(h huma.API) {
@@ -181,11 +179,11 @@ func (a *api) streamNodeLog(ctx context.Context, in *struct {
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		defer stop()
 		_, w := humago.Unwrap(c)
-		w.Header().Set("Content-Type", "text/event-stream")
-		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
-		out := stream{w: w, control: http.NewResponseController(w)}
-		if err := sendLines(ctx, &out, first, hasFirst, lines, ended); err != nil && ctx.Err() == nil {
+		events := httpd.NewEventWriter(w)
+		if hasFirst {
+			events.JSON("line", first)
+		}
+		if err := sendLines(ctx, events, lines, ended); err != nil && ctx.Err() == nil {
 			a.Log.Debug("log of a node", "error", err)
 		}
 	}}, nil
@@ -194,22 +192,14 @@ func (a *api) streamNodeLog(ctx context.Context, in *struct {
 const firstLineTimeout = 2 * time.Second
 
 // sendLines writes the available lines in batches, and a heartbeat while there are none.
-func sendLines(ctx context.Context, w *stream, first string, hasFirst bool, lines <-chan string, ended <-chan error) error {
-	var out bytes.Buffer
-	emit := func(name string, v any) {
-		data, _ := json.Marshal(v) // cannot fail for strings and errors
-		fmt.Fprintf(&out, "event: %s\ndata: %s\n\n", name, data)
-	}
-	if hasFirst {
-		emit("line", first)
-	}
-	heartbeat := time.NewTicker(heartbeatInterval)
+func sendLines(ctx context.Context, events *httpd.EventWriter, lines <-chan string, ended <-chan error) error {
+	heartbeat := time.NewTicker(httpd.HeartbeatInterval)
 	defer heartbeat.Stop()
 	for {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		for more := true; more && out.Len() < 1<<16; {
+		for more := true; more && events.Buffered() < 1<<16; {
 			select {
 			case line, open := <-lines:
 				if !open {
@@ -219,28 +209,25 @@ func sendLines(ctx context.Context, w *stream, first string, hasFirst bool, line
 					} else if err != nil {
 						e.Error = client.Error{Kind: client.Unavailable, Message: "the log ended: " + err.Error()}
 					}
-					emit("end", e)
-					return w.write(out.Bytes())
+					events.JSON("end", e)
+					return events.Flush()
 				}
-				emit("line", line)
+				events.JSON("line", line)
 			default:
 				more = false
 			}
 		}
-		if out.Len() > 0 {
-			if err := w.write(out.Bytes()); err != nil {
-				return err
-			}
-			out.Reset()
+		if err := events.Flush(); err != nil {
+			return err
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-heartbeat.C:
-			out.WriteString(": still here\n\n")
+			events.Heartbeat()
 		case line, open := <-lines:
 			if open {
-				emit("line", line)
+				events.JSON("line", line)
 			}
 		}
 	}

@@ -1,12 +1,9 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
-	"net/http"
 	"reflect"
 	"slices"
 
@@ -16,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/serve/logs"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -134,10 +132,7 @@ func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.S
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		_, w := humago.Unwrap(c)
-		w.Header().Set("Content-Type", "text/event-stream")
-		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
-		s := &lineFollower{stream: stream{store: a.store, w: w, control: http.NewResponseController(w)}, convert: convert}
+		s := &lineFollower{store: a.store, events: httpd.NewEventWriter(w), convert: convert}
 		if err := s.run(c.Context(), a.Logs.Store, q); err != nil && c.Context().Err() == nil {
 			a.Log.Debug("stream of logs", "error", err)
 		}
@@ -146,7 +141,8 @@ func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.S
 
 // lineFollower streams node logs to one client.
 type lineFollower struct {
-	stream
+	store   *store.Store
+	events  *httpd.EventWriter
 	convert func(logs.Line) client.NodeLine
 }
 
@@ -164,7 +160,7 @@ func (s *lineFollower) run(ctx context.Context, from *logs.Store, q logs.Query) 
 		return err
 	}
 	for {
-		waitCtx, cancel := context.WithTimeout(ctx, heartbeatInterval)
+		waitCtx, cancel := context.WithTimeout(ctx, httpd.HeartbeatInterval)
 		lines, missed, err := f.Next(waitCtx)
 		cancel()
 		if ctx.Err() != nil {
@@ -198,19 +194,14 @@ func (s *lineFollower) checkStillAllowed(ctx context.Context, visible logs.Visib
 
 // writeLines sends the lines, or a heartbeat if there are none.
 func (s *lineFollower) writeLines(lines []logs.Line, missed int64) error {
-	var out bytes.Buffer
 	for _, l := range lines {
-		data, err := json.Marshal(s.convert(l))
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(&out, "event: line\ndata: %s\n\n", data)
+		s.events.JSON("line", s.convert(l))
 	}
 	if missed > 0 {
-		fmt.Fprintf(&out, "event: missed\ndata: %d\n\n", missed)
+		s.events.JSON("missed", missed)
 	}
-	if out.Len() == 0 {
-		out.WriteString(": still here\n\n")
+	if s.events.Buffered() == 0 {
+		s.events.Heartbeat()
 	}
-	return s.write(out.Bytes())
+	return s.events.Flush()
 }

@@ -18,19 +18,14 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // LivePrefix is the path prefix of the pages' event streams.
 const LivePrefix = "/live"
 
-const eventStream = "text/event-stream" // browsers accept no other type for a stream
-
-const (
-	reloadInterval    = 300 * time.Millisecond // minimum time between two reads of the records
-	heartbeatInterval = 15 * time.Second       // keeps proxies and browsers from timing out
-	writeTimeout      = 10 * time.Second       // for a browser that stops reading
-)
+const reloadInterval = 300 * time.Millisecond // minimum time between two reads of the records
 
 // Part is a page element that is updated live, identified by its id. Key is derived from the data it shows and detects changes.
 type Part struct {
@@ -98,16 +93,14 @@ func (s *Site) StreamHandler(load Loader) Handler {
 		ctx := r.Context()
 		page := s.watches.join(s, r, load)
 		defer s.watches.leave(page)
-		st := &stream{watch: page, address: streamedPageURL(r), w: w, control: http.NewResponseController(w), sent: map[string]string{}}
+		st := &stream{watch: page, address: streamedPageURL(r), sent: map[string]string{}}
 		err := st.resume(ctx, r)
-		gone := err != nil && fleet.KindOf(err) == fleet.NotFound && r.Header.Get("Accept") == eventStream // scripts cannot see the status
+		isBrowser := r.Header.Get("Accept") == httpd.EventStreamType // its scripts cannot see the status
+		gone := isBrowser && err != nil && fleet.KindOf(err) == fleet.NotFound
 		if err != nil && !gone {
 			return err
 		}
-		h := w.Header()
-		h.Set("Content-Type", eventStream)
-		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no") // stop nginx from buffering events
+		st.events = httpd.NewEventWriter(w)
 		if gone {
 			return st.sendReload()
 		}
@@ -131,8 +124,7 @@ type stream struct {
 	watch    *watch
 	address  string
 	snapshot *pageSnapshot
-	w        http.ResponseWriter
-	control  *http.ResponseController
+	events   *httpd.EventWriter
 
 	sent         map[string]string // keys of the parts that the browser has, by id
 	logOperation string            // id of the operation whose log is streamed
@@ -178,9 +170,10 @@ func (st *stream) markPartsSent() {
 
 // run sends updates until ctx ends or the browser disconnects.
 func (st *stream) run(ctx context.Context) error {
-	heartbeat := time.NewTicker(heartbeatInterval)
+	heartbeat := time.NewTicker(httpd.HeartbeatInterval)
 	defer heartbeat.Stop()
-	if err := st.write([]byte(": hello\n\n")); err != nil {
+	st.events.Heartbeat()
+	if err := st.events.Flush(); err != nil {
 		return err
 	}
 
@@ -202,7 +195,8 @@ func (st *stream) run(ctx context.Context) error {
 				if err := access.Reauthenticate(ctx); err != nil {
 					return err
 				}
-				if err := st.write([]byte("event: here\ndata:\n\n")); err != nil {
+				st.events.Text("here", "")
+				if err := st.events.Flush(); err != nil {
 					return err
 				}
 			case <-ctx.Done():
@@ -220,7 +214,6 @@ func (st *stream) run(ctx context.Context) error {
 
 // sendChanges sends the changed parts and the new log lines.
 func (st *stream) sendChanges() error {
-	var out bytes.Buffer
 	changed := map[string]bool{}
 	for _, p := range st.snapshot.view.Parts {
 		if st.sent[p.ID] == p.Key {
@@ -233,7 +226,7 @@ func (st *stream) sendChanges() error {
 		if err != nil {
 			return err
 		}
-		writeEvent(&out, "patch", "", html)
+		st.events.Text("patch", html)
 		if p.HasLog {
 			st.lastSeq = 0
 		}
@@ -243,46 +236,30 @@ func (st *stream) sendChanges() error {
 	if log := st.snapshot.view.LogOperation; st.logOperation != log {
 		st.logOperation, st.lastSeq = log, 0
 	}
-	if err := st.writeLogLines(&out); err != nil || out.Len() == 0 {
+	if err := st.writeLogLines(); err != nil || st.events.Buffered() == 0 {
 		return err
 	}
-	writeEvent(&out, "seen", "", streamURL(st.address, st.snapshot.view.Parts, st.lastSeq))
-	return st.write(out.Bytes())
+	st.events.Text("seen", streamURL(st.address, st.snapshot.view.Parts, st.lastSeq))
+	return st.events.Flush()
 }
 
-func (st *stream) writeLogLines(out *bytes.Buffer) error {
+func (st *stream) writeLogLines() error {
 	for _, l := range st.snapshot.linesAfter(st.lastSeq) {
 		var html bytes.Buffer
 		if err := st.snapshot.view.RenderLogLine(st.logOperation, l).Render(st.snapshot.ctx, &html); err != nil {
 			return err
 		}
 		st.lastSeq = l.Seq
-		writeEvent(out, "log", strconv.FormatInt(l.Seq, 10), html.String())
+		st.events.SetID(l.Seq)
+		st.events.Text("log", html.String())
 	}
 	return nil
 }
 
-// writeEvent writes one server-sent event. The protocol requires a data field for each line.
-func writeEvent(out *bytes.Buffer, name, id, data string) {
-	fmt.Fprintf(out, "event: %s\n", name)
-	if id != "" {
-		fmt.Fprintf(out, "id: %s\n", id)
-	}
-	for line := range strings.SplitSeq(strings.ReplaceAll(data, "\r", "\n"), "\n") {
-		fmt.Fprintf(out, "data: %s\n", line)
-	}
-	out.WriteString("\n")
-}
-
 // sendReload makes the browser reload the page, which then explains what changed.
-func (st *stream) sendReload() error { return st.write([]byte("event: reload\ndata:\n\n")) }
-
-func (st *stream) write(text []byte) error {
-	_ = st.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // not every writer supports deadlines
-	if _, err := st.w.Write(text); err != nil {
-		return err
-	}
-	return st.control.Flush()
+func (st *stream) sendReload() error {
+	st.events.Text("reload", "")
+	return st.events.Flush()
 }
 
 // MatchTables returns a filter that accepts changes to the given tables.
