@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -40,10 +41,8 @@ func (p *program) watchList(ctx context.Context, list func() error) error {
 		p.reportError(ctx, err)
 		notes.nextRound()
 
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, watchInterval) {
 			return nil
-		case <-time.After(watchInterval):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -195,10 +196,8 @@ func (p *program) nodeTop() *cobra.Command {
 					return errors.Join(showErr, err)
 				}
 				p.reportError(ctx, err) // list unreachable nodes below the others
-				select {
-				case <-ctx.Done():
+				if !wait.Sleep(ctx, topRefreshInterval) {
 					return nil
-				case <-time.After(topRefreshInterval):
 				}
 			}
 		}),

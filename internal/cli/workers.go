@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -197,10 +198,8 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 		case !g.Busy:
 			return g, nil
 		default:
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, groupPollInterval) {
 				return g, context.Cause(ctx)
-			case <-time.After(groupPollInterval):
 			}
 		}
 

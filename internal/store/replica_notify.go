@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -109,7 +110,7 @@ func (s *Store) runOutboxSender(ctx context.Context, o *outbox, self string) {
 			o.add([]Change{{}}) // make them reload everything once it works again
 			pause = reconnectDelay
 		}
-		if !sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}
@@ -131,7 +132,7 @@ const pollInterval = 2 * time.Second
 // pollForWrites sends a zero Change whenever anything was written to the database server.
 func (s *Store) pollForWrites(ctx context.Context) {
 	last := ""
-	for sleep(ctx, pollInterval) {
+	for wait.Sleep(ctx, pollInterval) {
 		var written string
 		if err := s.reader.QueryRowContext(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&written); err != nil || written == last {
 			continue
@@ -149,7 +150,7 @@ func (s *Store) runListener(ctx context.Context, self string) {
 			return
 		}
 		s.log.Warn("changes of other replicas are not heard at the moment", "error", err)
-		if !sleep(ctx, reconnectDelay) {
+		if !wait.Sleep(ctx, reconnectDelay) {
 			return
 		}
 	}
@@ -196,17 +197,5 @@ func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification
 		if err != nil {
 			return nil, err
 		}
-	}
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

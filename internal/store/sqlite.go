@@ -14,6 +14,7 @@ import (
 	"modernc.org/sqlite" // also the driver "sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -59,12 +60,7 @@ func (s *Store) openSQLite(ctx context.Context, o Options) error {
 // RunCheckpoints checkpoints SQLite's log every minute until ctx ends. A copy of the database file alone then lacks at most the
 // last minute, though a backup is better. On Postgres it does nothing.
 func (s *Store) RunCheckpoints(ctx context.Context) {
-	for s.pool == nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Minute):
-		}
+	for s.pool == nil && wait.Sleep(ctx, time.Minute) {
 		if _, err := s.writer.ExecContext(ctx, `PRAGMA wal_checkpoint(PASSIVE)`); err != nil && ctx.Err() == nil {
 			s.log.Warn("the log of the database could not be written back", "error", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -89,9 +90,7 @@ func (r *Run) persist(ctx context.Context, c Change) error {
 			return err
 		}
 		r.engine.opts.Log.Warn("cannot write to the journal", "operation", r.op.ID, "error", err)
-		select {
-		case <-time.After(writeRetryDelay):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, writeRetryDelay) {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 const (
@@ -74,10 +76,8 @@ func Supervise(ctx context.Context, log *slog.Logger, name string, loop func(con
 			backoff = minBackoff
 		}
 
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, backoff) {
 			return
-		case <-time.After(backoff):
 		}
 	}
 }

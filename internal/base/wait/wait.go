@@ -1,5 +1,5 @@
-// Package wait polls until a condition is true, and always names what it waits for. It is for short waits inside one call; an
-// operation that waits for a machine returns workflow.Wait instead.
+// Package wait sleeps, polls and repeats work until a context ends. It is for background loops and for short waits inside one
+// call; an operation that waits for a server returns workflow.Wait instead.
 package wait
 
 import (
@@ -22,6 +22,29 @@ func Until(ctx context.Context, what string, interval time.Duration, check func(
 		case <-tick.C:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
+		}
+	}
+}
+
+// Sleep pauses for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Every calls f immediately and then once per interval, until ctx ends.
+func Every(ctx context.Context, interval time.Duration, f func()) {
+	tick := time.Tick(interval)
+	for {
+		f()
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return
 		}
 	}
 }

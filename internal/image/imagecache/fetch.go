@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -110,10 +111,8 @@ func (d *download) run(ctx context.Context) (err error) {
 			return err
 		}
 		d.cache.Log.Info("resuming the download of an image", "image", d.ref.String(), "bytes", d.offset, "error", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d.cache.timings.backoff<<min(failed, 4)) {
 			return context.Cause(ctx)
-		case <-time.After(d.cache.timings.backoff << min(failed, 4)):
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -67,16 +68,7 @@ func New(o Options) *Builder {
 
 // Run deletes unused images every hour, until ctx ends.
 func (b *Builder) Run(ctx context.Context) {
-	ticker := time.NewTicker(time.Hour)
-	defer ticker.Stop()
-	for {
-		b.cache.trim(0)
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-	}
+	wait.Every(ctx, time.Hour, func() { b.cache.trim(0) })
 }
 
 // Build returns the image of a spec, from the cache if possible. The same base and extensions give the same digest. The image stays in

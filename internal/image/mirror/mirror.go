@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/redirect"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // FileCache downloads each file once, by its checksum, and caches it.
@@ -70,17 +71,10 @@ func New(o Options) (*Mirror, error) {
 
 // Run saves the catalog periodically, and once more when ctx is done.
 func (m *Mirror) Run(ctx context.Context) {
-	ticker := time.NewTicker(10 * time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			m.catalog.save()
-			return
-		}
+	for wait.Sleep(ctx, 10*time.Second) {
 		m.catalog.save()
 	}
+	m.catalog.save()
 }
 
 // ServeHTTP implements the pull side of the registry API.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -51,17 +52,11 @@ func (f *Forwarder) Run(ctx context.Context) {
 }
 
 func (f *Forwarder) flushAbandoned(ctx context.Context) {
-	tick := time.Tick(time.Minute)
-	for {
+	wait.Every(ctx, time.Minute, func() {
 		if err := f.Store.FlushPendingAudit(ctx, f.Now().Add(-abandonedAfter)); err != nil && ctx.Err() == nil {
 			f.Log.Warn("interrupted requests are not in the audit log yet", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-		}
-	}
+	})
 }
 
 func (f *Forwarder) follow(ctx context.Context, r Receiver) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -168,10 +169,8 @@ func (u *ingressUpdate) tryRules(ctx context.Context, m Member, c ingressChange)
 // connectAnew returns nil if a new connection reaches a node that runs the new rules. Existing connections prove nothing.
 func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChange) error {
 	for attempt := range trialConnections {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, u.Paced(ingressEffectDelay)) {
 			return ctx.Err()
-		case <-time.After(u.Paced(ingressEffectDelay)):
 		}
 		running, err := u.readRunningConfig(ctx, m.Server)
 		if fleet.KindOf(err) == fleet.Unavailable {

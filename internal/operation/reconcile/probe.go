@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -113,10 +114,7 @@ func (r *Reconciler) probe(ctx context.Context, s fleet.Server, slots chan struc
 			return false, err
 		}
 
-		select {
-		case <-time.After(probeInterval):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, probeInterval)
 	}
 }
 

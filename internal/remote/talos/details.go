@@ -9,6 +9,8 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // Details is the live state of a node. Parts that were not requested are empty.
@@ -80,9 +82,7 @@ func (n *Node) Details(ctx context.Context, parts ...Part) (details Details, err
 		return details, nil
 	}
 
-	select { // a shorter interval would be meaningless
-	case <-time.After(sampleInterval - time.Since(before.at)):
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, sampleInterval-time.Since(before.at)) { // a shorter interval would be meaningless
 		return details, n.wrapError("load", ctx.Err())
 	}
 	after, err := n.takeCPUSample(ctx, wants(PartProcesses))

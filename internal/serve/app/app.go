@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/image/imagecache"
 	"github.com/talos-manager/talos-manager/internal/image/installer"
@@ -389,10 +390,7 @@ func (a *App) withDrainDelay(ctx context.Context) (context.Context, context.Canc
 	delayed, stop := context.WithCancel(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, func() {
 		a.draining.Store(true)
-		select {
-		case <-time.After(a.Settings.DrainDelay):
-		case <-delayed.Done():
-		}
+		wait.Sleep(delayed, a.Settings.DrainDelay)
 		stop()
 	})
 	return delayed, func() { unhook(); stop() }

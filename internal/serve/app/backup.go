@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/backup"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -322,10 +323,8 @@ func (a *App) runBackups(ctx context.Context) {
 				a.log.Error("no backup was made", "error", err, "hint", fleet.HintOf(err))
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, backupCheckInterval) {
 			return
-		case <-time.After(backupCheckInterval):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -80,11 +81,7 @@ func (a *App) describeUnrestoredBackup(ctx context.Context) string {
 func (a *App) runMarkerUpdates(ctx context.Context) {
 	var last store.Identity
 	for done := false; !done; {
-		select {
-		case <-ctx.Done():
-			done = true
-		case <-time.After(time.Minute):
-		}
+		done = !wait.Sleep(ctx, time.Minute)
 		identity, err := a.Store.Identity(context.WithoutCancel(ctx))
 		if err == nil && identity != last {
 			err = writeMarker(a.Settings, identity)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -104,7 +105,7 @@ func (h *Handler) RunPrerenderer(ctx context.Context) {
 			h.Log.Warn("configs are not made in advance at the moment", "error", err)
 		}
 		// Stay idle most of the time, however much changes.
-		if !sleep(ctx, max(time.Second, 10*time.Since(begun))) || !waitForRelevantChange(changes) {
+		if !wait.Sleep(ctx, max(time.Second, 10*time.Since(begun))) || !waitForRelevantChange(changes) {
 			return
 		}
 	}
@@ -145,15 +146,4 @@ func waitForRelevantChange(changes <-chan store.Change) bool {
 		}
 	}
 	return false
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

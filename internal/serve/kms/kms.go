@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/store/seal"
 )
 
@@ -79,16 +80,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, options ...grpc.Serv
 	stop := context.AfterFunc(ctx, g.Stop)
 	defer stop()
 	go panics.Supervise(ctx, s.Log, "KMS", func(ctx context.Context) {
-		tick := time.NewTicker(refreshInterval)
-		defer tick.Stop()
-		for {
-			s.refresh(ctx)
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-		}
+		wait.Every(ctx, refreshInterval, func() { s.refresh(ctx) })
 	})
 	if err := g.Serve(l); ctx.Err() == nil {
 		return err
@@ -118,12 +110,8 @@ func (s *Server) refresh(ctx context.Context) {
 // refreshAfterMiss reloads the cache for a request that the version from seenAt rejects. Repeated unknown requests cause at most
 // one reload a second.
 func (s *Server) refreshAfterMiss(ctx context.Context, seenAt time.Time) {
-	wait := time.NewTimer(minRefreshGap - s.Now().Sub(seenAt))
-	defer wait.Stop()
-	select {
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, minRefreshGap-s.Now().Sub(seenAt)) {
 		return
-	case <-wait.C:
 	}
 	s.refreshMu.Lock()
 	defer s.refreshMu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -143,7 +144,7 @@ func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 			f.Lost.Add(int64(len(lines)))
 			return
 		}
-		sleep(ctx, delay)
+		wait.Sleep(ctx, delay)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // Receiver accepts log lines from nodes: newline-terminated over TCP, one per packet over UDP.
@@ -73,15 +74,8 @@ func (r *Receiver) Serve(ctx context.Context, l net.Listener, packets *net.UDPCo
 }
 
 func (r *Receiver) refreshNodesLoop(ctx context.Context) {
-	tick := time.NewTicker(nodeRefreshInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			r.refreshNodes(ctx)
-		}
+	for wait.Sleep(ctx, nodeRefreshInterval) {
+		r.refreshNodes(ctx)
 	}
 }
 
@@ -122,7 +116,7 @@ func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
 		}
 		if err != nil { // such as too many open files; existing connections continue
 			r.Log.Warn("a node could not connect to send its logs", "error", err)
-			sleep(ctx, time.Second)
+			wait.Sleep(ctx, time.Second)
 			continue
 		}
 		conns.Go(func() {
@@ -133,15 +127,6 @@ func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
 			defer c.Close()
 			r.serveConn(ctx, c)
 		})
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 
@@ -182,7 +167,7 @@ func (r *Receiver) serveConn(ctx context.Context, c net.Conn) {
 		}
 		buffered = len(rest)
 		if quiet || !s.accepted { // spend no more time on unknown senders than it takes to count them
-			sleep(ctx, readBatchDelay)
+			wait.Sleep(ctx, readBatchDelay)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -191,19 +192,12 @@ func (s *Store) recordLoss(lines int, reason string) {
 
 // Run flushes and trims the store until ctx is done, then flushes once more.
 func (s *Store) Run(ctx context.Context) {
-	tick := time.NewTicker(flushInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			s.flush()
-			return
-		case <-tick.C:
-			s.flush()
-			s.trim()
-			s.warnAboutLoss()
-		}
+	for wait.Sleep(ctx, flushInterval) {
+		s.flush()
+		s.trim()
+		s.warnAboutLoss()
 	}
+	s.flush()
 }
 
 // warnAboutLoss logs how many lines were lost, at most once a minute.

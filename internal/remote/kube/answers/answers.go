@@ -15,6 +15,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	discovery "k8s.io/client-go/kubernetes/typed/discovery/v1"
+
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
 // Counter repeatedly sends a request to every pod of a service and counts the results.
@@ -44,10 +46,7 @@ func StartCounter(ctx context.Context, endpointSlices discovery.EndpointSliceInt
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			c.poll(ctx)
-			select {
-			case <-time.After(interval):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, interval)
 		}
 	})
 	c.stop = func() { cancel(); wg.Wait() }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -123,7 +124,7 @@ func (w *watch) run(ctx context.Context, changes <-chan store.Change) {
 			return
 		}
 		w.publish(snap)
-		if !sleep(ctx, reloadInterval) || !w.waitForChange(ctx, changes, snap.view) {
+		if !wait.Sleep(ctx, reloadInterval) || !w.waitForChange(ctx, changes, snap.view) {
 			w.finishWith(&pageSnapshot{number: snap.number + 1, err: context.Canceled})
 			return
 		}
@@ -277,16 +278,4 @@ func (s *pageSnapshot) linesAfter(seq int64) []fleet.LogLine {
 		i++
 	}
 	return s.lines[i:]
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
