@@ -32,11 +32,12 @@ func (r *Runner) WaitForReadyOrNoCNI(
 	if err != nil {
 		return false, err
 	}
-	run.Warn(ctx, "node %s stays NotReady because %s: %s", s.Hostname(), fleet.NoCNIReason, installCNIHint(c.Name).Text)
+	run.Warn(ctx, "node %s stays NotReady because %s: %s", s.Hostname(), fleet.NoCNIReason, InstallCNIHint(c.Name).Text)
 	run.SetOutcome(NoCNIOutcome)
 	return true, nil
 }
 
-func installCNIHint(cluster string) fleet.Advice {
+// InstallCNIHint tells the user to install a CNI.
+func InstallCNIHint(cluster string) fleet.Advice {
 	return fleet.Advicef("install your CNI now. For a kubeconfig: %s", fleet.Command("cluster kubeconfig", cluster, "--merge"))
 }

@@ -116,8 +116,8 @@ func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([
 // APIPort is the port of the Kubernetes API server on a Talos control plane.
 const APIPort = "6443"
 
-// kubernetesAt connects to the cluster's API server at url, without falling back to other addresses.
-func (r *Runner) kubernetesAt(ctx context.Context, cluster fleet.Cluster, url string) (*kube.Cluster, error) {
+// KubernetesAt connects to the cluster's API server at url, without falling back to other addresses.
+func (r *Runner) KubernetesAt(ctx context.Context, cluster fleet.Cluster, url string) (*kube.Cluster, error) {
 	config, err := r.cachedKubeconfig(ctx, cluster)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (r *Runner) kubernetesAt(ctx context.Context, cluster fleet.Cluster, url st
 
 // KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.
 func (r *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
-	k, err := r.kubernetesAt(ctx, cluster, url)
+	k, err := r.KubernetesAt(ctx, cluster, url)
 	if err != nil {
 		return "", err
 	}
@@ -239,3 +239,6 @@ func (c *configCache) get(key string, now time.Time, fetch func() ([]byte, error
 	c.entries[key] = configCacheEntry{fresh, now}
 	return fresh, nil
 }
+
+// CheckEndpointStep is the first step of an endpoint change. It changes nothing.
+const CheckEndpointStep = "look at the control planes"

@@ -70,7 +70,8 @@ func reuseHint(s fleet.Server) fleet.Advice {
 	return fleet.Advicef("%s", install)
 }
 
-func switchOffHint(s fleet.Server) fleet.Advice {
+// SwitchOffHint tells the user how to power off a lost server.
+func SwitchOffHint(s fleet.Server) fleet.Advice {
 	if s.Provider == fleet.Manual {
 		return fleet.Advicef("switch it off yourself, and keep it off until its disks are wiped")
 	}
@@ -149,7 +150,7 @@ func (r *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster,
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOffHint(s.Server))
+			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", SwitchOffHint(s.Server))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -14,6 +15,8 @@ import (
 
 // maxManifestErrorBytes limits Kubernetes' reason, which may quote a whole pod template before it says what is wrong.
 const maxManifestErrorBytes = 400
+
+const manifestsTimeout = 10 * time.Second
 
 // ApplyManifest is like k.ApplyManifest, but redacts the drift and the error: objects other than Secrets hold passwords too.
 func ApplyManifest(ctx context.Context, k *kube.Cluster, manifest map[string]any, opts kube.ApplyOptions) (kube.Drift, error) {
@@ -44,7 +47,7 @@ type ManifestStatus struct {
 // InspectManifests finds the objects that Talos has not created, and gets the reason from a dry run. Talos' own status
 // is not enough: it keeps listing a manifest that fails since it was edited.
 func (r *Runner) InspectManifests(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (status ManifestStatus, err error) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, manifestsTimeout)
 	defer cancel()
 	node, err := r.ConnectWith(ctx, &cluster, s)
 	if err != nil {
@@ -112,27 +115,4 @@ func isMalformedManifest(text string) bool {
 		}
 	}
 	return err != nil && yamlnode.AsLimit(err) == nil
-}
-
-// manifestCheck is the part of a ClusterReport that covers inline manifests.
-type manifestCheck struct {
-	faults   []fleet.Fault
-	complete bool
-}
-
-// checkManifests queries every running control plane, because their machine configs may differ.
-func (r *Runner) checkManifests(ctx context.Context, cluster fleet.Cluster, report ClusterReport) manifestCheck {
-	checked, failed := false, false
-	for _, n := range report.controlPlanes() {
-		if n.Problem != "" || n.Etcd != "Running" || report.Kubernetes.Problem != "" {
-			continue
-		}
-		status, err := r.InspectManifests(ctx, cluster, n.Server)
-		if status.Failure != "" {
-			hint := fleet.Advicef("fix or remove its patch, then: %s", fleet.Command("cluster apply", cluster.Name))
-			return manifestCheck{faults: []fleet.Fault{{Check: fleet.FaultManifest, Reason: status.Failure, Hint: hint}}}
-		}
-		checked, failed = true, failed || err != nil
-	}
-	return manifestCheck{complete: checked && !failed}
 }

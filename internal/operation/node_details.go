@@ -35,25 +35,6 @@ func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node
 	return r.Connect(ctx, s)
 }
 
-// Certificate describes a certificate that a node presents.
-type Certificate struct {
-	Of    string
-	Until time.Time
-}
-
-// NodeCertificates returns the certificates that a node presents on its reachable ports.
-func (r *Runner) NodeCertificates(ctx context.Context, s fleet.Server) (all []Certificate) {
-	for _, c := range servedCertificates() {
-		if c.controlPlaneOnly && s.Assignment.Role != fleet.ControlPlane {
-			continue
-		}
-		if until, known := r.certificateExpiry(ctx, s, c.port); known {
-			all = append(all, Certificate{c.service, until})
-		}
-	}
-	return all
-}
-
 // ControlService starts, stops or restarts a service of a node.
 func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Server, serviceID, action string) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)

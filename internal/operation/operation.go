@@ -225,3 +225,12 @@ func (r *Runner) CloudDriver(ctx context.Context, accountID string) (provider.Cl
 	}
 	return driver, nil
 }
+
+// NetworkDriver returns the driver of a Cloud account.
+func (r *Runner) NetworkDriver(ctx context.Context, accountID string) (provider.NetworkDriver, error) {
+	driver, err := r.Drivers.Driver(ctx, accountID)
+	if err != nil {
+		return nil, err
+	}
+	return provider.AsNetworkDriver(driver)
+}

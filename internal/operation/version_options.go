@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -30,4 +31,16 @@ func (r *Runner) resolveVersions(ctx context.Context, req Request) (_ any, err e
 		return nil, err
 	}
 	return rewriteOptions(req, verb.LaterKubernetesVersions, kubernetes)
+}
+
+// NewestTalos returns the newest Talos release up to the minor version upTo for which accept returns true, or "" if none is
+// newer than the cluster's.
+func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, accept func(talos string) bool) (string, error) {
+	releases, err := r.Factory.Releases(ctx, c.TalosVersion, upTo)
+	for _, v := range releases { // newest first
+		if machineconfig.IsOlder(c.TalosVersion, v) && accept(v) {
+			return v, nil
+		}
+	}
+	return "", err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
@@ -95,7 +96,7 @@ func TestDecide(t *testing.T) {
 		{"failed", failed, well, "discard a", ""},
 		{"just failed", failed, func(f *groupFacts) { f.members[0].Order.StoppedAt = ago(1) }, "", "has not joined"},
 		{"failed, but a node", failed, func(f *groupFacts) {
-			f.addReport(operation.ClusterReport{Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{{Name: "a"}}}})
+			f.addReport(health.ClusterReport{Kubernetes: health.KubernetesReport{Nodes: []health.KubeNode{{Name: "a"}}}})
 		}, "person", "its node is in the cluster"},
 		{"failed, and cut off", failed, func(f *groupFacts) { f.cluster.BootstrappedAt, f.seesCluster = ago(600), false }, "", "out of reach"},
 		{"failed, never", failed, func(f *groupFacts) { f.group.ReplaceAfter = 0 }, "person", "has not joined"},
@@ -176,9 +177,9 @@ func TestAMemberThatOnlyLacksACNIIsNotRepaired(t *testing.T) {
 		m := &f.members[0]
 		m.Server.Name, m.State, m.isOn = "a", client.MemberNotReady, true
 		f.group.Silence = fleet.GroupSilence{ServerID: "a", Since: ago(31), CheckedAt: ago(1)}
-		f.addReport(operation.ClusterReport{
+		f.addReport(health.ClusterReport{
 			Nodes:      []operation.NodeReport{{Server: m.Server, Problem: "timeout"}},
-			Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{{Name: "a", Reason: reason}}},
+			Kubernetes: health.KubernetesReport{Nodes: []health.KubeNode{{Name: "a", Reason: reason}}},
 		})
 		if d := decide(f); d.replace != want || d.hold.Reason != "" {
 			t.Errorf("%s: got %+v, want to replace %q", reason, d, want)

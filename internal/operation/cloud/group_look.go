@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -53,7 +53,7 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 	if !slices.ContainsFunc(f.members, isSuspect) {
 		return nil
 	}
-	report, err := o.InspectCluster(ctx, f.cluster.ID)
+	report, err := health.Inspect(ctx, o.Runner, f.cluster.ID)
 	if err != nil {
 		return err
 	}
@@ -81,8 +81,8 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 }
 
 // addReport sets what follows from a report. A node that was not queried counts as neither well nor silent.
-func (f *groupFacts) addReport(report operation.ClusterReport) {
-	nodes := map[string]operation.KubeNode{}
+func (f *groupFacts) addReport(report health.ClusterReport) {
+	nodes := map[string]health.KubeNode{}
 	for _, n := range report.Kubernetes.Nodes {
 		nodes[n.Name] = n
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -211,7 +212,7 @@ func TestADeadWorkerIsReplacedOnlyIfAllElseIsWell(t *testing.T) {
 		l.hang("prod-worker-1", true)
 		l.pass(20 * time.Minute)
 		l.wantHold("none is replaced")
-		faults, _, err := l.Ops.CheckCluster(ctx, l.ClusterRecord(t))
+		faults, _, err := health.Check(ctx, l.Ops, l.ClusterRecord(t))
 		if !slices.ContainsFunc(faults, func(f fleet.Fault) bool { return f.Check == "group worker" }) {
 			t.Errorf("no fault tells of the group: %v, %v", faults, err)
 		}

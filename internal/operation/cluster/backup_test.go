@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
 	"github.com/talos-manager/talos-manager/internal/remote/backup"
@@ -168,7 +169,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	note(fleet.DrillNotStarted, "there is no registry")
 	wantWarning(t, l, c, "has failed: its keys do not fit")
 	note(fleet.DrillPassed, "")
-	all, _, err := l.Ops.CheckCluster(t.Context(), c)
+	all, _, err := health.Check(t.Context(), l.Ops, c)
 	if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return strings.Contains(f.Check, "drill") }) {
 		t.Errorf("after one that has passed: %+v, %v", all, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -375,7 +376,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	o.UpdateBalancer(ctx, run, cluster.ID)
+	balancer.Update(ctx, o.Runner, run, cluster.ID)
 	if why := o.EndpointProblem(ctx, cluster); why != "" {
 		lost, err := o.isEndpointLost(ctx, run, cluster)
 		if err != nil {

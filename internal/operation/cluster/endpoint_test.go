@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -65,7 +66,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		if !l.LogContains(t, bootstrap.ID, "its endpoint https://203.0.113.250:6443 does not") {
 			t.Error("nobody says that the endpoint does not answer")
 		}
-		look, err := l.Ops.InspectCluster(t.Context(), c.ID)
+		look, err := health.Inspect(t.Context(), l.Ops, c.ID)
 		if problems := look.Problems(); err != nil || len(problems) != 1 || !strings.Contains(problems[0], "cluster endpoint prod https://HOST:6443") {
 			t.Errorf("health says %q, %v", problems, err)
 		}

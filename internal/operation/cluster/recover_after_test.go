@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -101,7 +102,7 @@ func TestTheHealthHintReregistersANodeMissingFromTheSnapshot(t *testing.T) {
 		recoverByHand(t, l, plane, &data)
 		time.Sleep(l.Ops.Paced(5 * time.Minute))
 
-		look, err := l.Ops.InspectCluster(t.Context(), "prod")
+		look, err := health.Inspect(t.Context(), l.Ops, "prod")
 		if err != nil || !slices.ContainsFunc(look.Faults(), func(x fleet.Fault) bool {
 			return strings.Contains(x.Hint.Text, "node service worker-1 restart kubelet. If that does not help, ask the node: talosctl")
 		}) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -128,7 +129,7 @@ func (sc *lostScenario) restorePower(t *testing.T, name string) {
 	n.Machine.PowerOn()
 	sc.Sleep(20 * time.Second)
 
-	report, err := sc.Ops.InspectCluster(t.Context(), "prod")
+	report, err := health.Inspect(t.Context(), sc.Ops, "prod")
 	if err != nil {
 		t.Fatal(err)
 	}

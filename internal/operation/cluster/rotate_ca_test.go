@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -77,7 +78,7 @@ func waitForNode(t *testing.T, l *operationtest.Lab, name string) {
 // wantWarning checks that the cluster has a fault whose reason contains text.
 func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text string) {
 	t.Helper()
-	all, _, err := l.Ops.CheckCluster(t.Context(), c)
+	all, _, err := health.Check(t.Context(), l.Ops, c)
 	if !slices.ContainsFunc(all, func(x fleet.Fault) bool { return strings.Contains(x.Reason, text) }) {
 		t.Errorf("health does not say %q: %v, %v", text, all, err)
 	}
@@ -144,7 +145,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("the nodes differ in %s", d)
 		}
-		look, err := l.Ops.InspectCluster(t.Context(), "prod")
+		look, err := health.Inspect(t.Context(), l.Ops, "prod")
 		if problems := look.Problems(); err != nil || len(problems) > 0 {
 			t.Errorf("health says %q, %v", problems, err)
 		}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -225,7 +225,7 @@ func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
 	} {
 		view := etcd.View{Members: tc.members, Problem: tc.broken}
-		got := etcd.Status{View: view, Health: operation.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()
+		got := etcd.Status{View: view, Health: health.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()
 		if len(got) != len(tc.want) {
 			t.Errorf("%s: %q", tc.why, got)
 			continue

@@ -18,6 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -73,7 +74,7 @@ func TestOtherOperationsMeetTheFirewall(t *testing.T) {
 		l.must(l.Reconciler.ReconcileNodes(t.Context()))
 		l.checkRulesAreNoDrift()
 
-		if _, known := l.Ops.KubeletCertificateExpiry(t.Context(), l.Server(t, "worker-1")); !known {
+		if _, known := l.Ops.CertificateExpiry(t.Context(), l.Server(t, "worker-1"), operation.KubeletPort); !known {
 			t.Error("the end of the kubelet's certificate is not known")
 		}
 		_, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://203.0.113.250:6443"})
@@ -98,7 +99,7 @@ func (l guardedLab) checkRulesAreNoDrift() {
 	l.compare("worker-1")
 	progress := fleet.PolicyProgress{ConfigHashes: map[string]string{l.ServerID(t, "worker-1"): l.Server(t, "worker-1").ConfigHashWithoutImage}}
 	l.WaitSuccess(t, l.open().ID)
-	in, err := l.Ops.LoadApplyInputs(t.Context(), l.ClusterRecord(t), "")
+	in, err := policy.LoadApplyInputs(t.Context(), l.Ops, l.ClusterRecord(t), "")
 	if err != nil || in.ChangedSince(progress) {
 		t.Errorf("a policy takes the rules for new settings: %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -234,7 +235,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if s.Assignment.Role == fleet.ControlPlane {
-		o.UpdateBalancer(ctx, run, s.Assignment.ClusterID)
+		balancer.Update(ctx, o.Runner, run, s.Assignment.ClusterID)
 	}
 	state := finalState(run)
 	if err = o.applyNodeRules(ctx, run, s); err == nil {

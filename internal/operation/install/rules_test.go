@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -43,7 +44,7 @@ func TestARulesTaintIsOnANodeBeforeItCanTakeAPod(t *testing.T) {
 		if drift := l.ConfigDiff(t); drift != "" {
 			t.Errorf("config drift: %s", drift)
 		}
-		report, err := l.Ops.InspectCluster(ctx, "prod")
+		report, err := health.Inspect(ctx, l.Ops, "prod")
 		if err != nil || !strings.Contains(report.Kubernetes.SchedulingWarning, "every node is tainted") {
 			t.Errorf("no warning in %+v: %v", report.Kubernetes, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -39,7 +40,7 @@ func (o *Operations) recordCordon(ctx context.Context, req operation.Request, co
 	if err != nil {
 		return err
 	}
-	fault := operation.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
+	fault := health.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
 	fault.ClusterID, fault.Since, fault.Stage = req.Cluster.ID, o.Now(), fleet.StageConfirmed
 
 	i := slices.IndexFunc(open, fault.SameAs)

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -300,7 +301,7 @@ func (o *Operations) unassignAndMoveEndpointIfAny(ctx context.Context, run *work
 	if p, err := loadDestroyPlan(run); err != nil || !p.ControlPlane {
 		return err
 	}
-	o.UpdateBalancer(ctx, run, run.Operation().ClusterID) // somebody else may get the address of a lost one
+	balancer.Update(ctx, o.Runner, run, run.Operation().ClusterID) // somebody else may get the address of a lost one
 	return nil
 }
 

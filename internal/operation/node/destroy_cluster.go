@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -144,7 +145,7 @@ func (o *Operations) finishDestroyCluster(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	o.UpdateBalancer(ctx, run, run.Operation().ClusterID)
+	balancer.Update(ctx, o.Runner, run, run.Operation().ClusterID)
 
 	var orderIDs []string
 	for _, s := range d.Servers {

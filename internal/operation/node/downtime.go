@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -120,7 +121,7 @@ func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run) error 
 			return err
 		}
 	}
-	o.LeaveBalancer(ctx, run, req.Server)
+	balancer.Leave(ctx, o.Runner, run, req.Server)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -35,7 +36,7 @@ func (o *Operations) verifyLost(ctx context.Context, run *workflow.Run) error {
 	if err := o.saveOldEndpoint(ctx, run); err != nil {
 		return err
 	}
-	o.LeaveBalancer(ctx, run, req.Server)
+	balancer.Leave(ctx, o.Runner, run, req.Server)
 	return o.waitUntilKnownDead(ctx, req)
 }
 

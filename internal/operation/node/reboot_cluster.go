@@ -45,7 +45,7 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 	}
 	expiryText := ""
 	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
-		until, known := o.KubeletCertificateExpiry(ctx, req.Server)
+		until, known := o.CertificateExpiry(ctx, req.Server, operation.KubeletPort)
 		if !known {
 			return change, fleet.Errorf(fleet.Unavailable, "its kubelet certificate cannot be read")
 		}

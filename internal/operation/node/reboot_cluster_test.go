@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -24,7 +25,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 			t.Fatal(err)
 		}
 		ending := func() (nodes []string) {
-			all, _, err := l.Ops.CheckCluster(t.Context(), c)
+			all, _, err := health.Check(t.Context(), l.Ops, c)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -184,7 +185,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 		useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.6.0 < v1.14.0"))
 		refused("the last of two hops", verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "loseQuorum": true}`,
 			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove --server worker-1 hello")
-		status, err := l.Ops.PolicyStatus(t.Context(), l.ClusterRecord(t), fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}})
+		status, err := policy.LoadStatus(t.Context(), l.Ops, l.ClusterRecord(t), fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}})
 		if err != nil || status.Talos != "v1.13.9" || !strings.Contains(status.Summary, "Talos v1.14.1 is held back: extension hello is for Talos") {
 			t.Errorf("a policy goes to %q: %s; %v", status.Talos, status.Summary, err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 )
 
 // KeepBalancers keeps the targets of each cluster's load balancer to its healthy control planes.
@@ -22,7 +23,7 @@ func (r *Reconciler) KeepBalancers(ctx context.Context) error {
 			continue
 		}
 		wg.Go(func() { // a silent cluster must not delay the others
-			if err := r.Operations.KeepBalancer(ctx, c.ID); err != nil && fleet.KindOf(err) != fleet.Conflict {
+			if err := balancer.Keep(ctx, r.Operations, c.ID); err != nil && fleet.KindOf(err) != fleet.Conflict {
 				errs[i] = fmt.Errorf("cluster %s: %w", c.Name, err)
 			}
 		})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 )
 
 const (
@@ -71,10 +71,10 @@ func (r *Reconciler) advanceCheckup(clusterID string) {
 }
 
 // checkCluster checks one cluster, records its faults and returns the report.
-func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster, why trigger) (operation.ClusterReport, error) {
-	return runTask(ctx, r, "check "+c.ID, why, func() (operation.ClusterReport, error) {
+func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster, why trigger) (health.ClusterReport, error) {
+	return runTask(ctx, r, "check "+c.ID, why, func() (health.ClusterReport, error) {
 		startedAt := r.Now()
-		found, report, err := r.Operations.CheckCluster(ctx, c)
+		found, report, err := health.Check(ctx, r.Operations, c)
 		if err != nil {
 			return report, err
 		}
@@ -98,7 +98,7 @@ func (r *Reconciler) scheduleCheckupBy(clusterID string, due time.Time) {
 }
 
 // recordFaults records which faults began, changed and ended. A fault stays open if its check could not run.
-func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []fleet.Fault, report operation.ClusterReport, startedAt time.Time) error {
+func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []fleet.Fault, report health.ClusterReport, startedAt time.Time) error {
 	open, err := r.Store.OpenFaults(ctx, c.ID)
 	if err != nil {
 		return err

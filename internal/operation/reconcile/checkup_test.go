@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
@@ -404,7 +405,7 @@ func TestManyDeadNodesCauseNoFaultsOnOtherNodes(t *testing.T) {
 			must(t, err)
 			must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
 		}
-		report, err := l.app.Operations.InspectCluster(t.Context(), c.ID)
+		report, err := health.Inspect(t.Context(), l.app.Operations, c.ID)
 		must(t, err)
 		unasked := map[string]bool{}
 		for _, n := range report.Nodes {

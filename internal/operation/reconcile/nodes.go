@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -96,7 +97,7 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 	silent := r.silentServers(ctx, k, servers, byName)
 	errs := []error{
 		recordErr, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
-		r.recordVersions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c), r.Operations.KeepRoles(ctx, k, c.ID),
+		r.recordVersions(ctx, c, servers, byName), health.ApproveServingRequests(ctx, r.Operations, k, c), r.Operations.KeepRoles(ctx, k, c.ID),
 	}
 	var down []notReadyServer
 	for _, s := range servers {

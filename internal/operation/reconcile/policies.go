@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 )
 
 // StartDueUpgrades starts the upgrades and applies that are due under the clusters' policies.
@@ -18,7 +19,7 @@ func (r *Reconciler) StartDueUpgrades(ctx context.Context) error {
 		if c.BootstrappedAt.IsZero() {
 			continue
 		}
-		if err := r.Operations.RunPolicy(ctx, c); err != nil {
+		if err := policy.Run(ctx, r.Operations, c); err != nil {
 			errs = append(errs, fleet.Errorf(fleet.KindOf(err), "policy of cluster %s: %w", c.Name, err))
 		}
 	}

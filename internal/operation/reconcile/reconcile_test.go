@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -330,7 +331,7 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 		if running, voters := again.CountVoters(); !again.Etcd.OK || running != 2 || voters != 3 {
 			t.Errorf("after one left the records: %+v", again)
 		}
-		report, err := l.app.Operations.InspectCluster(t.Context(), "prod")
+		report, err := health.Inspect(t.Context(), l.app.Operations, "prod")
 		if etcd := report.EtcdHealth(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
 			t.Errorf("a look says %+v, %v", etcd, err)
 		}

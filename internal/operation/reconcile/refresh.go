@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 )
 
 const (
@@ -143,9 +144,9 @@ func (r *Reconciler) refreshCluster(ctx context.Context, clusterID string) (node
 }
 
 // Checkup checks a cluster now and records the result, so that its causes agree with the returned report.
-func (r *Reconciler) Checkup(ctx context.Context, c fleet.Cluster) (operation.ClusterReport, error) {
+func (r *Reconciler) Checkup(ctx context.Context, c fleet.Cluster) (health.ClusterReport, error) {
 	if c.BootstrappedAt.IsZero() {
-		return r.Operations.InspectCluster(ctx, c.ID)
+		return health.Inspect(ctx, r.Operations, c.ID)
 	}
 	ctx = rights.Unscoped(ctx) // the check is shared and recorded, so it must not depend on who asks
 	report, err := r.checkWithPower(ctx, c)
@@ -165,7 +166,7 @@ func (r *Reconciler) Checkup(ctx context.Context, c fleet.Cluster) (operation.Cl
 }
 
 // checkWithPower records a cluster's faults, and then the power state of its silent servers.
-func (r *Reconciler) checkWithPower(ctx context.Context, c fleet.Cluster) (operation.ClusterReport, error) {
+func (r *Reconciler) checkWithPower(ctx context.Context, c fleet.Cluster) (health.ClusterReport, error) {
 	report, err := r.checkCluster(ctx, c, onRequest)
 	if err != nil {
 		return report, err
@@ -173,7 +174,7 @@ func (r *Reconciler) checkWithPower(ctx context.Context, c fleet.Cluster) (opera
 	return report, r.refreshPowerOf(ctx, c.ID, report)
 }
 
-func silentServersOf(report operation.ClusterReport) (all []fleet.Server) {
+func silentServersOf(report health.ClusterReport) (all []fleet.Server) {
 	for _, n := range report.Nodes {
 		if n.Problem != "" && !n.Skipped {
 			all = append(all, n.Server)
@@ -183,7 +184,7 @@ func silentServersOf(report operation.ClusterReport) (all []fleet.Server) {
 }
 
 // refreshPowerOf records the power state of the silent servers in a report, unless their silence is already explained.
-func (r *Reconciler) refreshPowerOf(ctx context.Context, clusterID string, report operation.ClusterReport) error {
+func (r *Reconciler) refreshPowerOf(ctx context.Context, clusterID string, report health.ClusterReport) error {
 	servers := silentServersOf(report)
 	if len(servers) == 0 {
 		return nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -46,7 +46,7 @@ func (w work) isBusy(serverID string) bool { return w.byServer[serverID].ID != "
 
 // explains reports whether a fault comes only from servers that operations work on, possibly along with servers that are off on
 // purpose. An operation may wait for an answer all night, and explains no urgent fault meanwhile.
-func (w work) explains(fault fleet.Fault, report operation.ClusterReport) bool {
+func (w work) explains(fault fleet.Fault, report health.ClusterReport) bool {
 	busy := func(serverID string) bool {
 		return w.isBusy(serverID) && (!fault.Urgent || w.byServer[serverID].State != fleet.Asking)
 	}

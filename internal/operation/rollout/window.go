@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -94,7 +95,7 @@ func (sc *scheduler) checkPolicyApply(ctx context.Context, s fleet.Server, pendi
 	if err != nil {
 		return false, err
 	}
-	in, err := sc.c.ops.LoadApplyInputs(ctx, sc.req.Cluster, sc.run.ID())
+	in, err := policy.LoadApplyInputs(ctx, sc.c.ops, sc.req.Cluster, sc.run.ID())
 	switch {
 	case err != nil:
 		return false, err

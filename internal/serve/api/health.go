@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 )
 
 func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
@@ -27,7 +28,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 		n[v.Server.ID] = v.Server.Name
 	}
 
-	health := report.EtcdHealth()
+	etcdHealth := report.EtcdHealth()
 	return respond(client.ClusterHealth{
 		At: report.At, Problems: report.Problems(), Causes: toList(causes, toClusterCause).Items, Notes: report.Notes(),
 		Nodes: toList(report.Nodes, func(v operation.NodeReport) client.NodeHealth {
@@ -37,13 +38,13 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 			}
 		}).Items,
 		Etcd: client.EtcdHealth{
-			Voters: health.Voters, Running: health.Running, Quorum: health.Quorum, Split: health.Split,
+			Voters: etcdHealth.Voters, Running: etcdHealth.Running, Quorum: etcdHealth.Quorum, Split: etcdHealth.Split,
 			Members: toList(report.Members, func(m etcd.Member) client.EtcdMember { return toEtcdMember(m, n) }).Items,
 		},
 		Kubernetes: client.KubernetesHealth{
 			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,
 			Awaits: report.AwaitedAddons(), SchedulingWarning: report.Kubernetes.SchedulingWarning,
-			Nodes: toList(report.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
+			Nodes: toList(report.Kubernetes.Nodes, func(v health.KubeNode) client.KubernetesNode {
 				return client.KubernetesNode{
 					Name: v.Name, Server: n.optionalRef(v.ServerID), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned, Labels: v.Labels,
 				}

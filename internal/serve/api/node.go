@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
 )
@@ -60,7 +60,7 @@ func (a *api) showNode(ctx context.Context, in *struct {
 	out := toNodeInside(found)
 	out.Node = client.Ref{ID: s.ID, Name: s.Name}
 	if slices.Contains(in.Show, "certificates") {
-		out.Certificates = convertSlice(a.Operations.NodeCertificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
+		out.Certificates = convertSlice(health.NodeCertificates(ctx, a.Operations, s), func(c health.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
 	}
 	return &body[client.NodeInside]{out}, nil
 }

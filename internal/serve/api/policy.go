@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 )
 
 func (a *api) policyRoutes(h huma.API) {
@@ -30,7 +31,7 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 	}
 	out := client.PolicyState{Policy: manage.PolicySettings(p)}
 	out.CanaryCluster = n[p.CanaryCluster]
-	next, err := a.Operations.PolicyStatus(ctx, c, p)
+	next, err := policy.LoadStatus(ctx, a.Operations, c, p)
 	if err != nil {
 		next.Summary = "Not known now: " + err.Error()
 	}

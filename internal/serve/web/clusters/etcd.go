@@ -8,8 +8,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -27,7 +27,7 @@ type etcdData struct {
 func (s *Site) loadEtcdPart(r *http.Request, f frame) (page.Part, error) {
 	d := etcdData{ClusterID: f.Cluster.ID, Bootstrapped: f.header.Bootstrapped, Recorded: f.Cluster.Health, Actions: f.header.Actions}
 	if wantsAnswer(r, "etcd") {
-		report, err := s.Operations.InspectCluster(r.Context(), f.Cluster.ID)
+		report, err := health.Inspect(r.Context(), s.Operations, f.Cluster.ID)
 		if err != nil {
 			return page.Part{}, err
 		}
@@ -36,7 +36,7 @@ func (s *Site) loadEtcdPart(r *http.Request, f frame) (page.Part, error) {
 	return page.NewPart("cluster-etcd", d, etcdCard), nil
 }
 
-func etcdStatus(report operation.ClusterReport) page.Status {
+func etcdStatus(report health.ClusterReport) page.Status {
 	h := report.EtcdHealth()
 	members := fmt.Sprintf("%d of %d members run", h.Running, h.Voters)
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
@@ -30,7 +31,7 @@ type nodeAnswer struct {
 	KubeletVersion    string
 }
 
-func newNodeReport(answers operation.ClusterReport) *nodeReport {
+func newNodeReport(answers health.ClusterReport) *nodeReport {
 	report := &nodeReport{At: answers.At, Summary: countAnswers(answers), APIProblem: answers.Kubernetes.Problem}
 	for _, n := range answers.Nodes {
 		kubeNode := answers.KubeNodeOf(n.Server.ID)
@@ -58,7 +59,7 @@ func (a nodeAnswer) urgency() int {
 	return max(records.Urgency(a.Talos.Tone), records.Urgency(a.Kubernetes.Tone))
 }
 
-func countAnswers(answers operation.ClusterReport) string {
+func countAnswers(answers health.ClusterReport) string {
 	answered := 0
 	for _, n := range answers.Nodes {
 		if n.Problem == "" {
@@ -88,7 +89,7 @@ func talosStatus(n operation.NodeReport) page.Status {
 	return page.Status{Tone: page.Ok, Label: "Answers"}
 }
 
-func kubernetesStatus(n *operation.KubeNode, apiProblem string) page.Status {
+func kubernetesStatus(n *health.KubeNode, apiProblem string) page.Status {
 	switch {
 	case n == nil && apiProblem != "":
 		return page.Status{Tone: page.Attention, Label: "Unknown"}

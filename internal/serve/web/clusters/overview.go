@@ -3,6 +3,7 @@ package clusters
 import (
 	"net/http"
 
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -43,7 +44,7 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 
 	var report *nodeReport
 	if page.WantsFreshQuery(r) {
-		answers, err := s.Operations.InspectCluster(ctx, f.Cluster.ID)
+		answers, err := health.Inspect(ctx, s.Operations, f.Cluster.ID)
 		if err != nil {
 			return page.View{}, err
 		}

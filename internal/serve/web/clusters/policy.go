@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -25,7 +25,7 @@ type policyData struct {
 	ClusterID string
 	Policy    fleet.Policy
 	Sentence  string
-	Next      operation.PolicyStatus
+	Next      policy.Status
 	Clusters  []page.Option // candidates for the cluster that goes first
 	FileNote  page.FileNote
 }
@@ -46,7 +46,7 @@ func (s *Site) loadPolicyPart(r *http.Request, c fleet.Cluster, files page.FileP
 	return page.NewPart("cluster-policy", d, policyCard), nil
 }
 
-func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy) operation.PolicyStatus {
+func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy) policy.Status {
 	timeout := policyPageTimeout
 	if page.IsStream(r) {
 		timeout = policyStreamTimeout
@@ -54,7 +54,7 @@ func (s *Site) loadPolicyStatus(r *http.Request, c fleet.Cluster, p fleet.Policy
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 
-	status, err := s.Operations.PolicyStatus(ctx, c, p)
+	status, err := policy.LoadStatus(ctx, s.Operations, c, p)
 	if err != nil && page.IsStream(r) {
 		status.Summary = "The next step is not known now: " + err.Error()
 	}

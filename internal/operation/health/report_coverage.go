@@ -1,10 +1,11 @@
-package operation
+package health
 
 import (
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
@@ -29,7 +30,7 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 		return i < 0 && len(r.Members) > 0 || i >= 0 && r.Members[i].Running
 	}
 
-	i := slices.IndexFunc(r.Nodes, func(n NodeReport) bool { return n.Server.ID == fault.ServerID })
+	i := slices.IndexFunc(r.Nodes, func(n operation.NodeReport) bool { return n.Server.ID == fault.ServerID })
 	if i < 0 { // a cluster-wide fault, or the server has left the cluster
 		return true
 	}
@@ -37,5 +38,5 @@ func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
 	if check == fleet.FaultTalos {
 		return !n.Skipped
 	}
-	return n.Problem == "" && !slices.Contains(n.unchecked, check) && !slices.Contains(n.unchecked, fault.Check)
+	return n.Problem == "" && !slices.Contains(n.Unchecked, check) && !slices.Contains(n.Unchecked, fault.Check)
 }

@@ -1,4 +1,4 @@
-package operation
+package health
 
 import (
 	"context"
@@ -9,11 +9,11 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 const (
-	diskWarnPercent = 85 // the kubelet deletes images at 85% and evicts pods at 90%
 	// etcd rejects writes at 2 GiB unless configured otherwise.
 	etcdQuotaBytes = 2 << 30
 	etcdWarnBytes  = etcdQuotaBytes / 4 * 3
@@ -22,44 +22,44 @@ const (
 	caExpiryUrgent  = 14 * 24 * time.Hour
 )
 
-// CheckCluster returns the cluster's current and impending faults, and the underlying report, which records what could not be checked.
-func (r *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, report ClusterReport, err error) {
-	if report, err = r.InspectCluster(ctx, cluster.ID); err != nil {
+// Check returns the cluster's current and impending faults, and the underlying report, which records what could not be checked.
+func Check(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all []fleet.Fault, report ClusterReport, err error) {
+	if report, err = Inspect(ctx, r, cluster.ID); err != nil {
 		return nil, report, err
 	}
 	expiring, err := caExpiryFaults(cluster, r.Now())
 	if err != nil {
 		return nil, report, err
 	}
-	access, err := r.accessFaults(ctx, cluster)
+	access, err := accessFaults(ctx, r, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	backups, err := r.backupFaults(ctx, cluster)
+	backups, err := backupFaults(ctx, r, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	groups, err := r.groupFaults(ctx, cluster)
+	groups, err := groupFaults(ctx, r, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	unapproved, checked, err := r.unapprovedCSRFaults(ctx, cluster)
+	unapproved, checked, err := unapprovedCSRFaults(ctx, r, cluster)
 	if err != nil {
 		return nil, report, err
 	}
 	report.Kubernetes.csrsUnchecked = !checked
-	report.manifests = r.checkManifests(ctx, cluster, report)
-	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, groups, unapproved)
-	all = append(all, r.clockFaults(ctx, cluster, report)...)
+	report.manifests = checkManifests(ctx, r, cluster, report)
+	all = slices.Concat(report.Faults(), report.Warnings(), expiring, certificateFaults(ctx, r, report), access, backups, groups, unapproved)
+	all = append(all, clockFaults(ctx, r, cluster, report)...)
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}
-	report.poweredOff, err = r.downgradeShutdownFaults(ctx, report, all)
+	report.poweredOff, err = downgradeShutdownFaults(ctx, r, report, all)
 	return all, report, err
 }
 
 // groupFaults reports the groups of workers that do not go on without a person.
-func (r *Runner) groupFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
+func groupFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all []fleet.Fault, err error) {
 	groups, err := r.Store.WorkerGroups(ctx, cluster.ID)
 	for _, g := range groups {
 		if g.Hold.NeedsPerson {

@@ -1,4 +1,4 @@
-package operation
+package health
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
@@ -16,17 +17,17 @@ const clockWarning = 3 * time.Minute
 
 // clockFaults reports control planes whose clock differs from the manager's, because clients say only "Unauthorized" then. It
 // skips those whose API certificateFaults could not reach, and marks them as unchecked in the report.
-func (r *Runner) clockFaults(ctx context.Context, cluster fleet.Cluster, report ClusterReport) []fleet.Fault {
+func clockFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluster, report ClusterReport) []fleet.Fault {
 	found := make([][]fleet.Fault, len(report.Nodes))
-	ForEachParallel(len(report.Nodes), func(i int) {
+	operation.ForEachParallel(len(report.Nodes), func(i int) {
 		n := &report.Nodes[i]
 		if n.Server.Assignment.Role != fleet.ControlPlane || n.Problem != "" {
 			return
 		}
-		offset, known := r.clockOffset(ctx, cluster, *n)
+		offset, known := clockOffset(ctx, r, cluster, *n)
 		switch {
 		case !known:
-			n.unchecked = append(n.unchecked, fleet.FaultClock)
+			n.Unchecked = append(n.Unchecked, fleet.FaultClock)
 		case offset.Abs() > clockWarning:
 			found[i] = []fleet.Fault{clockFault(n.Server, offset)}
 		}
@@ -34,11 +35,11 @@ func (r *Runner) clockFaults(ctx context.Context, cluster fleet.Cluster, report 
 	return slices.Concat(found...)
 }
 
-func (r *Runner) clockOffset(ctx context.Context, cluster fleet.Cluster, n NodeReport) (offset time.Duration, known bool) {
-	if cluster.BootstrappedAt.IsZero() || slices.Contains(n.unchecked, fleet.FaultCertificate+" "+kubernetesService) {
+func clockOffset(ctx context.Context, r *operation.Runner, cluster fleet.Cluster, n operation.NodeReport) (offset time.Duration, known bool) {
+	if cluster.BootstrappedAt.IsZero() || slices.Contains(n.Unchecked, fleet.FaultCertificate+" "+kubernetesService) {
 		return 0, false
 	}
-	k, err := r.kubernetesAt(ctx, cluster, "https://"+net.JoinHostPort(n.Server.Address(), APIPort))
+	k, err := r.KubernetesAt(ctx, cluster, "https://"+net.JoinHostPort(n.Server.Address(), operation.APIPort))
 	if err != nil {
 		return 0, false
 	}

@@ -1,4 +1,9 @@
-package operation
+// Package policy starts the rollouts that a cluster's policy schedules for its maintenance windows: Talos upgrades, and
+// applies that remove config drift. LoadStatus reports what is due next, and Run starts it.
+//
+// It decides from the records and the image factory's releases, and never contacts a node. Package reconcile calls Run
+// periodically, and package rollout does the work.
+package policy
 
 import (
 	"cmp"
@@ -13,14 +18,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // A policy starts the same roll-outs as a person does, and they wait for its maintenance windows themselves (package node). So
 // neither a window that closes nor a crash leaves anything half done. This file decides what a policy does next.
 
-// PolicyStatus describes what a cluster's policy does next.
-type PolicyStatus struct {
+// Status describes what a cluster's policy does next.
+type Status struct {
 	Summary     string // one sentence
 	Talos       string // the target version; "" if the cluster stays as it is
 	At          time.Time
@@ -47,17 +53,18 @@ type policyInputs struct {
 	canaryUpgradedAt time.Time
 }
 
-func (r *Runner) PolicyStatus(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
-	return r.evaluatePolicy(ctx, c, &p)
+// LoadStatus reports what policy p will do next in the cluster.
+func LoadStatus(ctx context.Context, r *operation.Runner, c fleet.Cluster, p fleet.Policy) (Status, error) {
+	return evaluatePolicy(ctx, r, c, &p)
 }
 
 // evaluatePolicy chooses between the next upgrade and the next apply, and brings p.Progress up to date. A roll-out that runs or
 // has stopped holds back both. If both are due, they take turns, so that neither starves.
-func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (PolicyStatus, error) {
+func evaluatePolicy(ctx context.Context, r *operation.Runner, c fleet.Cluster, p *fleet.Policy) (Status, error) {
 	if !p.Upgrades() && !p.Apply {
-		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
+		return Status{Summary: fleet.AsSentence(p.Summary())}, nil
 	}
-	upgrade, err := r.evaluateUpgrade(ctx, c, p)
+	upgrade, err := evaluateUpgrade(ctx, r, c, p)
 	if err != nil || upgrade.OperationID != "" {
 		return upgrade, err
 	}
@@ -68,7 +75,7 @@ func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.P
 		}
 		return upgrade, err
 	}
-	apply, err := r.evaluateApply(ctx, c, p)
+	apply, err := evaluateApply(ctx, r, c, p)
 	if err != nil || apply.OperationID != "" {
 		return apply, err
 	}
@@ -82,20 +89,20 @@ func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p *fleet.P
 	return next, nil
 }
 
-func (r *Runner) evaluateUpgrade(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (PolicyStatus, error) {
+func evaluateUpgrade(ctx context.Context, r *operation.Runner, c fleet.Cluster, p *fleet.Policy) (Status, error) {
 	if !p.Upgrades() {
-		return PolicyStatus{}, nil
+		return Status{}, nil
 	}
-	if err := r.recoverUnrecordedRollout(ctx, p, verb.UpgradeCluster, &p.Progress.PolicyRollouts); err != nil {
-		return PolicyStatus{}, err
+	if err := recoverUnrecordedRollout(ctx, r, p, verb.UpgradeCluster, &p.Progress.PolicyRollouts); err != nil {
+		return Status{}, err
 	}
-	inputs, err := r.loadPolicyInputs(ctx, c, *p)
+	inputs, err := loadPolicyInputs(ctx, r, c, *p)
 	if err != nil {
-		return PolicyStatus{}, err
+		return Status{}, err
 	}
 	status := decidePolicy(c, *p, inputs, r.Now())
 	if status.OperationID == "" {
-		status.Summary += JoinSentences([]string{inputs.heldBack})
+		status.Summary += operation.JoinSentences([]string{inputs.heldBack})
 	}
 	return status, nil
 }
@@ -103,7 +110,7 @@ func (r *Runner) evaluateUpgrade(ctx context.Context, c fleet.Cluster, p *fleet.
 // recoverUnrecordedRollout adds the policy's last roll-out of verb v to progress if it was never recorded, because the program died
 // right after starting it or a person changed the policy at that moment. Otherwise the policy would start another one even if a
 // person had stopped the first.
-func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy, v verb.Verb, progress *fleet.PolicyRollouts) error {
+func recoverUnrecordedRollout(ctx context.Context, r *operation.Runner, p *fleet.Policy, v verb.Verb, progress *fleet.PolicyRollouts) error {
 	if progress.LastAttempt.IsZero() || progress.FullOperation != "" {
 		return nil
 	}
@@ -121,7 +128,7 @@ func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy, 
 }
 
 // lastRollout returns the newest roll-out of progress, or the zero value if there is none.
-func (r *Runner) lastRollout(ctx context.Context, progress fleet.PolicyRollouts) (op fleet.Operation, err error) {
+func lastRollout(ctx context.Context, r *operation.Runner, progress fleet.PolicyRollouts) (op fleet.Operation, err error) {
 	if id := cmp.Or(progress.FullOperation, progress.CanaryOperation); id != "" {
 		if op, err = r.Store.Operation(ctx, id); fleet.KindOf(err) == fleet.NotFound {
 			return op, nil
@@ -130,15 +137,15 @@ func (r *Runner) lastRollout(ctx context.Context, progress fleet.PolicyRollouts)
 	return op, err
 }
 
-func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
-	if inputs.newest, inputs.heldBack, inputs.newestErr = r.newestOfChannel(ctx, c, p.Channel); inputs.newestErr != nil && !p.Apply {
+func loadPolicyInputs(ctx context.Context, r *operation.Runner, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
+	if inputs.newest, inputs.heldBack, inputs.newestErr = newestOfChannel(ctx, r, c, p.Channel); inputs.newestErr != nil && !p.Apply {
 		return inputs, inputs.newestErr
 	}
 	kind := verb.UpgradeCluster.Kind
 	if inputs.active, err = r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
 		return inputs, err
 	}
-	if inputs.last, err = r.lastRollout(ctx, p.Progress.PolicyRollouts); err != nil {
+	if inputs.last, err = lastRollout(ctx, r, p.Progress.PolicyRollouts); err != nil {
 		return inputs, err
 	}
 	if p.CanaryCluster == "" {
@@ -161,7 +168,7 @@ func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.
 
 // newestOfChannel returns the channel's newest Talos that fits the cluster's Kubernetes and own extensions, or "" if the cluster
 // has it. heldBack says why it is not a newer one, if an extension is the reason.
-func (r *Runner) newestOfChannel(ctx context.Context, c fleet.Cluster, channel fleet.Channel) (newest, heldBack string, err error) {
+func newestOfChannel(ctx context.Context, r *operation.Runner, c fleet.Cluster, channel fleet.Channel) (newest, heldBack string, err error) {
 	upTo := machineconfig.NewestTalos()
 	if channel == fleet.PatchChannel {
 		upTo = c.TalosVersion
@@ -183,21 +190,9 @@ func (r *Runner) newestOfChannel(ctx context.Context, c fleet.Cluster, channel f
 	return newest, heldBack, err
 }
 
-// NewestTalos returns the newest Talos release up to the minor version upTo for which accept returns true, or "" if none is
-// newer than the cluster's.
-func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, accept func(talos string) bool) (string, error) {
-	releases, err := r.Factory.Releases(ctx, c.TalosVersion, upTo)
-	for _, v := range releases { // newest first
-		if machineconfig.IsOlder(c.TalosVersion, v) && accept(v) {
-			return v, nil
-		}
-	}
-	return "", err
-}
-
 // rolloutStatus returns the status of a policy whose last roll-out has stopped, or that waits for an active one. Otherwise it
 // returns the zero value. lastName and activeName describe the roll-outs in a sentence.
-func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operation, activeName string) (status PolicyStatus) {
+func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operation, activeName string) (status Status) {
 	switch {
 	case last.State == fleet.Failed || last.State == fleet.Cancelled:
 		status.Stopped, status.OperationID = true, last.ID
@@ -217,7 +212,7 @@ func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operati
 	return status
 }
 
-func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
+func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status Status) {
 	if status = rolloutStatus(inputs.last, "the upgrade to Talos "+p.Progress.Talos, inputs.active, "An upgrade"); status.OperationID != "" {
 		return status
 	}
@@ -260,7 +255,7 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 }
 
 // schedule sets the time of a roll-out that may start at readyAt, and describes it. problem is why the last attempt failed, or "".
-func (status *PolicyStatus) schedule(p fleet.Policy, readyAt, now time.Time, change, problem string) {
+func (status *Status) schedule(p fleet.Policy, readyAt, now time.Time, change, problem string) {
 	readyAt = maxTime(readyAt, maxTime(p.Progress.LastAttempt, p.Progress.Apply.LastAttempt).Add(policyRetryDelay))
 	window, found := p.NextWindow(readyAt)
 	if !found {
@@ -285,14 +280,14 @@ func maxTime(a, b time.Time) time.Time {
 	return a
 }
 
-// RunPolicy starts the roll-out that the cluster's policy has due, if any.
-func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
+// Run starts the roll-out that the cluster's policy has due, if any.
+func Run(ctx context.Context, r *operation.Runner, c fleet.Cluster) error {
 	p, err := r.Store.Policy(ctx, c.ID)
 	if err != nil {
 		return err
 	}
 	hadConfigs := p.Progress.ConfigHashes != nil
-	status, err := r.evaluatePolicy(ctx, c, &p)
+	status, err := evaluatePolicy(ctx, r, c, &p)
 	if err != nil {
 		return err
 	}
@@ -304,7 +299,7 @@ func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 		return r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+status.notice)
 	}
 	if status.due {
-		return r.startPolicyRollout(ctx, c, p, status)
+		return startPolicyRollout(ctx, r, c, p, status)
 	}
 	if hadConfigs && p.Progress.ConfigHashes == nil {
 		_, err = r.Store.SavePolicy(ctx, p)
@@ -313,7 +308,7 @@ func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 }
 
 // startPolicyRollout records the attempt first, so that only one replica makes it.
-func (r *Runner) startPolicyRollout(ctx context.Context, c fleet.Cluster, p fleet.Policy, status PolicyStatus) error {
+func startPolicyRollout(ctx context.Context, r *operation.Runner, c fleet.Cluster, p fleet.Policy, status Status) error {
 	confirmation, nodes := verb.Confirmation{Yes: !p.Approve}, verb.RolloutOptions{}
 	if status.canaryOnly {
 		nodes.Nodes = p.Canary

@@ -1,4 +1,4 @@
-package operation_test
+package health_test
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -36,7 +37,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		}
 		said := func() bool {
 			t.Helper()
-			all, _, err := l.Ops.CheckCluster(t.Context(), c)
+			all, _, err := health.Check(t.Context(), l.Ops, c)
 			if err != nil {
 				t.Error(err)
 			}

@@ -1,4 +1,4 @@
-package operation_test
+package policy_test
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package operation
+package health
 
 import "github.com/talos-manager/talos-manager/internal/fleet"
 

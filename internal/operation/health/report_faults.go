@@ -1,4 +1,4 @@
-package operation
+package health
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
@@ -23,7 +24,7 @@ func (r ClusterReport) EtcdHealth() etcd.Health {
 // healthy cluster.
 func (r ClusterReport) noControlPlaneAnswered() bool {
 	planes := r.controlPlanes()
-	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n NodeReport) bool { return n.Problem == "" || n.Talos != "" }) &&
+	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n operation.NodeReport) bool { return n.Problem == "" || n.Talos != "" }) &&
 		!slices.ContainsFunc(r.Members, func(m etcd.Member) bool { return m.State != "" })
 }
 
@@ -98,7 +99,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 			fault := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
 			fault.Node, fault.ServerID = n.Name, n.ServerID
 			if n.AwaitsCNI() {
-				fault.Detail.Code, fault.Hint = fleet.NoCNI, installCNIHint(r.Cluster)
+				fault.Detail.Code, fault.Hint = fleet.NoCNI, operation.InstallCNIHint(r.Cluster)
 			}
 			all = append(all, fault)
 		}
@@ -112,15 +113,15 @@ func (r ClusterReport) Faults() []fleet.Fault {
 // areControlPlanesFirewalled reports whether isFirewalled holds for every control plane.
 func (r ClusterReport) areControlPlanesFirewalled() bool {
 	planes := r.controlPlanes()
-	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n NodeReport) bool { return !r.isFirewalled(n) })
+	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n operation.NodeReport) bool { return !r.isFirewalled(n) })
 }
 
 // isFirewalled reports whether the node is Ready in Kubernetes while its Talos port does not answer us.
-func (r ClusterReport) isFirewalled(n NodeReport) bool {
+func (r ClusterReport) isFirewalled(n operation.NodeReport) bool {
 	return n.Problem != "" && n.Talos == "" && !n.Skipped && !n.OtherCluster && r.isNodeReady(n.Server.Hostname())
 }
 
-func (r ClusterReport) controlPlanes() (all []NodeReport) {
+func (r ClusterReport) controlPlanes() (all []operation.NodeReport) {
 	for _, n := range r.Nodes {
 		if n.Server.Assignment.Role == fleet.ControlPlane {
 			all = append(all, n)
@@ -133,7 +134,7 @@ func (r ClusterReport) urgentFault(check, why string, hint fleet.Advice) fleet.F
 	return fleet.Fault{Check: check, Reason: why, Hint: hint, Urgent: true}
 }
 
-func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
+func (r ClusterReport) nodeFaults(n operation.NodeReport) (all []fleet.Fault) {
 	add := func(check, why string, hint fleet.Advice) {
 		fault := r.urgentFault(check, why, hint)
 		fault.Node, fault.ServerID = n.Server.Hostname(), n.Server.ID
@@ -152,7 +153,7 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 		add(fleet.FaultTalos, n.Problem,
 			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
 		all[0].Urgent, all[0].Detail.Code = false, fleet.Firewalled
-	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
+	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n operation.NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
 		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall blocks the manager, before you reboot a server: %s", fleet.Command("server show", name)))
 		all[0].Detail.Code = fleet.CutOff
 	case n.Server.Provider == fleet.Manual:
@@ -195,7 +196,9 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	return all
 }
 
-func (r ClusterReport) joinedRecently(n NodeReport) bool { return etcd.MayBeJoining(n.Server, r.At) }
+func (r ClusterReport) joinedRecently(n operation.NodeReport) bool {
+	return etcd.MayBeJoining(n.Server, r.At)
+}
 
 // Notes returns remarks on healthy nodes, such as a cordon or a differing Talos version.
 func (r ClusterReport) Notes() (all []string) {
@@ -219,7 +222,7 @@ func (r ClusterReport) Notes() (all []string) {
 }
 
 func (r ClusterReport) uncordonCommand(n KubeNode) fleet.Remedy {
-	if i := slices.IndexFunc(r.Nodes, func(node NodeReport) bool { return node.Server.ID == n.ServerID }); i >= 0 {
+	if i := slices.IndexFunc(r.Nodes, func(node operation.NodeReport) bool { return node.Server.ID == n.ServerID }); i >= 0 {
 		return fleet.Command("server uncordon", r.Nodes[i].Server.Ref())
 	}
 	return fleet.ExternalCommand("kubectl uncordon %s", n.Name)

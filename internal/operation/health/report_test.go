@@ -2,7 +2,7 @@
 //
 //go:debug tlsmlkem=0
 
-package operation_test
+package health_test
 
 import (
 	"slices"
@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 )
@@ -22,12 +22,12 @@ func TestAClusterReportListsUnreachableNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
-		before, err := l.Ops.InspectCluster(t.Context(), c.Name)
+		before, err := health.Inspect(t.Context(), l.Ops, c.Name)
 		if err != nil || len(before.Nodes) != 0 || !strings.Contains(before.Kubernetes.Problem, "not bootstrapped") {
 			t.Errorf("before anything is installed: %+v, %v", before, err)
 		}
 		l.BootNodes(t, "control-plane-1", "worker-1")
-		report, err := l.Ops.InspectCluster(t.Context(), c.ID)
+		report, err := health.Inspect(t.Context(), l.Ops, c.ID)
 		if err != nil || len(report.Nodes) != 2 {
 			t.Fatalf("it tells of %d nodes, %v", len(report.Nodes), err)
 		}
@@ -38,17 +38,17 @@ func TestAClusterReportListsUnreachableNodes(t *testing.T) {
 		if len(report.Members) != 1 || report.Members[0].ServerID != plane.Server.ID || report.Members[0].State != "Running" || !slices.Equal(report.Members[0].SeenBy, []string{"control-plane-1"}) {
 			t.Errorf("etcd's members are %+v", report.Members)
 		}
-		known := func(n operation.KubeNode) bool {
+		known := func(n health.KubeNode) bool {
 			return n.Ready && n.ServerID != "" && n.Kubelet == c.KubernetesVersion
 		}
 		if k := report.Kubernetes; k.Problem != "" || k.Version != c.KubernetesVersion || len(k.Nodes) != 2 || !known(k.Nodes[0]) || !known(k.Nodes[1]) {
 			t.Errorf("Kubernetes says %+v", k)
 		}
 		l.Machine(t, "worker-1").CutPower()
-		if report, err = l.Ops.InspectCluster(t.Context(), c.ID); err != nil || report.Nodes[0].Problem != "" || report.Nodes[1].Problem == "" {
+		if report, err = health.Inspect(t.Context(), l.Ops, c.ID); err != nil || report.Nodes[0].Problem != "" || report.Nodes[1].Problem == "" {
 			t.Errorf("with a dark worker: %+v, %v", report.Nodes, err)
 		}
-		if _, err := l.Ops.InspectCluster(t.Context(), "nobody"); fleet.KindOf(err) != fleet.NotFound {
+		if _, err := health.Inspect(t.Context(), l.Ops, "nobody"); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("no cluster: %v", err)
 		}
 	})

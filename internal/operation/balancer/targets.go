@@ -1,4 +1,4 @@
-package operation
+package balancer
 
 import (
 	"cmp"
@@ -59,15 +59,6 @@ func (b *balancerRound) changeTargets(ctx context.Context) error {
 		errs = append(errs, b.remove(ctx, driver, t))
 	}
 	return cmp.Or(errs...)
-}
-
-// NetworkDriver returns the driver of a Cloud account.
-func (r *Runner) NetworkDriver(ctx context.Context, accountID string) (provider.NetworkDriver, error) {
-	driver, err := r.Drivers.Driver(ctx, accountID)
-	if err != nil {
-		return nil, err
-	}
-	return provider.AsNetworkDriver(driver)
 }
 
 // sortTargets records the balancer's targets. Ours are those that we added, and those of the cluster's control planes.

@@ -1,4 +1,4 @@
-package operation_test
+package policy_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/operation/policy"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -47,7 +48,7 @@ func nextPolicyAction(t *testing.T, l *operationtest.Lab) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := l.Ops.PolicyStatus(t.Context(), c, p)
+	next, err := policy.LoadStatus(t.Context(), l.Ops, c, p)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package operation
+package health
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 // shutdownDetectionDelay is how long it may take after a shutdown until the server is recorded as down.
@@ -15,7 +16,7 @@ const shutdownDetectionDelay = 10 * time.Minute
 
 // downgradeShutdownFaults clears Urgent on faults caused only by servers that a user has shut down through the manager. It
 // returns the IDs of these servers.
-func (r *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterReport, faults []fleet.Fault) (poweredOff map[string]bool, err error) {
+func downgradeShutdownFaults(ctx context.Context, r *operation.Runner, report ClusterReport, faults []fleet.Fault) (poweredOff map[string]bool, err error) {
 	unreachable := map[string]fleet.Server{}
 	for _, n := range report.Nodes {
 		if n.Problem != "" && !report.isNodeReady(n.Server.Hostname()) {
@@ -31,7 +32,7 @@ func (r *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterRepo
 		if unreachable[id].StateSince.After(op.FinishedAt.Add(shutdownDetectionDelay)) {
 			continue // it has run since; it was powered on elsewhere
 		}
-		if poweredOff[id], err = r.leftServerOff(ctx, *op); err != nil {
+		if poweredOff[id], err = leftServerOff(ctx, r, *op); err != nil {
 			return nil, err
 		}
 	}
@@ -42,7 +43,7 @@ func (r *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterRepo
 }
 
 // leftServerOff reports whether the operation left its server powered off on request.
-func (r *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, error) {
+func leftServerOff(ctx context.Context, r *operation.Runner, op fleet.Operation) (bool, error) {
 	type switching interface{ StaysOff() bool }
 	v := verb.ByKind(op.Kind)
 	if _, ok := v.Options.(switching); !ok || op.State != fleet.Succeeded {

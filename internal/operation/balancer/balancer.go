@@ -1,4 +1,9 @@
-package operation
+// Package balancer keeps the targets of a cluster's Hetzner Cloud load balancer in sync with the control planes whose
+// Kubernetes API is reachable. Package reconcile calls Keep periodically. Operations call Leave before they take a
+// control plane down, and Update after they have added or removed one.
+//
+// It changes only targets: it never creates or deletes a load balancer.
+package balancer
 
 import (
 	"context"
@@ -11,6 +16,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -25,31 +31,31 @@ const (
 	balancerActor = "talos-manager"
 )
 
-// KeepBalancer keeps the targets of a cluster's load balancer, if it has one, to the control planes whose API answers. The error is
+// Keep keeps the targets of a cluster's load balancer, if it has one, to the control planes whose API answers. The error is
 // fleet.Conflict if somebody else is doing so.
-func (r *Runner) KeepBalancer(ctx context.Context, clusterID string) error {
-	return r.keepBalancer(ctx, clusterID, nil)
+func Keep(ctx context.Context, r *operation.Runner, clusterID string) error {
+	return keepBalancer(ctx, r, clusterID, nil)
 }
 
-// LeaveBalancer takes a control plane out of its cluster's load balancer, and keeps it out until the operation ends. It does nothing
+// Leave takes a control plane out of its cluster's load balancer, and keeps it out until the operation ends. It does nothing
 // for other servers, and leaves the last target that works. A failure is only logged: the balancer's own check follows soon.
-func (r *Runner) LeaveBalancer(ctx context.Context, run *workflow.Run, s fleet.Server) {
+func Leave(ctx context.Context, r *operation.Runner, run *workflow.Run, s fleet.Server) {
 	if s.Assignment.Role != fleet.ControlPlane {
 		return
 	}
-	r.keepBalancerFor(ctx, run, s.Assignment.ClusterID, map[string]string{s.ID: run.Operation().ID})
+	keepBalancerFor(ctx, r, run, s.Assignment.ClusterID, map[string]string{s.ID: run.Operation().ID})
 }
 
-// UpdateBalancer is KeepBalancer for an operation that has brought up a control plane. A failure is only logged.
-func (r *Runner) UpdateBalancer(ctx context.Context, run *workflow.Run, clusterID string) {
-	r.keepBalancerFor(ctx, run, clusterID, nil)
+// Update is Keep for an operation that has brought up a control plane. A failure is only logged.
+func Update(ctx context.Context, r *operation.Runner, run *workflow.Run, clusterID string) {
+	keepBalancerFor(ctx, r, run, clusterID, nil)
 }
 
-func (r *Runner) keepBalancerFor(ctx context.Context, run *workflow.Run, clusterID string, hold map[string]string) {
+func keepBalancerFor(ctx context.Context, r *operation.Runner, run *workflow.Run, clusterID string, hold map[string]string) {
 	const maxTries = 5
 	var err error
 	for range maxTries { // after a conflict, the next try starts from what the other one has stored
-		if err = r.keepBalancer(ctx, clusterID, hold); fleet.KindOf(err) != fleet.Conflict {
+		if err = keepBalancer(ctx, r, clusterID, hold); fleet.KindOf(err) != fleet.Conflict {
 			break
 		}
 	}
@@ -60,14 +66,14 @@ func (r *Runner) keepBalancerFor(ctx context.Context, run *workflow.Run, cluster
 
 // balancerRound is one look at a cluster's load balancer.
 type balancerRound struct {
-	*Runner
+	*operation.Runner
 	cluster fleet.Cluster
 	status  fleet.BalancerStatus
 	planes  []fleet.Server
 	answers map[string]bool // by server ID
 }
 
-func (r *Runner) keepBalancer(ctx context.Context, clusterID string, hold map[string]string) error {
+func keepBalancer(ctx context.Context, r *operation.Runner, clusterID string, hold map[string]string) error {
 	c, err := r.Store.Cluster(ctx, clusterID)
 	if err != nil || c.Cloud.Balancer.ID == "" {
 		return err
@@ -75,7 +81,7 @@ func (r *Runner) keepBalancer(ctx context.Context, clusterID string, hold map[st
 	stored := c.BalancerStatus()
 	b := balancerRound{Runner: r, cluster: c, status: stored}
 	b.status.Targets = slices.Clone(stored.Targets)
-	if b.status.Held, err = r.activeHolds(ctx, stored.Held, hold); err != nil {
+	if b.status.Held, err = activeHolds(ctx, r, stored.Held, hold); err != nil {
 		return err
 	}
 	if b.planes, err = r.Store.ControlPlanes(ctx, c, fleet.NodeStates...); err != nil {
@@ -101,7 +107,7 @@ func (b *balancerRound) save(ctx context.Context) error {
 }
 
 // activeHolds returns the stored holds whose operations have not ended, and the added ones.
-func (r *Runner) activeHolds(ctx context.Context, stored, added map[string]string) (map[string]string, error) {
+func activeHolds(ctx context.Context, r *operation.Runner, stored, added map[string]string) (map[string]string, error) {
 	all := map[string]string{}
 	for serverID, id := range stored {
 		op, err := r.Store.Operation(ctx, id)
@@ -129,7 +135,7 @@ func (b *balancerRound) probe(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			if _, err := b.KubernetesVersionAt(ctx, b.cluster, "https://"+net.JoinHostPort(s.Address(), APIPort)); err == nil {
+			if _, err := b.KubernetesVersionAt(ctx, b.cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				b.answers[s.ID] = true

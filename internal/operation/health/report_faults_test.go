@@ -1,4 +1,4 @@
-package operation_test
+package health_test
 
 import (
 	"slices"
@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 )
 
 func TestFaultsAreReportedAsSentences(t *testing.T) {
@@ -24,9 +25,9 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 	member := func(name, state string, missed ...string) etcd.Member {
 		return etcd.Member{Hostname: name, ServerID: name, State: state, NotSeenBy: missed}
 	}
-	kube := func(names ...string) (k operation.KubernetesReport) {
+	kube := func(names ...string) (k health.KubernetesReport) {
 		for _, name := range names {
-			k.Nodes = append(k.Nodes, operation.KubeNode{Name: name, ServerID: name, Ready: true})
+			k.Nodes = append(k.Nodes, health.KubeNode{Name: name, ServerID: name, Ready: true})
 		}
 		return k
 	}
@@ -34,23 +35,23 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 	down.Nodes[0].Ready, down.Nodes[0].Reason = false, "KubeletNotReady"
 
 	strangers := kube("a")
-	strangers.Nodes = append(strangers.Nodes, operation.KubeNode{Name: "b", Ready: true}, operation.KubeNode{Name: "c"})
+	strangers.Nodes = append(strangers.Nodes, health.KubeNode{Name: "b", Ready: true}, health.KubeNode{Name: "c"})
 
 	for _, tc := range []struct {
 		why  string
-		look operation.ClusterReport
+		look health.ClusterReport
 		want []string
 	}{
-		{"all is well", operation.ClusterReport{Nodes: []operation.NodeReport{node("a", "")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a")}, nil},
-		{"nothing runs yet", operation.ClusterReport{Kubernetes: operation.KubernetesReport{Problem: "no API"}}, []string{"Kubernetes API: no API"}},
+		{"all is well", health.ClusterReport{Nodes: []operation.NodeReport{node("a", "")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a")}, nil},
+		{"nothing runs yet", health.ClusterReport{Kubernetes: health.KubernetesReport{Problem: "no API"}}, []string{"Kubernetes API: no API"}},
 		{
 			"nobody tells of etcd",
-			operation.ClusterReport{Nodes: []operation.NodeReport{plane("a", "no answer")}, Kubernetes: down},
+			health.ClusterReport{Nodes: []operation.NodeReport{plane("a", "no answer")}, Kubernetes: down},
 			[]string{"etcd: no control plane listed", "node a: no answer", "node a: Kubernetes says"},
 		},
 		{
 			"only we do not reach Talos",
-			operation.ClusterReport{
+			health.ClusterReport{
 				Nodes:   []operation.NodeReport{plane("a", "no answer"), node("b", "no answer")},
 				Members: []etcd.Member{member("a", "")}, Kubernetes: kube("a", "b"),
 			},
@@ -58,7 +59,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		},
 		{
 			"we do not reach Talos of one",
-			operation.ClusterReport{
+			health.ClusterReport{
 				Nodes:   []operation.NodeReport{plane("a", ""), plane("b", "no answer")},
 				Members: []etcd.Member{member("a", "Running"), member("b", "")}, Kubernetes: kube("a", "b"),
 			},
@@ -66,22 +67,22 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		},
 		{
 			"we reach nothing of it",
-			operation.ClusterReport{
+			health.ClusterReport{
 				Nodes: []operation.NodeReport{plane("a", "no answer"), plane("b", "no answer")}, Members: []etcd.Member{member("a", ""), member("b", "")},
-				Kubernetes: operation.KubernetesReport{Problem: "no answer"},
+				Kubernetes: health.KubernetesReport{Problem: "no answer"},
 			},
 			[]string{"etcd: no control plane listed the members", "Kubernetes API: no answer", "node a: no answer", "node b: no answer"},
 		},
 		{
 			"a member that is no server here is dead, and another is not",
-			operation.ClusterReport{
+			health.ClusterReport{
 				Nodes: []operation.NodeReport{plane("a", "")}, Members: []etcd.Member{member("a", "Running"), {Hostname: "b"}, {Hostname: "c"}}, Kubernetes: strangers,
 			},
 			[]string{"etcd: 2 of 3 members run", "node c: Kubernetes says it is not Ready"},
 		},
 		{
 			"a node was not asked",
-			operation.ClusterReport{
+			health.ClusterReport{
 				Nodes:   []operation.NodeReport{{Skipped: true, Problem: "no time", Server: fleet.Server{ID: "a"}}},
 				Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a"),
 			},
@@ -89,28 +90,28 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		},
 		{
 			"two of three run",
-			operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
+			health.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
 			[]string{"etcd: 2 of 3 members run"},
 		},
 		{
 			"one of three runs",
-			operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
+			health.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
 			[]string{"etcd: no quorum, 1 of 3 members run and 2 are needed"},
 		},
 		{
-			"a learner has no vote", operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
+			"a learner has no vote", health.ClusterReport{Members: []etcd.Member{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
 		},
 		{
 			"control planes differ",
-			operation.ClusterReport{Members: []etcd.Member{member("a", "Running", "b")}, Kubernetes: kube()},
+			health.ClusterReport{Members: []etcd.Member{member("a", "Running", "b")}, Kubernetes: kube()},
 			[]string{"etcd: control planes list different members"},
 		},
 		{
 			"a service ails, and Kubernetes lacks the node",
-			operation.ClusterReport{Nodes: []operation.NodeReport{node("a", "", "kubelet: Failed")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube()},
+			health.ClusterReport{Nodes: []operation.NodeReport{node("a", "", "kubelet: Failed")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube()},
 			[]string{"node a: service kubelet: Failed", "node a: Kubernetes has no node of its name"},
 		},
-		{"a node is not Ready", operation.ClusterReport{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
+		{"a node is not Ready", health.ClusterReport{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
 	} {
 		got := tc.look.Problems()
 		if len(got) != len(tc.want) {
@@ -130,15 +131,15 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	newReport := func(installed time.Duration) operation.ClusterReport {
+	newReport := func(installed time.Duration) health.ClusterReport {
 		joins := operation.NodeReport{
 			Server: fleet.Server{ID: "b", Name: "b", Installed: fleet.InstallRecord{At: now.Add(-installed)}}, Talos: "v1.14.1", Joining: true,
 			Diagnostics: []string{"services: etcd not healthy"},
 		}
-		return operation.ClusterReport{
+		return health.ClusterReport{
 			At: now, Talos: "v1.14.1", Members: []etcd.Member{{Hostname: "a", State: "Running"}, {Learner: true}},
 			Nodes: []operation.NodeReport{{Server: fleet.Server{ID: "a", Name: "a"}, Talos: "v1.13.9"}, joins},
-			Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{
+			Kubernetes: health.KubernetesReport{Nodes: []health.KubeNode{
 				{Name: "a", ServerID: "a", Ready: true, Cordoned: true}, {Name: "b", ServerID: "b", Ready: true, Cordoned: true, CordonedByOperation: "op-1"},
 			}},
 		}
@@ -163,7 +164,7 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 // Faults that an operation is expected to cause are matched by server, so a cluster's fault must name its servers too.
 func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
 	t.Parallel()
-	newReport := func(silent string, states ...string) (l operation.ClusterReport) {
+	newReport := func(silent string, states ...string) (l health.ClusterReport) {
 		for i, state := range states {
 			id := string(rune('a' + i))
 			l.Members = append(l.Members, etcd.Member{Hostname: id, ServerID: id, State: state})
@@ -174,7 +175,7 @@ func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		why, check, causes string
-		look               operation.ClusterReport
+		look               health.ClusterReport
 	}{
 		{"one of three is missing", fleet.FaultEtcd, "c", newReport("", "Running", "Running", "")},
 		{"two of three are", fleet.FaultEtcd, "b c", newReport("no answer", "Running", "", "")},

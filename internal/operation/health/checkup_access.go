@@ -1,4 +1,4 @@
-package operation
+package health
 
 import (
 	"context"
@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 // accessFaults reports access grants that expire soon, and an unfinished CA rotation.
-func (r *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
+func accessFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all []fleet.Fault, err error) {
 	grants, err := r.Store.Grants(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
@@ -31,7 +32,7 @@ func (r *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all [
 		})
 	}
 
-	rotationFaults, err := r.caRotationFaults(ctx, cluster)
+	rotationFaults, err := caRotationFaults(ctx, r, cluster)
 	return append(all, rotationFaults...), err
 }
 

@@ -1,10 +1,11 @@
-package operation
+package health
 
 import (
 	"context"
 	"net/netip"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -14,13 +15,13 @@ import (
 // request that contains only the node's recorded name and addresses. If another program approves them, there is nothing left to
 // do.
 
-// ApproveServingRequests approves the requests that match the records. It leaves the others pending, and CheckCluster reports why.
-func (r *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
+// ApproveServingRequests approves the requests that match the records. It leaves the others pending, and Check reports why.
+func ApproveServingRequests(ctx context.Context, r *operation.Runner, k *kube.Cluster, cluster fleet.Cluster) error {
 	pending, err := k.ServingRequests(ctx)
 	if err != nil || len(pending) == 0 {
 		return err
 	}
-	servers, err := r.serversByHostname(ctx, cluster)
+	servers, err := serversByHostname(ctx, r, cluster)
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func (r *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cl
 }
 
 // serversByHostname returns the servers that are nodes of the cluster.
-func (r *Runner) serversByHostname(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
+func serversByHostname(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (map[string]fleet.Server, error) {
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	all := map[string]fleet.Server{}
 	for _, s := range servers {
@@ -73,7 +74,7 @@ func recordedAddresses(s fleet.Server) (all []netip.Addr) {
 
 // unapprovedCSRFaults reports the kubelet certificate requests that we do not approve. checked is false if the requests could
 // not be listed; another check reports that.
-func (r *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, checked bool, err error) {
+func unapprovedCSRFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (all []fleet.Fault, checked bool, err error) {
 	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil
@@ -83,7 +84,7 @@ func (r *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster)
 	if err != nil || len(pending) == 0 {
 		return nil, err == nil, nil
 	}
-	servers, err := r.serversByHostname(ctx, cluster)
+	servers, err := serversByHostname(ctx, r, cluster)
 	if err != nil {
 		return nil, true, err
 	}

@@ -1,10 +1,11 @@
-package operation
+package health
 
 import (
 	"fmt"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
@@ -15,7 +16,7 @@ func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
 		if !s.Returned || view.IsConfirmedMember(s.Server) {
 			continue
 		}
-		hint := switchOffHint(s.Server)
+		hint := operation.SwitchOffHint(s.Server)
 		if s.IsNode() {
 			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Ref()))
 		}

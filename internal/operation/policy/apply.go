@@ -1,4 +1,4 @@
-package operation
+package policy
 
 import (
 	"context"
@@ -8,13 +8,11 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // A policy rolls out each state of the settings once, so a node that keeps differing causes no loop.
-
-// CheckEndpointStep is the first step of an endpoint change. It changes nothing.
-const CheckEndpointStep = "look at the control planes"
 
 // ApplyInputs holds the facts that a policy's apply depends on. They come from the records; no node is queried.
 type ApplyInputs struct {
@@ -28,27 +26,27 @@ type ApplyInputs struct {
 }
 
 // LoadApplyInputs reads the inputs for a cluster. ownID is the policy's running roll-out, or "".
-func (r *Runner) LoadApplyInputs(ctx context.Context, c fleet.Cluster, ownID string) (in ApplyInputs, err error) {
+func LoadApplyInputs(ctx context.Context, r *operation.Runner, c fleet.Cluster, ownID string) (in ApplyInputs, err error) {
 	nodes, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: fleet.NodeStates, IncludeMissing: true})
 	if err != nil {
 		return in, err
 	}
 	in.nodes, in.configHashes = slices.DeleteFunc(nodes, func(s fleet.Server) bool { return s.Assignment.Draft }), map[string]string{}
 	for _, s := range in.nodes {
-		if err := r.addApplyNode(ctx, &in, s); err != nil {
+		if err := addApplyNode(ctx, r, &in, s); err != nil {
 			return in, err
 		}
 	}
 	if in.WaitsFor == "" {
-		if in.WaitsFor, err = r.applyBlocker(ctx, c, ownID); err == nil && in.WaitsFor == "" {
-			in.WaitsFor, err = r.unfinishedChange(ctx, c)
+		if in.WaitsFor, err = applyBlocker(ctx, r, c, ownID); err == nil && in.WaitsFor == "" {
+			in.WaitsFor, err = unfinishedChange(ctx, r, c)
 			in.needsPerson = in.WaitsFor != ""
 		}
 	}
 	return in, err
 }
 
-func (r *Runner) addApplyNode(ctx context.Context, in *ApplyInputs, s fleet.Server) error {
+func addApplyNode(ctx context.Context, r *operation.Runner, in *ApplyInputs, s fleet.Server) error {
 	_, trying, err := r.ActiveTrial(ctx, s.ID)
 	if err != nil {
 		return err
@@ -103,7 +101,7 @@ func (in *ApplyInputs) sparesCanaries(c fleet.Cluster, canary string) bool {
 }
 
 // applyBlocker returns the fault or operation that an apply must wait for, or "".
-func (r *Runner) applyBlocker(ctx context.Context, c fleet.Cluster, ownID string) (string, error) {
+func applyBlocker(ctx context.Context, r *operation.Runner, c fleet.Cluster, ownID string) (string, error) {
 	faults, err := r.Store.OpenFaults(ctx, c.ID)
 	if err != nil {
 		return "", err
@@ -121,7 +119,7 @@ func (r *Runner) applyBlocker(ctx context.Context, c fleet.Cluster, ownID string
 }
 
 // unfinishedChange returns the stopped change that an apply would continue, or "". A person may have stopped it because it does harm.
-func (r *Runner) unfinishedChange(ctx context.Context, c fleet.Cluster) (string, error) {
+func unfinishedChange(ctx context.Context, r *operation.Runner, c fleet.Cluster) (string, error) {
 	switch {
 	case c.KubernetesUpgrade.Version != "":
 		return "somebody to finish the upgrade of Kubernetes", nil
@@ -152,7 +150,7 @@ func (r *Runner) unfinishedChange(ctx context.Context, c fleet.Cluster) (string,
 			return "", nil
 		case op.State == fleet.Succeeded:
 			repeated[key] = true
-		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != verb.ConfirmationStep && op.Step != CheckEndpointStep:
+		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != verb.ConfirmationStep && op.Step != operation.CheckEndpointStep:
 			return fmt.Sprintf("somebody to retry or repeat operation %s (%s, %s)", op.ID, verb.ByKind(op.Kind).Noun, op.State), nil
 		}
 	}
@@ -161,11 +159,11 @@ func (r *Runner) unfinishedChange(ctx context.Context, c fleet.Cluster) (string,
 
 // evaluateApply decides on the next apply. It clears p's ConfigHashes once they are outdated or done, because the same settings may be
 // saved again.
-func (r *Runner) evaluateApply(ctx context.Context, c fleet.Cluster, p *fleet.Policy) (status PolicyStatus, err error) {
-	if err := r.recoverUnrecordedRollout(ctx, p, verb.ApplyCluster, &p.Progress.Apply); err != nil {
+func evaluateApply(ctx context.Context, r *operation.Runner, c fleet.Cluster, p *fleet.Policy) (status Status, err error) {
+	if err := recoverUnrecordedRollout(ctx, r, p, verb.ApplyCluster, &p.Progress.Apply); err != nil {
 		return status, err
 	}
-	last, err := r.lastRollout(ctx, p.Progress.Apply)
+	last, err := lastRollout(ctx, r, p.Progress.Apply)
 	if err != nil {
 		return status, err
 	}
@@ -173,7 +171,7 @@ func (r *Runner) evaluateApply(ctx context.Context, c fleet.Cluster, p *fleet.Po
 	if status = rolloutStatus(last, "the config change", active, "A config change"); err != nil || status.OperationID != "" {
 		return status, err
 	}
-	in, err := r.LoadApplyInputs(ctx, c, "")
+	in, err := LoadApplyInputs(ctx, r, c, "")
 	if err != nil {
 		return status, err
 	}

@@ -1,0 +1,71 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/operation"
+)
+
+// maxDrillAge is how old the last successful restore drill may be.
+const maxDrillAge = 90 * 24 * time.Hour
+
+// backupFaults reports an overdue backup, and a restore drill that has failed or is overdue.
+func backupFaults(ctx context.Context, r *operation.Runner, c fleet.Cluster) ([]fleet.Fault, error) {
+	p, err := r.Store.BackupPlan(ctx, c.ID)
+	if err != nil || p.Interval == 0 {
+		return nil, err
+	}
+	last, err := r.LastBackupTime(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	var all []fleet.Fault
+	if fleet.Elapsed(r.Now(), last) >= 2*p.Interval {
+		why := "there is no backup of it yet"
+		if !last.IsZero() {
+			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
+		}
+		all = append(all, fleet.Fault{
+			Check: fleet.FaultBackup, Reason: why, Detail: fleet.FaultDetail{Code: fleet.BackupOverdue, At: last},
+			Hint: fleet.Advicef("try it, and see what goes wrong: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait")),
+		})
+	}
+	if last.IsZero() {
+		return all, nil
+	}
+	drills, err := r.Store.Drills(ctx, c.ID)
+	if why, detail := drillProblem(c, drills, r.Now()); err == nil && why != "" {
+		all = append(all, fleet.Fault{
+			Check: fleet.FaultBackup + " drill", Reason: why, Detail: detail,
+			Hint: fleet.Advicef("on a machine that has the key of the backups: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),
+		})
+	}
+	return all, err
+}
+
+// drillProblem explains why the cluster's backups are unproven, or returns "" if a recent drill passed. drills must be ordered
+// newest first.
+func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string, fleet.FaultDetail) {
+	passed := c.BootstrappedAt
+	for _, d := range drills {
+		if d.Result == fleet.DrillFailed {
+			return fmt.Sprintf("its restore test of %s has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
+				fleet.FaultDetail{Code: fleet.RestoreTestFailed, At: d.At, Text: d.Reason}
+		}
+		if d.Result == fleet.DrillPassed {
+			passed = d.At
+			break
+		}
+	}
+	switch {
+	case fleet.Elapsed(now, passed) < maxDrillAge:
+		return "", fleet.FaultDetail{}
+	case passed.Equal(c.BootstrappedAt):
+		return "no restore test has ever shown whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
+	}
+	return "no restore test has shown since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
+}
