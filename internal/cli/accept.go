@@ -13,7 +13,6 @@ import (
 )
 
 func (p *program) serverAccept() *cobra.Command {
-	var request client.Accept
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "accept SERVER...", Short: "Save what nodes run as patches",
@@ -25,6 +24,7 @@ To change the nodes instead, use "server apply".`,
 		Example: "  talos-manager server accept worker-1 --dry-run\n  talos-manager server accept worker-1 --layer server", Args: expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
+			request := requestFromFlags[client.Accept](p.cmd)
 			do := c.AcceptRunning
 			if dryRun {
 				do = c.PreviewAccept
@@ -49,9 +49,8 @@ To change the nodes instead, use "server apply".`,
 			}))...)
 		}),
 	}
-	cmd.Flags().StringVar(&request.Layer, "layer", "", "layer that gets the patch: cluster, role or server")
+	addStructFlags(cmd, client.Accept{})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the patch")
-	completeFlagValues(cmd, "layer", client.ScopeCluster, client.ScopeRole, client.ScopeServer)
 	return cmd
 }
 

@@ -35,8 +35,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
-		var n client.NewAccount
-		readStructFlags(cmd.Flags(), &n)
+		n := requestFromFlags[client.NewAccount](cmd)
 		if n.Name == "" {
 			return &term.UsageError{Text: "account add: --name is missing", Hint: cmd.UseLine()}
 		}

@@ -174,7 +174,6 @@ func (p *program) clusterBootstrap() *cobra.Command {
 
 func (p *program) clusterEndpoint() *cobra.Command {
 	w := waitFlags{single: true}
-	var e client.ClusterEndpoint
 	var dryRun, confirmed bool
 	cmd := &cobra.Command{
 		Use: "endpoint CLUSTER URL", Short: "Change the address of the Kubernetes API of a cluster",
@@ -186,6 +185,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: expectArgs("CLUSTER", "URL"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			e := requestFromFlags[client.ClusterEndpoint](p.cmd)
 			e.Endpoint = args[1]
 			if dryRun {
 				return p.showOperationPreviews(ctx, c, verb.Endpoint, args[:1], e)
@@ -200,7 +200,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&e.InvalidateTokens, "invalidate-tokens", false, "accept that pods lose their tokens until they restart")
+	addStructFlags(cmd, client.ClusterEndpoint{})
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
 	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
 	w.addFlags(cmd)

@@ -63,7 +63,6 @@ func (p *program) backupList() *cobra.Command {
 }
 
 func (p *program) backupPlan() *cobra.Command {
-	var given client.BackupPlan
 	var secret bool
 	cmd := &cobra.Command{
 		Use: "plan CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
@@ -76,31 +75,15 @@ Create the recipient's key on a computer outside the cluster, and keep it there:
 		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
-	f.StringVar(&given.To, "to", "", "folder on the manager's machine, or https://HOST/BUCKET/FOLDER of an S3 storage; '' for no backups")
-	f.StringVar(&given.KeyID, "key-id", "", "ID of the access key of the storage")
+	addStructFlags(cmd, client.BackupPlan{})
 	f.BoolVar(&secret, "secret-stdin", false, "read the secret of the access key from standard input")
-	f.StringVar(&given.Region, "region", "", "region of the storage, if it requires one")
-	f.StringVar(&given.Recipient, "recipient", "", "who can read the backups: the public key of age-keygen, or an SSH key")
-	f.StringVar(&given.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
-	f.IntVar(&given.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
-	f.StringVar(&given.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for no limit. The newest is always kept")
 	markInputFlags(f, "recipient")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		changed := false
-		for flag, change := range map[string]func(){
-			"to": func() { plan.To = given.To }, "key-id": func() { plan.KeyID = given.KeyID }, "region": func() { plan.Region = given.Region },
-			"recipient": func() { plan.Recipient = given.Recipient }, "every": func() { plan.Every = given.Every }, "keep": func() { plan.Keep = given.Keep },
-			"keep-for": func() { plan.KeepFor = given.KeepFor }, "secret-stdin": func() {},
-		} {
-			if f.Changed(flag) {
-				changed = true
-				change()
-			}
-		}
+		changed := readStructFlags(f, &plan) || f.Changed("secret-stdin")
 		if secret {
 			if plan.Secret, err = p.readSecret(ctx, "secret-stdin", "secret of the access key"); err != nil {
 				return err

@@ -31,8 +31,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	completeFlagValues(cmd, "config-form", machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		var change client.ClusterChange
-		readStructFlags(f, &change)
+		change := requestFromFlags[client.ClusterChange](cmd)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
 			return &term.UsageError{Text: "cluster update: no change is given", Hint: "--config NAME, …; more with --help"}
 		}

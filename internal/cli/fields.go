@@ -2,6 +2,8 @@ package cli
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -10,29 +12,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
-// addStructFlags declares a flag for each field of the struct request. It skips flags that cmd already has.
-func addStructFlags(cmd *cobra.Command, request any) {
+// flagWording adapts descriptions that were written for JSON properties.
+var flagWording = strings.NewReplacer("absent: ", "default: ", "Absent: ", "Default: ")
+
+// addStructFlags declares a flag for each field of the struct request. It skips flags that cmd already has, and
+// those named in except.
+func addStructFlags(cmd *cobra.Command, request any, except ...string) {
 	flags := cmd.Flags()
 	for _, f := range field.Of(request) {
 		name := f.Flag()
-		if name == "" || flags.Lookup(name) != nil {
+		if name == "" || flags.Lookup(name) != nil || slices.Contains(except, name) {
 			continue
 		}
 
-		switch f.Kind {
-		case reflect.Bool:
-			flags.Bool(name, false, f.Help())
-		case reflect.Int:
-			flags.Int(name, 0, f.Help())
-		case reflect.Slice:
-			flags.StringArray(name, nil, f.Help()+"; may be given several times, '' for none")
+		short, help := f.Tag.Get("short"), flagWording.Replace(f.Help())
+		switch {
+		case f.Kind == reflect.Bool:
+			flags.BoolP(name, short, false, help)
+		case f.Kind == reflect.Int:
+			flags.IntP(name, short, 0, help)
+		case splitsAtCommas(f):
+			flags.StringSliceP(name, short, nil, help)
+		case f.Kind == reflect.Slice:
+			flags.StringArrayP(name, short, nil, help+"; may be given several times, '' for none")
 		default:
-			flags.String(name, "", f.Help())
+			flags.StringP(name, short, "", help)
 		}
 		if len(f.Values) > 0 {
 			completeFlagValues(cmd, name, f.Values...)
 		}
 	}
+}
+
+func splitsAtCommas(f field.Field) bool { return f.Tag.Get("split") == "true" }
+
+// requestFromFlags returns a new T with the fields whose flags were given.
+func requestFromFlags[T any](cmd *cobra.Command) T {
+	var request T
+	readStructFlags(cmd.Flags(), &request)
+	return request
 }
 
 // readStructFlags sets the fields of *request whose flags were given, and reports whether there were any.
@@ -44,9 +62,12 @@ func readStructFlags(flags *pflag.FlagSet, request any) (changed bool) {
 
 		changed = true
 		value := flags.Lookup(f.Flag()).Value
-		if list, ok := value.(pflag.SliceValue); ok {
+		switch list, isList := value.(pflag.SliceValue); {
+		case splitsAtCommas(f):
+			f.Set(list.GetSlice()) // empty for '', but not nil: JSON null would mean "no change"
+		case isList:
 			f.Set(dropEmpty(list.GetSlice()))
-		} else {
+		default:
 			must(f.SetText(value.String())) // pflag has parsed it already
 		}
 	}

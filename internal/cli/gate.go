@@ -45,7 +45,6 @@ func (p *program) showGates(all []client.Gate, v any) error {
 }
 
 func (p *program) gateSet() *cobra.Command {
-	var g client.NewGate
 	cmd := &cobra.Command{
 		Use: "set CLUSTER GATE", Short: "Make roll-outs wait for a condition",
 		Long: `Make roll-outs wait for a condition. The gates named nodes, pods and etcd need no flags: all nodes are Ready; no more pods are
@@ -58,6 +57,7 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
     --expression 'object.status.readyReplicas == object.spec.replicas'`, Args: expectArgs("CLUSTER", "GATE"),
 		ValidArgsFunction: p.completeAfter(clusterNames, settableGateNames),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			g := requestFromFlags[client.NewGate](p.cmd)
 			v, err := c.SetGate(ctx, args[0], args[1], g)
 			if err != nil {
 				return err
@@ -65,20 +65,9 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
 			return p.showGates([]client.Gate{v}, v)
 		}),
 	}
-	f := cmd.Flags()
-	f.StringVar(&g.Check, "check", "", "kind of check; the default follows from the other flags or the name of the gate")
-	f.StringVar(&g.Kind, "kind", "", "kind of objects with its version, as in manifests: apps/v1/Deployment")
-	f.StringVarP(&g.Namespace, "namespace", "n", "", "namespace of the objects")
-	f.StringVar(&g.Object, "object", "", "name of the object; by default all objects that match the selector")
-	f.StringVarP(&g.Selector, "selector", "l", "", "labels of the objects: app=web")
-	f.StringVar(&g.Expression, "expression", "", "CEL expression that must be true for each object")
-	f.StringVar(&g.URL, "address", "", "address that has to answer")
-	f.IntVar(&g.Status, "status", 0, "HTTP status that it has to answer with (default 200)")
-	f.StringVar(&g.For, "for", "", "how long it must pass without a break (default 30s)")
-	f.StringVar(&g.Within, "within", "", "how long a roll-out waits for it before it asks you (default 15m)")
-	markInputFlags(f, "expression")
+	addStructFlags(cmd, client.NewGate{})
+	markInputFlags(cmd.Flags(), "expression")
 	completeFlagValues(cmd, "kind", "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/StatefulSet", "v1/Pod")
-	completeFlagValues(cmd, "check", "nodes", "pods", "etcd", "object", "http")
 	return cmd
 }
 

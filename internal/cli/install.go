@@ -77,7 +77,6 @@ func (p *program) confirmStopUnassigned(ctx context.Context, c *client.Client, s
 
 func (p *program) serverInstall() *cobra.Command {
 	var w waitFlags
-	var o client.InstallOptions
 	var dryRun, plan bool
 	cmd := &cobra.Command{
 		Use: "install SERVER...", Short: "Install Talos on servers, as nodes of their clusters",
@@ -96,6 +95,7 @@ each server, with the scripts. Neither changes anything.`,
 		Args:              expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
+			o := requestFromFlags[client.InstallOptions](p.cmd)
 			switch {
 			case dryRun && plan:
 				return &term.UsageError{Text: "server install: --plan and --dry-run do not go together", Hint: "use one after the other"}
@@ -110,7 +110,10 @@ each server, with the scripts. Neither changes anything.`,
 			return p.startInstalls(ctx, c, servers, o, w)
 		}),
 	}
-	addInstallFlags(cmd, &o)
+	cmd.Flags().String("boot", "", "how Talos starts the first time: image (from the disk), "+
+		"kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
+	completeFlagValues(cmd, "boot", client.BootImage, client.BootKexec, client.BootAuto)
+	addStructFlags(cmd, client.InstallOptions{})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each server, and print the scripts")
 	cmd.Flags().BoolVar(&plan, "plan", false, "only show how long it takes, and what it waits for")
 	w.addFlags(cmd)
@@ -128,21 +131,6 @@ func (p *program) startInstalls(ctx context.Context, c *client.Client, servers [
 		}
 		return op, err
 	})
-}
-
-func addInstallFlags(cmd *cobra.Command, o *client.InstallOptions) {
-	f := cmd.Flags()
-	f.BoolVar(&o.Wipe, "wipe", false, "the same as --disk-policy wipe-all")
-	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what to overwrite without a question: clean-only, wipe-ours or wipe-all; the default is the server's policy, then the cluster's")
-	f.StringVar(&o.Delivery, "delivery", "", "how the server gets its machine config: pull (it fetches it) or push (the manager sends it); the default is push if HOST is not set or the server cannot reach it, else pull")
-	f.StringVar(&o.Boot, "boot", "", "how Talos starts the first time: image (from the disk), kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
-	f.BoolVar(&o.OverrideUUID, "override-uuid", false, "if the board has no usable UUID, give the server a permanent one")
-	f.BoolVar(&o.StaticNetwork, "static-network", false, "keep the addresses of the rescue system; for networks without DHCP")
-	f.BoolVar(&o.ViaManager, "via-manager", false, "servers fetch the image from the manager, which downloads it once; needs HOST")
-	f.StringVar(&o.ImageSHA256, "image-sha256", "", "expected SHA-256 of the image file, in hex")
-	completeFlagValues(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
-	completeFlagValues(cmd, "delivery", client.Pull, client.Push)
-	completeFlagValues(cmd, "boot", client.BootImage, client.BootKexec, client.BootAuto)
 }
 
 // checkServersExist rejects unknown names before anything starts. A user who mistypes one name may also be wrong about the others.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 func (p *program) patchCommand() *cobra.Command {
@@ -64,21 +65,11 @@ func (p *program) patchShow() *cobra.Command {
 	return cmd
 }
 
-// addPatchSelectorFlags adds the flags that restrict a patch to certain servers.
-func addPatchSelectorFlags(cmd *cobra.Command) {
-	cmd.Flags().String("role", "", "only for servers of this role: controlplane or worker")
-	cmd.Flags().String("architecture", "", "only for servers of this architecture: amd64 or arm64")
-	cmd.Flags().String("provider", "", "only for servers of this provider: hetzner_cloud or hetzner_robot")
-	completeFlagValues(cmd, "role", client.ControlPlane, client.Worker)
-	completeFlagValues(cmd, "architecture", "amd64", "arm64")
-	completeFlagValues(cmd, "provider", "hetzner_cloud", "hetzner_robot")
-}
-
 func (p *program) patchAdd() *cobra.Command {
 	var saveOpts *client.LayerSave
 	var dryRun *bool
 	var position int
-	var off, noVariables bool
+	var noVariables bool
 	var cmd *cobra.Command
 	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add cluster/prod sysctls @sysctls.yaml --why 'for Elasticsearch'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
@@ -89,12 +80,8 @@ func (p *program) patchAdd() *cobra.Command {
 			if noVariables {
 				text = escapeVariables(text)
 			}
-			n := client.NewPatch{LayerSave: *saveOpts, Patch: client.Patch{Name: args[0], Text: text, Off: off}}
-			for flag, field := range map[string]*string{"role": &n.Patch.Role, "architecture": &n.Patch.Architecture, "provider": &n.Patch.Provider} {
-				if v := optionalStringFlag(cmd.Flags(), flag); v != nil {
-					*field = *v
-				}
-			}
+			n := client.NewPatch{LayerSave: *saveOpts, Patch: client.Patch{Name: args[0], Text: text}}
+			readStructFlags(cmd.Flags(), &n.Patch)
 			if position >= 0 {
 				n.Place = &position
 			}
@@ -114,9 +101,8 @@ func (p *program) patchAdd() *cobra.Command {
 			}
 			return p.showLayer(v, err)
 		})
-	addPatchSelectorFlags(cmd)
+	addStructFlags(cmd, client.Patch{})
 	cmd.Flags().IntVar(&position, "place", -1, "position in the order, 0 is first; the default is the end")
-	cmd.Flags().BoolVar(&off, "off", false, "add it switched off")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
 	addNoVariablesFlag(cmd, &noVariables)
@@ -131,8 +117,7 @@ func (p *program) patchUpdate() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Change a patch: its text, its name, or the servers it applies to", "patch update cluster/prod sysctls @sysctls.yaml",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
-			f := cmd.Flags()
-			change := client.PatchChange{LayerSave: *saveOpts, Name: optionalStringFlag(f, "name"), Role: optionalStringFlag(f, "role"), Architecture: optionalStringFlag(f, "architecture"), Provider: optionalStringFlag(f, "provider")}
+			change := requestFromFlags[client.PatchChange](cmd)
 			if len(args) > 1 {
 				text, err := p.readFlagText("text", args[1])
 				if err != nil {
@@ -155,12 +140,7 @@ func (p *program) patchUpdate() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					q := &contents.Patches[i]
-					for field, value := range map[*string]*string{&q.Name: change.Name, &q.Text: change.Text, &q.Role: change.Role, &q.Architecture: change.Architecture, &q.Provider: change.Provider} {
-						if value != nil {
-							*field = *value
-						}
-					}
+					field.Copy(&contents.Patches[i], change)
 					return nil
 				})
 			}
@@ -170,7 +150,7 @@ func (p *program) patchUpdate() *cobra.Command {
 			}
 			return p.showLayer(v, err)
 		})
-	addPatchSelectorFlags(cmd)
+	addStructFlags(cmd, client.Patch{}, "off") // PatchChange has the same flags, but does not describe them
 	cmd.Flags().String("name", "", "new name")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)

@@ -82,11 +82,9 @@ func (p *program) serverMove() *cobra.Command {
 		Example: "  talos-manager server move rack-7 --address 198.51.100.8\n  talos-manager server move rack-7 --host-key ''", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 	}
-	f := cmd.Flags()
-	f.String("address", "", "IP address, with a port if SSH is not on 22")
-	f.String("host-key", "", "fingerprints of the SSH host keys of its rescue system; empty: unknown")
+	addStructFlags(cmd, client.ServerChange{})
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		change := client.ServerChange{Address: optionalStringFlag(f, "address"), HostKey: optionalStringFlag(f, "host-key")}
+		change := requestFromFlags[client.ServerChange](cmd)
 		if change == (client.ServerChange{}) {
 			return &term.UsageError{Text: "server move: no change is given", Hint: "--address 198.51.100.8"}
 		}

@@ -17,7 +17,6 @@ stopped, accounts that cannot be read. Similar problems share a line.`, p.notifi
 
 func (p *program) notifierAdd() *cobra.Command {
 	var n client.NewNotifier
-	var stdin bool
 	cmd := &cobra.Command{
 		Use: "add NAME --kind KIND", Short: "Add an alert channel, after a test message",
 		Long: `Send a test message, and add the alert channel if it is accepted. The address of a chat's webhook is a secret: leave out
@@ -28,6 +27,7 @@ func (p *program) notifierAdd() *cobra.Command {
 		Args: expectArgs("NAME"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			n.Name = args[0]
+			readStructFlags(p.cmd.Flags(), &n)
 			if n.Address == "" {
 				if n.Address, err = p.readSecret(ctx, "address-stdin", "address of the alert channel"); err != nil {
 					return err
@@ -43,11 +43,8 @@ func (p *program) notifierAdd() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&n.Kind, "kind", "slack", "slack (also Mattermost, Rocket.Chat and Discord), email, ntfy or webhook")
-	f.StringVar(&n.Address, "address", "", "webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses, comma-separated")
-	f.BoolVar(&stdin, "address-stdin", false, "read the address from stdin")
-	f.StringSliceVar(&n.Quiet, "quiet", nil, "quiet hours, in which only urgent messages are sent, like 'daily 22:00-07:00'")
-	f.StringVar(&n.TimeZone, "time-zone", "", "time zone of --quiet, like Europe/Berlin; empty: UTC")
-	f.BoolVar(&n.UrgentOnly, "urgent-only", false, "only send urgent messages")
+	addStructFlags(cmd, client.NewNotifier{})
+	f.Bool("address-stdin", false, "read the address from stdin")
 	markInputFlags(f, "address")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
 	completeFlagValues(cmd, "kind", "slack", "email", "ntfy", "webhook")
@@ -85,8 +82,7 @@ func (p *program) notifierList() *cobra.Command {
 }
 
 func (p *program) notifierUpdate() *cobra.Command {
-	var stdin, urgent bool
-	var quiet []string
+	var stdin bool
 	cmd := &cobra.Command{
 		Use: "update NOTIFIER", Short: "Change an alert channel; a new address is tested first",
 		Example: `  talos-manager notifier update phone --quiet 'daily 23:00-06:00'
@@ -96,19 +92,13 @@ func (p *program) notifierUpdate() *cobra.Command {
 	}
 	f := cmd.Flags()
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		u := client.NotifierUpdate{Name: optionalStringFlag(f, "name"), Address: optionalStringFlag(f, "address"), TimeZone: optionalStringFlag(f, "time-zone")}
+		u := requestFromFlags[client.NotifierUpdate](cmd)
 		if stdin {
 			address, err := p.readSecret(ctx, "address-stdin", "address of the alert channel")
 			if err != nil {
 				return err
 			}
 			u.Address = &address
-		}
-		if f.Changed("quiet") {
-			u.Quiet = &quiet
-		}
-		if f.Changed("urgent-only") {
-			u.UrgentOnly = &urgent
 		}
 		if u == (client.NotifierUpdate{}) {
 			return &term.UsageError{Text: "notifier update: no change is given", Hint: cmd.UseLine()}
@@ -120,11 +110,8 @@ func (p *program) notifierUpdate() *cobra.Command {
 		return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{n}}, n)
 	})
 	f.String("name", "", "another name")
-	f.String("address", "", "another address of the same kind")
+	addStructFlags(cmd, client.NotifierUpdate{})
 	f.BoolVar(&stdin, "address-stdin", false, "read the address from stdin")
-	f.StringSliceVar(&quiet, "quiet", nil, "new quiet hours, in which only urgent messages are sent; '' for none")
-	f.String("time-zone", "", "time zone of the quiet hours, like Europe/Berlin; '' for UTC")
-	f.BoolVar(&urgent, "urgent-only", false, "only send urgent messages")
 	markInputFlags(f, "address")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
 	return cmd

@@ -24,7 +24,7 @@ same reason. If one is refused, the others continue. No operation starts twice.`
 		ValidArgsFunction: p.completeArgs(operationIDs(client.Failed, client.Cancelled), true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		change := client.RetryChange{ImageSHA256: optionalStringFlag(cmd.Flags(), "image-sha256")}
+		change := requestFromFlags[client.RetryChange](cmd)
 		if len(args) == 1 && !alike {
 			w.single = true
 			return p.continueOperation(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) {
@@ -35,7 +35,7 @@ same reason. If one is refused, the others continue. No operation starts twice.`
 			return c.RetryOperations(ctx, change, ids...)
 		})
 	})
-	cmd.Flags().String("image-sha256", "", `new checksum for the image file; "" for none`)
+	addStructFlags(cmd, client.RetryChange{})
 	cmd.Flags().BoolVar(&alike, "alike", false, "also all others that stopped for the same reason")
 	w.addFlags(cmd)
 

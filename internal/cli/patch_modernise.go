@@ -12,12 +12,9 @@ import (
 )
 
 func (p *program) patchModernise() *cobra.Command {
-	var request client.PatchModernise
-	var save *client.LayerSave
-	var dryRun *bool
 	cmd := p.newLayerCommand("modernise LAYER PATCH", "Update an old patch for a Talos version", "patch modernise cluster/prod sysctls --talos-version v1.14.1 --draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
-			request.LayerSave, request.DryRun = *save, *dryRun
+			request := requestFromFlags[client.PatchModernise](p.cmd)
 			result, err := c.ModernisePatch(ctx, l, args[0], request)
 			if err != nil {
 				return err
@@ -31,11 +28,8 @@ func (p *program) patchModernise() *cobra.Command {
 	cmd.Long = `Update an old patch of a layer for a newer Talos version, in its place. A part that only control planes accept becomes a patch of
 its own. If the new patch could have another effect, you can save it only as a draft. Before an upgrade, also save it as a
 draft, and publish it after the upgrade.`
-	f := cmd.Flags()
-	f.StringVar(&request.TalosVersion, "talos-version", "", "Talos version to update the patch for; the default is the version of the clusters that use the layer")
-	f.BoolVar(&request.All, "all", false, "also update deprecated fields that the version still accepts")
-	f.StringVar(&request.Schematic, "schematic", "", "schematic that gets the parts that now belong in a schematic; a new name creates it")
-	save, dryRun = addDraftFlags(cmd)
+	addDraftFlags(cmd)
+	addStructFlags(cmd, client.PatchModernise{}, "modernise")
 	p.completeFlag(cmd, "schematic", schematicNames)
 
 	return cmd

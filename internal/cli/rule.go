@@ -21,7 +21,6 @@ func (p *program) ruleCommand() *cobra.Command {
 }
 
 func (p *program) ruleCreate() *cobra.Command {
-	var n client.NewRule
 	var labels, taints []string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -31,6 +30,7 @@ func (p *program) ruleCreate() *cobra.Command {
   talos-manager rule create --match role=worker,location=fsn1 --label zone=a`, Args: expectArgs(),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+		n := requestFromFlags[client.NewRule](p.cmd)
 		if n.Labels, n.Taints, err = parseLabelsAndTaints(labels, taints); err != nil {
 			return err
 		}
@@ -38,12 +38,9 @@ func (p *program) ruleCreate() *cobra.Command {
 		return p.saveRule(preview, err, dryRun, func() (client.Rule, error) { return c.CreateRule(ctx, n) })
 	})
 	f := cmd.Flags()
-	f.StringVar(&n.Name, "name", "", "its name; the default is derived from --match")
-	f.StringVar(&n.Match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
-	f.StringVar(&n.Cluster, "cluster", "", "only in this cluster; the default is every cluster")
+	addStructFlags(cmd, client.NewRule{})
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT, may be given several times")
-	f.BoolVar(&n.Off, "off", false, "create it switched off")
 	f.BoolVar(&dryRun, "dry-run", false, ruleDryRunHelp)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
@@ -60,7 +57,6 @@ func parseLabelsAndTaints(labels, taints []string) (map[string]string, []client.
 }
 
 func (p *program) ruleUpdate() *cobra.Command {
-	var name, match, cluster string
 	var labels, taints, removeKeys []string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -76,16 +72,7 @@ lose labels and taints that no rule sets any more.`,
 		if err != nil {
 			return err
 		}
-		var u client.RuleUpdate
-		if cmd.Flags().Changed("name") {
-			u.Name = &name
-		}
-		if cmd.Flags().Changed("match") {
-			u.Match = &match
-		}
-		if cmd.Flags().Changed("cluster") {
-			u.Cluster = &cluster
-		}
+		u := requestFromFlags[client.RuleUpdate](cmd)
 		if len(newLabels)+len(newTaints)+len(removeKeys) > 0 {
 			if err := mergeLabelsAndTaints(ctx, c, args[0], &u, newLabels, newTaints, removeKeys); err != nil {
 				return err
@@ -97,9 +84,7 @@ lose labels and taints that no rule sets any more.`,
 		return p.updateRule(ctx, c, args[0], u, dryRun)
 	})
 	f := cmd.Flags()
-	f.StringVar(&name, "name", "", "its new name")
-	f.StringVar(&match, "match", "", "part of the servers' names, or a selector such as role=worker,location=fsn1")
-	f.StringVar(&cluster, "cluster", "", "only in this cluster; empty: every cluster")
+	addStructFlags(cmd, client.RuleUpdate{})
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace, may be given several times")
 	f.StringArrayVar(&removeKeys, "remove", nil, "KEY of a label or taint to remove, may be given several times")

@@ -198,13 +198,13 @@ used last. If the secret has leaked, give --overlap 0.`,
 }
 
 func (p *program) tokenUpdate() *cobra.Command {
-	var change client.TokenChange
 	cmd := &cobra.Command{
 		Use: "update TOKEN --owner PERSON", Short: "Hand an API token over to another person",
 		Long:    "Hand an API token over, so that it does not end when its owner is removed. Its secret and its rights stay.",
 		Example: "  talos-manager token update ci --owner admin", Args: expectArgs("TOKEN"),
 		ValidArgsFunction: p.completeArgs(tokenNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			change := requestFromFlags[client.TokenChange](p.cmd)
 			t, err := c.UpdateToken(ctx, args[0], change)
 			if err != nil {
 				return err
@@ -214,7 +214,7 @@ func (p *program) tokenUpdate() *cobra.Command {
 			return p.show(t, func(*term.Table) {})
 		}),
 	}
-	cmd.Flags().StringVar(&change.Owner, "owner", "", "name of the new owner")
+	addStructFlags(cmd, client.TokenChange{})
 	must(cmd.MarkFlagRequired("owner"))
 
 	return cmd

@@ -24,7 +24,9 @@ var uncopiedFields = map[typePair]string{
 	{"client.Assignment", "fleet.Assignment"}:       "Cluster Config HostnameNote Patch Schematic SchematicNote",
 	{"client.AssignmentChange", "fleet.Assignment"}: "Cluster Config Force Modernise NextInstall Patch Schematic",
 	{"client.AssignmentChange", "fleetfile.Server"}: "Force Modernise NextInstall Patch",
-	{"client.Cluster", "fleet.Cluster"}:             "Authorities BalancerEndpoint BalancerState BootstrapServer BootstrappedAt Condition Config CreatedAt EndpointNote Firewall FormerAuthorities KubernetesProgress NotTakenOver Schematic SchematicNote Servers TakenOver VSwitch Vitals WantedKubernetesVersion WantedTalosVersion",
+	{"client.Cluster", "fleet.Cluster"}: "Authorities BalancerEndpoint BalancerState BootstrapServer BootstrappedAt Condition " +
+		"Config CreatedAt EndpointNote Firewall FormerAuthorities KubernetesProgress NotTakenOver Schematic " +
+		"SchematicNote Servers TakenOver VSwitch Vitals WantedKubernetesVersion WantedTalosVersion",
 	{"client.ClusterChange", "fleet.Cluster"}:       "Config NextInstall Schematic VSwitch Why",
 	{"client.ConfigContents", "fleet.Contents"}:     "Patches Variables",
 	{"client.Credentials", "client.NewAccount"}:     "",
@@ -37,6 +39,7 @@ var uncopiedFields = map[typePair]string{
 	{"client.NewServer", "fleet.Server"}:            "Account Address",
 	{"client.NewServer", "fleetfile.Server"}:        "",
 	{"client.Patch", "fleet.Patch"}:                 "",
+	{"client.PatchChange", "client.Patch"}:          "Base Draft Modernise NextInstall Place Why",
 	{"client.Policy", "fleet.Policy"}:               "Soak",
 	{"fleetfile.Patch", "fleet.Patch"}:              "Patch Secret",
 	{"fleetfile.Server", "fleet.Assignment"}:        "Account Address Architecture Cluster Config HostKey Name Patches Schematic Source Variables",
