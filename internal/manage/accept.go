@@ -7,7 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -93,7 +93,7 @@ type acceptor struct {
 	cluster  fleet.Cluster
 	node     queriedNode
 	others   []queriedNode
-	settings []takeover.Setting // to put into the patches
+	settings []extract.Setting // to put into the patches
 }
 
 type queriedNode struct {
@@ -135,7 +135,7 @@ func (ac *acceptor) fetchOtherConfigs(ctx context.Context, fetchRunning patches.
 }
 
 // driftAfter returns, for each node, the running settings that would differ from its wanted config after the change.
-func (ac *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []queriedNode) ([][]takeover.Setting, error) {
+func (ac *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []queriedNode) ([][]extract.Setting, error) {
 	servers, running := make([]fleet.Server, len(nodes)), make([][]byte, len(nodes))
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.config
@@ -145,12 +145,12 @@ func (ac *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []qu
 		return nil, err
 	}
 
-	all := make([][]takeover.Setting, len(nodes))
+	all := make([][]extract.Setting, len(nodes))
 	var group panics.ErrGroup
 	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range nodes {
 		group.Go(func() (err error) {
-			all[i], err = takeover.DiffSettings(wanted[i], running[i])
+			all[i], err = extract.DiffSettings(wanted[i], running[i])
 			return err
 		})
 	}
@@ -166,7 +166,7 @@ func (ac *acceptor) fittingLayers(ctx context.Context, scope fleet.Scope) (fit [
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, refByID: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}},
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Ref()}, refByID: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
 	}
-	if slices.ContainsFunc(ac.settings, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
+	if slices.ContainsFunc(ac.settings, func(s extract.Setting) bool { return s.Scope == fleet.ScopeServer }) {
 		slices.Reverse(all)
 	}
 
@@ -209,7 +209,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 	if err != nil {
 		return err
 	}
-	if l.patches, err = takeover.ToNamedPatches(acceptedPatchName, ac.settings); err != nil {
+	if l.patches, err = extract.ToNamedPatches(acceptedPatchName, ac.settings); err != nil {
 		return err
 	}
 	contents := layer.Clone()
@@ -244,7 +244,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 }
 
 // checkSameDrift rejects a shared layer unless all of its nodes run the settings being accepted. It returns the drift of each node.
-func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]takeover.Setting, error) {
+func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]extract.Setting, error) {
 	refused := func(format string, a ...any) error {
 		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", ac.node.Ref(), "--layer=server"))
 	}
@@ -271,8 +271,8 @@ func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes 
 	return found, nil
 }
 
-func containsSetting(all []takeover.Setting, s takeover.Setting) bool {
-	return slices.ContainsFunc(all, func(o takeover.Setting) bool { return s.Equal(&o) })
+func containsSetting(all []extract.Setting, s extract.Setting) bool {
+	return slices.ContainsFunc(all, func(o extract.Setting) bool { return s.Equal(&o) })
 }
 
 // save writes the patches into their layer and updates the recorded drift of the nodes. It fails if the layer has changed since

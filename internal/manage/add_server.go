@@ -19,7 +19,7 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServe
 	if err := fleet.CheckName("server", n.Name); err != nil {
 		return fleet.Server{}, err
 	}
-	s, addr, err := newServer(n)
+	s, addr, err := BuildServer(n)
 	if err != nil {
 		return s, err
 	}
@@ -37,8 +37,8 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServe
 	return s, m.Store.Audit(ctx, actor, "server.add", "server", s.ID, "added "+s.Name+" at "+s.ProviderID)
 }
 
-// newServer builds a server from the request and validates its address, architecture and host keys.
-func newServer(n client.NewServer) (s fleet.Server, addr netip.AddrPort, err error) {
+// BuildServer builds a server from the request and validates its address, architecture and host keys.
+func BuildServer(n client.NewServer) (s fleet.Server, addr netip.AddrPort, err error) {
 	if addr, err = fleet.ParseSSHAddress(n.Address); err != nil {
 		return s, addr, err
 	}
@@ -184,4 +184,9 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 		return err
 	}
 	return m.Store.Audit(ctx, actor, "server.remove", "server", s.ID, "removed "+s.Name+" ("+s.ProviderID+")")
+}
+
+// ServerHasAddress reports whether ip is a public address of s.
+func ServerHasAddress(s fleet.Server, ip netip.Addr) bool {
+	return hasSSHAddress(s, netip.AddrPortFrom(ip, 22))
 }

@@ -72,7 +72,7 @@ func (a *applier) findServer(ctx context.Context, f *serverFinder, doc fleetfile
 		return a.after.servers[id], a.claim(kindServer, a.after.servers[id].Name, id)
 	}
 
-	wanted, addr, err := newServer(field.Convert[client.NewServer](doc))
+	wanted, addr, err := BuildServer(field.Convert[client.NewServer](doc))
 	if err != nil {
 		return wanted, atField("address", err)
 	}

@@ -22,8 +22,8 @@ func (a *applier) stageSchematic(ctx context.Context, doc fleetfile.Schematic) (
 	if err := a.claim(kindSchematic, s.Name, s.ID); err != nil {
 		return "", err
 	}
-	factoryID := a.m.factoryID(s.YAML)
-	if exists && (fleetfile.SameYAML(doc.YAML, fleetfile.YAML(old.YAML)) || factoryID != "" && factoryID == a.m.factoryID(old.YAML)) {
+	factoryID := a.m.FactoryID(s.YAML)
+	if exists && (fleetfile.SameYAML(doc.YAML, fleetfile.YAML(old.YAML)) || factoryID != "" && factoryID == a.m.FactoryID(old.YAML)) {
 		return s.ID, nil
 	}
 

@@ -24,11 +24,11 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
-	return m.saveClusterChange(ctx, actor, ref, change)
+	return m.SaveClusterChange(ctx, actor, ref, change)
 }
 
-// saveClusterChange is UpdateCluster without the image factory. It records what nodes run, whatever the factory can build.
-func (m *Manager) saveClusterChange(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
+// SaveClusterChange is UpdateCluster without the image factory. It records what nodes run, whatever the factory can build.
+func (m *Manager) SaveClusterChange(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
 	setLinks, err := m.lookUpLinks(ctx, ref, change)
 	if err != nil {
 		return c, err

@@ -22,7 +22,7 @@ func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewC
 
 // CreateClusterWith is like CreateCluster, and calls also in the transaction that stores the cluster.
 func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.NewCluster, also func(*store.Edit, fleet.Cluster) error) (fleet.Cluster, error) {
-	c, err := m.newCluster(ctx, n, time.Time{})
+	c, err := m.BuildCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, err
 	}
@@ -50,9 +50,9 @@ func (m *Manager) CreateClusterWith(ctx context.Context, actor string, n client.
 	return c, m.Store.Audit(ctx, actor, "cluster.create", "cluster", c.ID, text)
 }
 
-// newCluster validates the request and builds the cluster, generating secrets if the request has none. It writes nothing.
+// BuildCluster validates the request and builds the cluster, generating secrets if the request has none. It writes nothing.
 // bootstrappedAt is zero unless the cluster is already running.
-func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
+func (m *Manager) BuildCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
 	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
 	if err := m.LinkCloud(ctx, &c, &n.LoadBalancer, &n.CloudNetwork); err != nil {
 		return c, err

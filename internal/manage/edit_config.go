@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -40,7 +40,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 		return nil, err
 	}
 	for i := range edits {
-		if edits[i].Text, err = takeover.WithCommentsFrom(edits[i].Text, e.To, layer.PatchText(edits[i].Name)); err != nil {
+		if edits[i].Text, err = extract.WithCommentsFrom(edits[i].Text, e.To, layer.PatchText(edits[i].Name)); err != nil {
 			return nil, err
 		}
 	}
@@ -110,7 +110,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	if err != nil {
 		return nil, err
 	}
-	changes, err := takeover.DiffSettings(base.YAML, wanted)
+	changes, err := extract.DiffSettings(base.YAML, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 		}
 	}
 
-	edits, err := takeover.ToNamedPatches(EditedPatchName, changes)
+	edits, err := extract.ToNamedPatches(EditedPatchName, changes)
 	if err != nil || len(edits) == 0 {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	if err != nil {
 		return nil, err
 	}
-	remaining, err := takeover.DiffSettings(result.YAML, wanted)
+	remaining, err := extract.DiffSettings(result.YAML, wanted)
 	if err != nil || len(remaining) == 0 {
 		return edits, err
 	}

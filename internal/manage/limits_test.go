@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -172,7 +173,7 @@ func TestRestoreKeepsSettingsPastTheLimits(t *testing.T) {
 	l, ctx := newLab(t), t.Context()
 	e := externalCluster{talos: "v1.13.4", form: "v1.13.4", kubernetes: "v1.35.2", patch: podPatch("DEEP")}
 	config := strings.Replace(string(e.nodes(t)[0].Config), "DEEP", strings.Replace(nestedMappings(110), "x", "innermost", 1), 1)
-	c, _, err := l.TakeOverCluster(ctx, "test", client.NewCluster{Name: "home", Secrets: config}, "")
+	c, _, err := takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: "home", Secrets: config}, "")
 	must(t, err)
 	ok(l.AddServer(ctx, "test", client.NewServer{Name: "cp-1", Address: "203.0.113.10"}))(t)
 	ok(l.Assign(ctx, "test", "cp-1", client.AssignmentChange{Cluster: &c.ID, Role: new("controlplane")}))(t)
@@ -181,7 +182,7 @@ func TestRestoreKeepsSettingsPastTheLimits(t *testing.T) {
 	}
 
 	config = strings.Replace(config, "innermost", nestedAliases(10), 1)
-	_, _, err = l.TakeOverCluster(ctx, "test", client.NewCluster{Name: "other", Secrets: config}, "")
+	_, _, err = takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: "other", Secrets: config}, "")
 	managetest.AssertRefused(t, "aliases", err, fleet.Invalid, "aliases expand", "fewer aliases")
 }
 

@@ -108,5 +108,5 @@ func (m *Manager) addToSchematic(ctx context.Context, actor, ref, talosVersion s
 	if old.ID == "" {
 		return m.CreateSchematic(ctx, actor, SchematicEdit{Name: ref, Parts: &parts, TalosVersion: talosVersion})
 	}
-	return m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &parts, BaseID: m.factoryID(old.YAML)})
+	return m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &parts, BaseID: m.FactoryID(old.YAML)})
 }

@@ -73,7 +73,7 @@ func (m *Manager) PreviewCluster(ctx context.Context, n client.NewCluster) (flee
 		return fleet.Cluster{}, err
 	}
 	n.Secrets, n.Firewall = string(secrets), false
-	return m.newCluster(ctx, n, time.Time{})
+	return m.BuildCluster(ctx, n, time.Time{})
 }
 
 // CheckNewAssignment runs the checks of Assign that need no rendering, for a server that is not stored.

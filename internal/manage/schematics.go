@@ -89,11 +89,11 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 
 // checkSchematicChange fails if the schematic has changed since its editor read it, or if an install is using it.
 func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schematic, readYAML, baseID, newYAML string) error {
-	if id := m.factoryID(current.YAML); current.YAML != readYAML || baseID != "" && baseID != id {
+	if id := m.FactoryID(current.YAML); current.YAML != readYAML || baseID != "" && baseID != id {
 		return fleet.Errorf(fleet.Conflict, "schematic %s was changed meanwhile; now it is %.12s", current.Name, id).
 			WithHint("look at it again: %s", fleet.Command("schematic show", current.Name))
 	}
-	if m.factoryID(newYAML) == m.factoryID(current.YAML) {
+	if m.FactoryID(newYAML) == m.FactoryID(current.YAML) {
 		return nil
 	}
 	users, err := m.schematicUsers(ctx, current.ID)
@@ -118,7 +118,7 @@ func (m *Manager) describeSchematicChange(old, s fleet.Schematic) string {
 	if s.Name != old.Name {
 		text = "renamed " + old.Name + " to " + s.Name
 	}
-	if before, after := m.factoryID(old.YAML), m.factoryID(s.YAML); before != after {
+	if before, after := m.FactoryID(old.YAML), m.FactoryID(s.YAML); before != after {
 		text += ": " + shortID(before) + " -> " + shortID(after)
 	}
 	return text
@@ -126,9 +126,9 @@ func (m *Manager) describeSchematicChange(old, s fleet.Schematic) string {
 
 func shortID(id string) string { return id[:min(12, len(id))] }
 
-// factoryID returns the image factory's ID for a schematic, or "" for a schematic that an older release accepted and this one
+// FactoryID returns the image factory's ID for a schematic, or "" for a schematic that an older release accepted and this one
 // cannot parse.
-func (m *Manager) factoryID(yaml string) string {
+func (m *Manager) FactoryID(yaml string) string {
 	id, err := m.Factory.SchematicID(yaml)
 	if err != nil {
 		return ""
@@ -233,7 +233,7 @@ func (m *Manager) DuplicateSchematics(ctx context.Context) (map[string][]string,
 	}
 	byFactoryID := map[string][]fleet.Schematic{}
 	for _, s := range all {
-		if id := m.factoryID(s.YAML); id != "" {
+		if id := m.FactoryID(s.YAML); id != "" {
 			byFactoryID[id] = append(byFactoryID[id], s)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 )
 
 // externalCluster is a cluster created by another tool, with one control plane and one worker.
@@ -35,13 +35,13 @@ type externalCluster struct {
 	wholeOnly      bool // cannot be recorded before its nodes are known
 }
 
-func (e *externalCluster) nodes(t *testing.T) []manage.FoundNode {
+func (e *externalCluster) nodes(t *testing.T) []takeover.FoundNode {
 	t.Helper()
 	bundle := ok(secrets())(t)
 	if e.endpoint == "" {
 		e.endpoint = "https://203.0.113.10:6443"
 	}
-	var found []manage.FoundNode
+	var found []takeover.FoundNode
 	for i, name := range []string{"cp-1", "worker-1"} {
 		named := func(text string) []machineconfig.Patch {
 			return []machineconfig.Patch{{Name: "hand", Text: strings.ReplaceAll(text, "NAME", name)}}
@@ -57,7 +57,7 @@ func (e *externalCluster) nodes(t *testing.T) []manage.FoundNode {
 		if err != nil {
 			t.Fatalf("%s: %v", e.tool, err)
 		}
-		n := manage.FoundNode{
+		n := takeover.FoundNode{
 			Hostname: name, UUID: fmt.Sprintf("4c4c4544-0043-3610-8052-%012d", i+1), Talos: e.talos, Config: [][]byte{files.ControlPlane, files.Worker}[i],
 			Disk: "naa.5000c500a1b2c3d" + fmt.Sprint(i), Schematic: fleet.VanillaSchematic,
 		}
@@ -77,7 +77,7 @@ func TestClustersOfOtherToolsAreTakenOverAsTheyRun(t *testing.T) {
 			t.Parallel()
 			l := newLab(t)
 			nodes := e.nodes(t)
-			taken, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
+			taken, err := takeover.FromNodes(t.Context(), l.Manager, "ada", takeover.Request{Name: "home", Nodes: nodes})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -99,22 +99,22 @@ func TestNodesOfAnImportedClusterAreTakenOverAsTheyRun(t *testing.T) {
 			}
 			l := newLab(t)
 			nodes := e.nodes(t)
-			c, taken, err := l.TakeOverCluster(t.Context(), "ada", client.NewCluster{Name: "home", Secrets: string(nodes[0].Config)}, "")
+			c, taken, err := takeover.FromConfig(t.Context(), l.Manager, "ada", client.NewCluster{Name: "home", Secrets: string(nodes[0].Config)}, "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Logf("left of the file: %q", taken.Skipped)
 
-			var running []manage.RunningNode
+			var running []takeover.RunningNode
 			for i, n := range nodes {
 				s := ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: n.Hostname, Address: n.Server.Address()}))(t)
 				role := []fleet.Role{fleet.ControlPlane, fleet.Worker}[i]
 				s = ok(l.Assign(t.Context(), "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(role)), Hostname: &n.Hostname}))(t)
 				s.TalosVersion = e.talos
-				running = append(running, manage.RunningNode{Server: s, Config: n.Config})
+				running = append(running, takeover.RunningNode{Server: s, Config: n.Config})
 			}
-			ok(l.ImportVersions(t.Context(), "ada", c.ID, running))(t)
-			if taken, err = l.ImportSettings(t.Context(), "ada", c.ID, running, true); err != nil || len(taken.Skipped) > 0 {
+			ok(takeover.ImportVersions(t.Context(), l.Manager, "ada", c.ID, running))(t)
+			if taken, err = takeover.ImportSettings(t.Context(), l.Manager, "ada", c.ID, running, true); err != nil || len(taken.Skipped) > 0 {
 				t.Errorf("left %q, %v", taken.Skipped, err)
 			}
 			for i, n := range running {
@@ -136,7 +136,7 @@ func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	e := externalCluster{talos: "v1.13.9", form: "v1.13.9"}
 	nodes := e.nodes(t)
 	nodes[0].Config = []byte(strings.Replace(string(nodes[0].Config), "type: controlplane", "type: init", 1))
-	taken := ok(l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes, Confirmed: true}))(t)
+	taken := ok(takeover.FromNodes(t.Context(), l.Manager, "ada", takeover.Request{Name: "home", Nodes: nodes, Confirmed: true}))(t)
 	if len(taken.Skipped) != 1 || !strings.Contains(taken.Skipped[0], "machine.type: controlplane -> init") {
 		t.Errorf("left %q", taken.Skipped)
 	}
@@ -181,7 +181,7 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 				nodes[i].Addresses = []netip.Addr{netip.MustParseAddr(text), netip.MustParseAddr("203.0.113.9")}
 			}
 		}
-		taken, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
+		taken, err := takeover.FromNodes(t.Context(), l.Manager, "ada", takeover.Request{Name: "home", Nodes: nodes})
 		if err != nil {
 			t.Errorf("%s: %v", tc.why, err)
 			continue
@@ -208,7 +208,7 @@ func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 	dieAt := failWrites(t, l.Store.SQLite())
 	for n := 1; ; n++ {
 		dieAt(n)
-		_, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
+		_, err := takeover.FromNodes(t.Context(), l.Manager, "ada", takeover.Request{Name: "home", Nodes: nodes})
 		if err == nil {
 			if n < 10 {
 				t.Errorf("it was written with %d writes", n-1)
@@ -267,10 +267,10 @@ func queryStrings(t *testing.T, db *sql.DB, query string) (all []string) {
 }
 
 // assertNoDrift fails the test if a plan would change a node.
-func assertNoDrift(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
+func assertNoDrift(t *testing.T, l *managetest.Lab, nodes []takeover.FoundNode) {
 	t.Helper()
 	p, err := l.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: func(_ context.Context, s fleet.Server) ([]byte, error) {
-		return nodes[slices.IndexFunc(nodes, func(n manage.FoundNode) bool { return n.UUID == s.LastNodeUUID })].Config, nil
+		return nodes[slices.IndexFunc(nodes, func(n takeover.FoundNode) bool { return n.UUID == s.LastNodeUUID })].Config, nil
 	}})
 	if err != nil || len(p.Unchanged) != len(nodes) {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)
@@ -292,7 +292,7 @@ func TestPatchesFollowTheFormOfNodesThatAreTakenOver(t *testing.T) {
 	s = ok(l.Assign(ctx, "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(fleet.ControlPlane))}))(t)
 	s.TalosVersion = e.talos
 
-	if report := ok(l.ImportVersions(ctx, "ada", c.ID, []manage.RunningNode{{Server: s, Config: node.Config}}))(t); len(report.Skipped) > 0 {
+	if report := ok(takeover.ImportVersions(ctx, l.Manager, "ada", c.ID, []takeover.RunningNode{{Server: s, Config: node.Config}}))(t); len(report.Skipped) > 0 {
 		t.Fatal(report.Skipped)
 	}
 	if config := l.MachineConfigYAML(t, s.Name); !strings.Contains(config, "kind: KubeletConfig") || !strings.Contains(config, "max-pods") {

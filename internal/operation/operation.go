@@ -1,7 +1,8 @@
 // Package operation holds what all operations on servers share, and their registry. An operation is a list of named steps in a
 // file of its own; package workflow runs it durably and package verb describes it. The operations live in the subpackages
-// cluster, install and node. Package rollout runs an operation on one node after another, and package etcd inspects and changes
-// etcd's membership.
+// cloud, cluster, firewalls, install and node. Package rollout runs an operation on one node after another, and package
+// etcd inspects and changes etcd's membership. Packages adopt, balancer, health and policy use the Runner, but define
+// no operations.
 //
 // Only operations touch several systems at once. Package manage changes records alone, and package reconcile does the background work.
 //

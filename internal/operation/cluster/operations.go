@@ -1,5 +1,5 @@
-// Package cluster implements the operations on a whole cluster: bootstrap, endpoint change, etcd maintenance and recovery, CA
-// rotation, and adoption of an externally created cluster. Package operation has the shared parts.
+// Package cluster implements the operations on a whole cluster: bootstrap, endpoint change, etcd maintenance and recovery,
+// and CA rotation. Package operation has the shared parts.
 //
 // A cluster's etcd is bootstrapped only once. No member is removed that is alive or that the quorum needs.
 package cluster

@@ -17,6 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -98,7 +99,7 @@ func recoverOnNewCluster(t *testing.T, l *operationtest.Lab, lost, spare string)
 		t.Fatal(err)
 	}
 
-	restored, _, err := l.Manager.TakeOverCluster(t.Context(), "test", client.NewCluster{
+	restored, _, err := takeover.FromConfig(t.Context(), l.Manager, "test", client.NewCluster{
 		Name: "restored", Endpoint: "https://" + l.Server(t, spare).IPv4 + ":6443", Secrets: string(config),
 	}, "")
 	if err != nil {

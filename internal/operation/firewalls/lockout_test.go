@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -110,7 +111,7 @@ func TestCopiedRulesLockNoManagerOut(t *testing.T) {
 		old.Assignment.EphemeralDisk = "wwid:eui.0123"
 		backup := render(old)
 		for name, endpoint := range map[string]string{"restored": "https://203.0.113.99:6443", "running": ""} {
-			c, report, err := l.Manager.TakeOverCluster(ctx, "test", client.NewCluster{Name: name, Endpoint: endpoint, Secrets: backup}, "")
+			c, report, err := takeover.FromConfig(ctx, l.Manager, "test", client.NewCluster{Name: name, Endpoint: endpoint, Secrets: backup}, "")
 			l.must(nil, err)
 			record, err := l.Store.Firewall(ctx, c.ID)
 			successor := s

@@ -12,7 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -40,7 +40,7 @@ func TestNodesWithTheOldBootArgumentAreInstalledAsAdvised(t *testing.T) {
 		wantAdvice(t, l, "imported", "talos-manager server install imported")
 		first := startAndConfirmInstall(t, l, "imported")
 		l.WaitForReason(t, first, "talos-manager cluster adopt prod")
-		if _, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "test", "prod", cluster.AdoptOptions{}); err != nil {
+		if _, err := l.Adopter.AdoptNodes(t.Context(), "test", "prod", adopt.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, first)

@@ -31,7 +31,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			_, err := l.Ops.RunningConfig(ctx, l.Server(t, "cp-1"))
 			return err
 		})
-		_, err := l.ClusterOps.Adopt(ctx, "test", "cp-1")
+		_, err := l.Adopter.Adopt(ctx, "test", "cp-1")
 		operationtest.WantError(t, "adopting a standalone node", err, "its install stopped before it joined", "operation retry "+id)
 		if state := l.Server(t, "cp-1").State; state != fleet.Broken {
 			t.Errorf("cp-1 is %s", state)

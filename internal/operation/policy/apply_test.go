@@ -323,7 +323,7 @@ func TestAnApplyWaitsOnlyForWhatConcernsIt(t *testing.T) {
 		setPolicy(t, l.Lab, "2000-01-10T09:00:00Z", fleet.Policy{Apply: true, Windows: saturdays, Canary: "worker-2"})
 		l.wantStatus("with nothing to change on worker-2")
 
-		_, err = l.ClusterOps.Adopt(ctx, "anna", "worker-1")
+		_, err = l.Adopter.Adopt(ctx, "anna", "worker-1")
 		l.must(err)
 		l.must(l.Store.SetPendingReboot(ctx, l.ServerID(t, "worker-1"), l.Server(t, "worker-1").PendingReboot, fleet.PendingReboot{}))
 		l.wantStatus("worker-1 has differed since it was taken over")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 )
 
 // Cluster tells which nodes of a cluster were taken over.
@@ -33,7 +33,7 @@ type Node struct {
 
 // adoptNodes takes over the application's nodes that answer. It creates no patches for what they run differently, so that the first
 // plan shows it.
-func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, ops *cluster.Operations) (all []Cluster, err error) {
+func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, adopter *adopt.Adopter) (all []Cluster, err error) {
 	now, err := loadExisting(ctx, m.Store)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, ops *clus
 			continue
 		}
 
-		adopted, err := ops.AdoptNodes(ctx, m, actor, here.ID, cluster.AdoptOptions{Servers: servers, SkipSettings: true, ControlPlaneFirst: true})
+		adopted, err := adopter.AdoptNodes(ctx, actor, here.ID, adopt.Options{Servers: servers, SkipSettings: true, ControlPlaneFirst: true})
 		if ctx.Err() != nil {
 			return all, ctx.Err()
 		}
@@ -97,7 +97,7 @@ func (c *converter) waitingServers(now existing, row clusterRow) (here fleet.Clu
 	return here, ids
 }
 
-func describeAdoption(c fleet.Cluster, adopted cluster.AdoptResult) Cluster {
+func describeAdoption(c fleet.Cluster, adopted adopt.Result) Cluster {
 	out := Cluster{Name: c.Name, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Differences: adopted.Skipped}
 	for _, n := range adopted.Nodes {
 		if n.Talos == "" && fleet.KindOf(n.Err) == fleet.Unavailable {

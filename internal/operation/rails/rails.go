@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 )
 
 // actor stands in the events of an import.
@@ -46,7 +46,7 @@ type Note struct {
 }
 
 // Import saves the records of db that the manager lacks, in one transaction. It then syncs the new accounts, and takes the nodes over.
-func Import(ctx context.Context, db *Database, m *manage.Manager, ops *cluster.Operations) (r Result, err error) {
+func Import(ctx context.Context, db *Database, m *manage.Manager, adopter *adopt.Adopter) (r Result, err error) {
 	have, err := loadExisting(ctx, m.Store)
 	if err != nil {
 		return r, err
@@ -71,7 +71,7 @@ func Import(ctx context.Context, db *Database, m *manage.Manager, ops *cluster.O
 		r.Accounts = append(r.Accounts, account)
 	}
 
-	r.Clusters, err = c.adoptNodes(ctx, m, ops)
+	r.Clusters, err = c.adoptNodes(ctx, m, adopter)
 	r.Notes = c.notes
 	return r, err
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 )
 
 // adoptRoutes registers the routes that show a cluster and take over an existing one.
@@ -35,13 +35,13 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings are for nodes of a cluster that is here already").
 			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
 	}
-	var result cluster.AdoptResult
+	var result adopt.Result
 	if wholeCluster {
-		result, err = a.ClusterOps.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
+		result, err = a.Adopter.AdoptCluster(ctx, access.Actor(ctx), in.Ref, adopt.ClusterOptions{
 			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: nodes, DryRun: b.DryRun, Confirmed: b.Yes,
 		})
 	} else {
-		result, err = a.ClusterOps.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
+		result, err = a.Adopter.AdoptNodes(ctx, access.Actor(ctx), in.Ref, adopt.Options{Servers: b.Servers, SkipSettings: b.LeaveSettings})
 	}
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -45,7 +46,7 @@ func (a *api) clusterResponse(ctx context.Context, c fleet.Cluster) (*body[clien
 }
 
 func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*body[client.Cluster], error) {
-	c, report, err := a.Manager.TakeOverCluster(ctx, access.Actor(ctx), in.Body, "")
+	c, report, err := takeover.FromConfig(ctx, a.Manager, access.Actor(ctx), in.Body, "")
 	if err != nil {
 		return nil, err
 	}

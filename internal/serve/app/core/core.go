@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/cloud"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/firewalls"
@@ -42,6 +43,7 @@ type Core struct {
 	ClusterOps *cluster.Operations
 	Firewalls  *firewalls.Operations
 	Cloud      *cloud.Operations
+	Adopter    *adopt.Adopter
 	Reconciler *reconcile.Reconciler
 	Engine     *workflow.Engine
 }
@@ -64,6 +66,7 @@ func New(o Options) (*Core, error) {
 	c.ClusterOps = cluster.New(r, c.Firewalls)
 	c.InstallOps = install.New(r, c.ClusterOps, c.Firewalls)
 	c.Cloud = cloud.New(r, c.Manager, c.InstallOps)
+	c.Adopter = adopt.New(r, c.Manager)
 	c.Reconciler = &reconcile.Reconciler{
 		Store: r.Store, Drivers: o.Drivers, Operations: r, Cloud: c.Cloud, Firewalls: c.Firewalls, Log: r.Log, Now: r.Now,
 		Send: func(ctx context.Context, n fleet.Notifier, begun, resolved []fleet.Notice) error {

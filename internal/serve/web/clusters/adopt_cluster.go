@@ -9,7 +9,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
@@ -39,13 +40,13 @@ func (s *Site) AdoptCluster(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.LoadAdoptClusterPage, err)
 	}
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	o := cluster.AdoptClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), isListSeparator), DryRun: value("do") == "try", Confirmed: value("sure") == "true"}
-	if s.Manager.IsTalosconfig(text) {
+	o := adopt.ClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), isListSeparator), DryRun: value("do") == "try", Confirmed: value("sure") == "true"}
+	if takeover.IsTalosconfig(text, s.Manager.Now()) {
 		o.Talosconfig = string(text)
 	} else {
 		o.Secrets = string(text)
 	}
-	result, err := s.ClusterOps.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
+	result, err := s.Adopter.AdoptCluster(r.Context(), access.Actor(r.Context()), value("name"), o)
 	if err != nil && (o.Confirmed || len(result.Skipped) == 0) { // otherwise the page asks to confirm the differences
 		return s.RejectForm(w, r, s.LoadAdoptClusterPage, err)
 	}

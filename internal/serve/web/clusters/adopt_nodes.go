@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -43,7 +43,7 @@ func (s *Site) AdoptNodes(w http.ResponseWriter, r *http.Request) error {
 }
 
 // redirectToAdoption continues from a cluster that was created with existing secrets, and shows what was imported from the file.
-func (s *Site) redirectToAdoption(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken manage.TakeoverReport) error {
+func (s *Site) redirectToAdoption(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken takeover.Report) error {
 	s.DeleteSentForm(r)
 	return s.RedirectWithForm(w, r, "/clusters/"+c.ID+"/adopt", page.SentForm{
 		InputOnly: true, Adopted: &page.AdoptResult{Imported: taken.Imported, Differences: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},

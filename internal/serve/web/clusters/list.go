@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -112,7 +113,7 @@ func (s *Site) CreateCluster(w http.ResponseWriter, r *http.Request) error {
 	}
 	n.Secrets = string(text)
 	n.Firewall = field.IsTrue(r.PostFormValue("firewall")) && text == nil // the box is ticked from the start, and would refuse secrets
-	c, taken, err := s.Manager.TakeOverCluster(r.Context(), access.Actor(r.Context()), n, strings.TrimSpace(r.PostFormValue("suggested")))
+	c, taken, err := takeover.FromConfig(r.Context(), s.Manager, access.Actor(r.Context()), n, strings.TrimSpace(r.PostFormValue("suggested")))
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadListPage, err)
 	}

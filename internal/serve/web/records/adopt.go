@@ -5,14 +5,14 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 // AdoptAndRedirect takes over nodes of a cluster and redirects to the result page.
 func (s *Site) AdoptAndRedirect(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
-	options := cluster.AdoptOptions{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
-	adoption, err := s.ClusterOps.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
+	options := adopt.Options{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
+	adoption, err := s.Adopter.AdoptNodes(r.Context(), access.Actor(r.Context()), ref, options)
 	if err == nil && len(servers) == 1 {
 		err = adoption.Nodes[0].Err
 	}
@@ -23,7 +23,7 @@ func (s *Site) AdoptAndRedirect(w http.ResponseWriter, r *http.Request, ref stri
 	return s.RedirectWithForm(w, r, "/clusters/"+ref+"/adopt", page.SentForm{InputOnly: true, Adopted: &out})
 }
 
-func NewAdoptResult(adoption cluster.AdoptResult) page.AdoptResult {
+func NewAdoptResult(adoption adopt.Result) page.AdoptResult {
 	out := page.AdoptResult{Queried: true, UnreachableCount: adoption.Unanswered, Imported: adoption.Imported, Differences: adoption.Skipped}
 	for _, n := range adoption.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}

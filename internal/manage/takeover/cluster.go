@@ -1,4 +1,4 @@
-package manage
+package takeover
 
 import (
 	"cmp"
@@ -11,7 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -28,8 +29,8 @@ type FoundNode struct {
 	Addresses             []netip.Addr // may be incomplete
 }
 
-// AdoptRequest describes an external cluster to take over with all of its nodes.
-type AdoptRequest struct {
+// Request describes an external cluster to take over with all of its nodes.
+type Request struct {
 	Name      string
 	Nodes     []FoundNode // all reachable nodes
 	Notes     []string    // warnings for the user, such as unreachable nodes
@@ -37,23 +38,23 @@ type AdoptRequest struct {
 	Confirmed bool // the user has reviewed the remaining differences and the notes
 }
 
-// AdoptResult holds the records of an adopted cluster.
-type AdoptResult struct {
+// Result holds the records of an adopted cluster.
+type Result struct {
 	Cluster fleet.Cluster
 	Servers []fleet.Server // one for each node, in order
-	TakeoverReport
+	Report
 }
 
 // errDryRun rolls back the transaction of a dry run.
 var errDryRun = fleet.Errorf(fleet.Conflict, "this was only tried")
 
-// AdoptCluster records a running cluster and all of its nodes in one transaction. It first checks that the records reproduce
+// FromNodes records a running cluster and all of its nodes in one transaction. It first checks that the records reproduce
 // each node's running config. Remaining differences are listed in Skipped, and make the call fail unless the request is
 // confirmed.
-func (m *Manager) AdoptCluster(ctx context.Context, actor string, req AdoptRequest) (AdoptResult, error) {
-	ad, err := m.newAdoption(ctx, req)
+func FromNodes(ctx context.Context, m *manage.Manager, actor string, req Request) (Result, error) {
+	ad, err := newAdoption(ctx, m, req)
 	if err != nil {
-		return AdoptResult{}, err
+		return Result{}, err
 	}
 	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if err := ad.derivePatches(ctx, t); err != nil {
@@ -74,13 +75,13 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, req AdoptReque
 	if errors.Is(err, errDryRun) {
 		err = nil
 	}
-	return ad.AdoptResult, err
+	return ad.Result, err
 }
 
 // adoption holds the records of an external cluster until they are written.
 type adoption struct {
-	AdoptResult
-	m          *Manager
+	Result
+	m          *manage.Manager
 	nodes      []FoundNode
 	notes      []string // independent of other records
 	account    fleet.Account
@@ -90,11 +91,11 @@ type adoption struct {
 }
 
 // newAdoption builds all records of a cluster from its nodes, except the patches.
-func (m *Manager) newAdoption(ctx context.Context, n AdoptRequest) (*adoption, error) {
+func newAdoption(ctx context.Context, m *manage.Manager, n Request) (*adoption, error) {
 	ad := &adoption{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
 	roles := map[string]fleet.Role{}
 	for _, node := range ad.nodes {
-		info, err := takeover.ReadCluster(node.Config)
+		info, err := extract.ReadCluster(node.Config)
 		if err != nil {
 			return nil, err
 		}
@@ -130,7 +131,7 @@ func (m *Manager) newAdoption(ctx context.Context, n AdoptRequest) (*adoption, e
 // buildCluster builds the cluster record from the first control plane.
 func (ad *adoption) buildCluster(ctx context.Context, name string) error {
 	first := ad.nodes[0]
-	info, err := takeover.ReadCluster(first.Config)
+	info, err := extract.ReadCluster(first.Config)
 	if err != nil {
 		return err
 	}
@@ -138,11 +139,11 @@ func (ad *adoption) buildCluster(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := ad.m.checkClusterIsNew(ctx, name, bundle); err != nil {
+	if err := checkClusterIsNew(ctx, ad.m, name, bundle); err != nil {
 		return err
 	}
 
-	c, err := ad.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: info.Endpoint, TalosVersion: ad.mostCommonTalos(), KubernetesVersion: info.Kubernetes, Secrets: string(bundle)}, ad.m.Now())
+	c, err := ad.m.BuildCluster(ctx, client.NewCluster{Name: name, Endpoint: info.Endpoint, TalosVersion: ad.mostCommonTalos(), KubernetesVersion: info.Kubernetes, Secrets: string(bundle)}, ad.m.Now())
 	if err != nil {
 		return err
 	}
@@ -158,7 +159,7 @@ func (ad *adoption) buildCluster(ctx context.Context, name string) error {
 }
 
 // checkClusterIsNew fails if a stored cluster has the same secrets or name.
-func (m *Manager) checkClusterIsNew(ctx context.Context, name string, bundle []byte) error {
+func checkClusterIsNew(ctx context.Context, m *manage.Manager, name string, bundle []byte) error {
 	all, err := m.Store.Clusters(ctx)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (ad *adoption) buildServers(ctx context.Context, roleOf func(FoundNode) fle
 				return err
 			}
 		}
-		info, err := takeover.ReadCluster(n.Config)
+		info, err := extract.ReadCluster(n.Config)
 		if err != nil {
 			return err
 		}
@@ -241,7 +242,7 @@ func (ad *adoption) newServer(ctx context.Context, s *fleet.Server, n FoundNode)
 	if err := fleet.CheckName("server", name); err != nil {
 		return err
 	}
-	server, _, err := newServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
+	server, _, err := manage.BuildServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
 	if err != nil {
 		return err
 	}
@@ -336,9 +337,4 @@ func (ad *adoption) writeServer(ctx context.Context, e *store.Edit, actor string
 		return err
 	}
 	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+ad.Cluster.Name+" and was taken over")
-}
-
-// ServerHasAddress reports whether ip is a public address of s.
-func ServerHasAddress(s fleet.Server, ip netip.Addr) bool {
-	return hasSSHAddress(s, netip.AddrPortFrom(ip, 22))
 }

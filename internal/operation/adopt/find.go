@@ -1,23 +1,26 @@
-package cluster
+package adopt
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/kube"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 // nodeFinder discovers the nodes of an unmanaged cluster.
 type nodeFinder struct {
-	o         *Operations
+	ad        *Adopter
 	config    []byte // talosconfig
 	inventory []fleet.Server
 	facts     []fleet.Facts
@@ -40,7 +43,7 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string
 	var problems []error
 	otherCluster := 0
 	for _, address := range addresses {
-		all, err := f.o.FindNodes(ctx, f.config, address)
+		all, err := f.ad.FindNodes(ctx, f.config, address)
 		if err == nil {
 			return all, nil
 		}
@@ -89,7 +92,7 @@ func (f *nodeFinder) searchInventory(ctx context.Context, nodes []talos.ClusterN
 
 // nodeInfo is what a node reports about itself, or the error from querying it.
 type nodeInfo struct {
-	manage.FoundNode
+	takeover.FoundNode
 	facts          fleet.Facts
 	hasEtcdData    bool
 	serial         string
@@ -151,7 +154,7 @@ func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (info no
 // isVIP reports whether address is a virtual IP that the control planes share.
 func (i nodeInfo) isVIP(address string) bool {
 	addr, err := netip.ParseAddr(address)
-	vips, configErr := takeover.VIPs(i.Config)
+	vips, configErr := extract.VIPs(i.Config)
 	return err == nil && configErr == nil && slices.Contains(vips, addr)
 }
 
@@ -166,14 +169,14 @@ func matchesHostname(s fleet.Server, hostname string) bool {
 }
 
 func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nodeInfo) {
-	node, err := talos.Open(ctx, f.config, address, f.o.ClientDialer())
+	node, err := talos.Open(ctx, f.config, address, f.ad.ClientDialer())
 	if err != nil {
 		info.err = err
 		return info
 	}
 	defer node.Close()
 	info.err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return info.fetch(ctx, node) })
-	info.Server.Name, info.facts.At = address, f.o.Now()
+	info.Server.Name, info.facts.At = address, f.ad.Now()
 	return info
 }
 
@@ -195,7 +198,7 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	if err != nil {
 		return err
 	}
-	if i.Config, err = manage.RequireSettledConfig(node.Address, running, persistent); err != nil {
+	if i.Config, err = takeover.RequireSettledConfig(node.Address, running, persistent); err != nil {
 		return err
 	}
 	extensions, err := node.Extensions(ctx)
@@ -268,4 +271,50 @@ func (f *nodeFinder) findServer(info nodeInfo, address string) (fleet.Server, er
 		s.SetAddress(port)
 	}
 	return s, err
+}
+
+// FindNodes queries one node of an unmanaged cluster for all its nodes. It uses Talos discovery and falls back to the Kubernetes
+// API, which works only if address is a control plane.
+func (ad *Adopter) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
+	node, err := talos.Open(ctx, talosconfig, address, ad.ClientDialer())
+	if err != nil {
+		return nil, err
+	}
+	defer node.Close()
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		all, err = node.ClusterNodes(ctx)
+		return err
+	})
+	if err != nil || len(all) > 0 {
+		return all, err
+	}
+
+	var config []byte
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		config, err = node.Kubeconfig(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	k, err := kube.Open(config, ad.ClientDialer(), net.JoinHostPort(address, operation.APIPort))
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	nodes, err := k.Nodes(ctx)
+	for _, n := range nodes {
+		hostname, _, _ := strings.Cut(n.Name, ".")
+		found := talos.ClusterNode{Hostname: hostname}
+		for _, ip := range n.IPs {
+			if addr, err := netip.ParseAddr(ip); err == nil {
+				found.Addresses = append(found.Addresses, addr)
+			}
+		}
+		all = append(all, found)
+	}
+	if err == nil && len(all) == 0 {
+		return nil, fleet.Errorf(fleet.NotFound, "node %s knows of no other node", address)
+	}
+	return all, err
 }

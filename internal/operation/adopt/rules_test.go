@@ -1,4 +1,4 @@
-package cluster_test
+package adopt_test
 
 import (
 	"slices"
@@ -27,7 +27,7 @@ func TestAnAdoptedNodeKeepsWhatAnotherManagersRulesSet(t *testing.T) {
 		}
 
 		l.SetState(t, name, fleet.Known)
-		if _, err := l.ClusterOps.Adopt(ctx, "test", name); err != nil {
+		if _, err := l.Adopter.Adopt(ctx, "test", name); err != nil {
 			t.Fatal(err)
 		}
 		n, err := k.Node(ctx, name)

@@ -1,43 +1,43 @@
-package cluster
+package adopt
 
 import (
 	"context"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AdoptClusterOptions describes how to reach an externally created cluster and what to adopt from it.
-type AdoptClusterOptions struct {
+// ClusterOptions describes how to reach an externally created cluster and what to adopt from it.
+type ClusterOptions struct {
 	Talosconfig, Context string
 	Secrets              string   // the machine config of a control plane, or a secrets bundle
 	Nodes                []string // addresses; if empty, the nodes are discovered
-	DryRun, Confirmed    bool     // see manage.AdoptRequest
+	DryRun, Confirmed    bool     // see takeover.Request
 }
 
 // AdoptCluster adopts a cluster that has no record yet. It discovers the nodes from one of them, reads what each runs, and
 // creates records that render the same configs. No node is changed.
-func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor, name string, options AdoptClusterOptions) (out AdoptResult, err error) {
+func (ad *Adopter) AdoptCluster(ctx context.Context, actor, name string, options ClusterOptions) (out Result, err error) {
 	if err := fleet.CheckName("cluster", name); err != nil {
 		return out, err
 	}
-	config, addresses, err := m.AdoptionTalosconfig(name, options.Talosconfig, options.Context, options.Secrets)
+	config, addresses, err := takeover.Talosconfig(ad.manager, name, options.Talosconfig, options.Context, options.Secrets)
 	if err != nil {
 		return out, err
 	}
-	inventory, err := o.Store.Servers(ctx, store.ServerFilter{})
+	inventory, err := ad.Store.Servers(ctx, store.ServerFilter{})
 	if err != nil {
 		return out, err
 	}
-	f := nodeFinder{o: o, config: config, inventory: inventory}
+	f := nodeFinder{ad: ad, config: config, inventory: inventory}
 	all, err := f.listNodes(ctx, slices.Concat(options.Nodes, addresses), options.Nodes)
 	if err != nil {
 		return out, err
 	}
 
-	req := manage.AdoptRequest{Name: name, DryRun: options.DryRun, Confirmed: options.Confirmed}
+	req := takeover.Request{Name: name, DryRun: options.DryRun, Confirmed: options.Confirmed}
 	hasEtcdData := false
 	found := f.readNodes(ctx, all)
 	f.searchInventory(ctx, all, found)
@@ -58,8 +58,8 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 			WithHint("start it first: talosctl bootstrap. Or open port 50000 of its control planes to this manager")
 	}
 
-	adopted, err := m.AdoptCluster(ctx, actor, req)
-	out.TakeoverReport = adopted.TakeoverReport
+	adopted, err := takeover.FromNodes(ctx, ad.manager, actor, req)
+	out.Report = adopted.Report
 	if err != nil {
 		return out, err
 	}
@@ -68,10 +68,10 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 		known[s.ID] = true
 	}
 	for _, s := range adopted.Servers {
-		n := AdoptedNode{Server: s, Added: !known[s.ID]}
+		n := Node{Server: s, Added: !known[s.ID]}
 		n.Talos, n.Role, n.Hostname, n.UUID = s.TalosVersion, s.Assignment.Role, s.Hostname(), s.LastNodeUUID
 		if !options.DryRun {
-			n.Server = o.finishAdoption(ctx, s, f.facts)
+			n.Server = ad.finishAdoption(ctx, s, f.facts)
 		}
 		out.Nodes = append(out.Nodes, n)
 	}
@@ -79,14 +79,14 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 }
 
 // finishAdoption records an adopted server's facts and readiness. Failures are tolerated, because both are detected again later.
-func (o *Operations) finishAdoption(ctx context.Context, s fleet.Server, facts []fleet.Facts) fleet.Server {
+func (ad *Adopter) finishAdoption(ctx context.Context, s fleet.Server, facts []fleet.Facts) fleet.Server {
 	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.LastNodeUUID })
 	if s.Facts.At.IsZero() && i >= 0 {
-		if err := o.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {
-			o.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
+		if err := ad.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {
+			ad.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
 		}
 	}
-	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" && o.SetServerState(ctx, s, fleet.Ready) == nil {
+	if why, err := ad.NotReadyReason(ctx, s); err == nil && why == "" && ad.SetServerState(ctx, s, fleet.Ready) == nil {
 		s.State = fleet.Ready
 	}
 	return s

@@ -1,4 +1,4 @@
-package manage
+package takeover
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 )
 
 // baseInput returns the input for a control plane's machine config without a server or patches.
@@ -20,7 +20,7 @@ func baseInput(c *fleet.Cluster) machineconfig.Input {
 // detectConfigForm sets c.ConfigForm to the form in which a control plane's machine config is written.
 func detectConfigForm(c *fleet.Cluster, config []byte) error {
 	c.ConfigForm = ""
-	form, err := takeover.DetectForm(config, baseInput(c))
+	form, err := extract.DetectForm(config, baseInput(c))
 	if err == nil && machineconfig.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
@@ -35,14 +35,14 @@ func detectNodeConfigForms(c *fleet.Cluster, nodes []RunningNode) ([]string, err
 		in := baseInput(c)
 		in.Role, in.TalosVersion = n.Server.Assignment.Role, cmp.Or(n.Server.TalosVersion, c.TalosVersion)
 		in.Variables = machineconfig.Variables{"hostname": n.Server.Hostname()}
-		shape, err := takeover.StructureKey(n.Config)
+		shape, err := extract.StructureKey(n.Config)
 		if err != nil {
 			return nil, err
 		}
 
 		key := string(in.Role) + " " + in.TalosVersion + " " + shape
 		if formByKey[key] == "" {
-			if formByKey[key], err = takeover.DetectForm(n.Config, in); err != nil {
+			if formByKey[key], err = extract.DetectForm(n.Config, in); err != nil {
 				return nil, err
 			}
 		}

@@ -1,4 +1,4 @@
-package manage
+package takeover
 
 import (
 	"context"
@@ -62,19 +62,19 @@ func (ad *adoption) ensureSchematic(ctx context.Context, n FoundNode) (id string
 	}
 	names := map[string]bool{}
 	for _, s := range all {
-		if ad.m.factoryID(s.YAML) == n.Schematic {
+		if ad.m.FactoryID(s.YAML) == n.Schematic {
 			return s.ID, nil
 		}
 		names[s.Name] = true
 	}
 
 	text := n.SchematicYAML
-	if ad.m.factoryID(text) != n.Schematic {
+	if ad.m.FactoryID(text) != n.Schematic {
 		text, err = ad.m.Factory.Schematic(ctx, n.Schematic)
 		if fleet.KindOf(err) == fleet.Unavailable || ctx.Err() != nil { // the factory may still know it
 			return "", err
 		}
-		if err != nil || ad.m.factoryID(text) != n.Schematic {
+		if err != nil || ad.m.FactoryID(text) != n.Schematic {
 			return "", nil //nolint:nilerr // it is noted that nobody knows it
 		}
 	}

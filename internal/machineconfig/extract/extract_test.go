@@ -1,4 +1,4 @@
-package takeover_test
+package extract_test
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 )
 
 // Manual settings, in the form up to Talos 1.13 and in the form of 1.14.
@@ -79,11 +79,11 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 			}
 			adoptForm(t, files.ControlPlane, &in)
 			what := tc.made + " on " + tc.runs + ", " + string(role)
-			found, err := takeover.ExtractSettings(config, in)
+			found, err := extract.Settings(config, in)
 			if err != nil || (tc.hand == "") != (len(found) == 1) { // the cluster has a different name in the records
 				t.Errorf("%s: %v, %v", what, formatSettings(found), err)
 			}
-			patches, err := takeover.ToPatches(found)
+			patches, err := extract.ToPatches(found)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -95,7 +95,7 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 			if tc.hand != "" && (!strings.Contains(all, "somaxconn") || !strings.Contains(all, "dnsDomain: home.arpa") || !strings.Contains(all, "10.42.0.0/16")) {
 				t.Errorf("%s: the patches are\n%s", what, all)
 			}
-			if left, err := takeover.ExtractSettings(config, in); err != nil || len(left) > 0 {
+			if left, err := extract.Settings(config, in); err != nil || len(left) > 0 {
 				t.Errorf("%s: with the patches, there is still %v, %v\n%s", what, formatSettings(left), err, all)
 			}
 		}
@@ -105,20 +105,20 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 // adoptForm sets the form and Kubernetes version of in from a control plane's config.
 func adoptForm(t *testing.T, config []byte, in *machineconfig.Input) {
 	t.Helper()
-	cluster, err := takeover.ReadCluster(config)
+	cluster, err := extract.ReadCluster(config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	plane := *in
 	plane.Role, plane.KubernetesVersion = fleet.ControlPlane, cluster.Kubernetes
-	form, err := takeover.DetectForm(config, plane)
+	form, err := extract.DetectForm(config, plane)
 	if err != nil {
 		t.Fatal(err)
 	}
 	in.Form, in.KubernetesVersion = form, cluster.Kubernetes
 }
 
-func formatSettings(all []takeover.Setting) (out []string) {
+func formatSettings(all []extract.Setting) (out []string) {
 	for _, s := range all {
 		out = append(out, string(s.Scope)+" "+s.Text+" "+s.SkipReason)
 	}
@@ -149,7 +149,7 @@ func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 			Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(runs),
 		}
 		adoptForm(t, files.ControlPlane, &in)
-		if found, err := takeover.ExtractSettings(files.ControlPlane, in); err != nil || len(found) > 0 {
+		if found, err := extract.Settings(files.ControlPlane, in); err != nil || len(found) > 0 {
 			t.Errorf("%s: %v, %v", runs, formatSettings(found), err)
 		}
 		if ours, err := machineconfig.Render(in); err != nil || !strings.Contains(strings.ToLower(string(ours)), "aescbc") {
@@ -169,14 +169,14 @@ func TestReadClusterReturnsClusterDetails(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := takeover.ReadCluster(files.ControlPlane)
-		want := takeover.Cluster{Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
-		if err != nil || got != want || !takeover.IsCompleteConfig(files.Worker) {
+		got, err := extract.ReadCluster(files.ControlPlane)
+		want := extract.Cluster{Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
+		if err != nil || got != want || !extract.IsCompleteConfig(files.Worker) {
 			t.Errorf("%s: %+v, %v", version, got, err)
 		}
 	}
 	for _, text := range []string{"", "cluster: {id: a}", "machine: {sysctls: {a: b}}", "{", "- op: add"} {
-		if takeover.IsCompleteConfig([]byte(text)) {
+		if extract.IsCompleteConfig([]byte(text)) {
 			t.Errorf("%q counts as a config", text)
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster_test
+package adopt_test
 
 import (
 	"context"
@@ -11,7 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -86,7 +87,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 	if err := node.ApplyConfig(t.Context(), next, talos.ApplyStaged); err != nil {
 		t.Fatal(err)
 	}
-	done, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{Servers: []string{"cloud-1"}})
+	done, err := l.Adopter.AdoptNodes(t.Context(), "ada", c.Name, adopt.Options{Servers: []string{"cloud-1"}})
 	if err == nil && len(done.Nodes) == 1 {
 		err = done.Nodes[0].Err
 	}
@@ -103,7 +104,7 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		_, files := createUnmanagedCluster(t, l, "v1.13.9")
-		c, taken, err := l.Manager.TakeOverCluster(t.Context(), "ada", client.NewCluster{Name: "home", Secrets: string(files.ControlPlane)}, "")
+		c, taken, err := takeover.FromConfig(t.Context(), l.Manager, "ada", client.NewCluster{Name: "home", Secrets: string(files.ControlPlane)}, "")
 		if err != nil || c.TalosVersion != "v1.13.9" || len(taken.Imported) != 7 || len(taken.Skipped) != 0 {
 			t.Fatalf("%+v, %v", taken, err)
 		}
@@ -146,7 +147,7 @@ func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 		}
 
 		checkStagedConfigStopsAdoption(t, l, c, files)
-		done, err := l.ClusterOps.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{})
+		done, err := l.Adopter.AdoptNodes(t.Context(), "ada", c.Name, adopt.Options{})
 		if err != nil || len(done.Nodes) != 2 || done.Unanswered != 1 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -190,7 +191,7 @@ func TestNodesWithADomainAreTakenOver(t *testing.T) {
 			m.PowerOn()
 		}
 		time.Sleep(h.Sim.World.RealDuration(10 * time.Minute))
-		options := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}
+		options := adopt.ClusterOptions{Talosconfig: string(h.talosconfig())}
 
 		h.patch(t, h.machines[3], "machine: {kubelet: {registerWithFQDN: true}}")
 		_, err := h.adopt(t, options)
@@ -245,7 +246,7 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			s, err := l.ClusterOps.Adopt(t.Context(), "ada", tc.server)
+			s, err := l.Adopter.Adopt(t.Context(), "ada", tc.server)
 			switch {
 			case tc.kind == "" && (err != nil || s.State != fleet.Ready && s.State != fleet.Configured || s.Assignment.Hostname != tc.server):
 				t.Errorf("%s: it is %s, %v", tc.why, s.State, err)

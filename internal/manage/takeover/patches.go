@@ -1,18 +1,18 @@
-package manage
+package takeover
 
 import (
 	"context"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
 // derivePatches finds the patches that reproduce each node's running config. A setting goes into the widest layer whose nodes
 // all have it. Settings that no patch can express, or that a layer must not contain, are listed in Skipped.
 func (ad *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
-	ad.layers, ad.TakeoverReport = nil, TakeoverReport{Skipped: slices.Clone(ad.notes)}
+	ad.layers, ad.Report = nil, Report{Skipped: slices.Clone(ad.notes)}
 	ad.Imported = []string{"endpoint " + ad.Cluster.Endpoint, "Talos " + ad.Cluster.TalosVersion, "Kubernetes " + ad.Cluster.KubernetesVersion}
 	if ad.Cluster.PrivateNetwork != "" {
 		ad.Imported = append(ad.Imported, "private network "+ad.Cluster.PrivateNetwork)
@@ -51,11 +51,11 @@ func (ad *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
 }
 
 type refusedSetting struct {
-	takeover.Setting
+	extract.Setting
 	err error
 }
 
-func skipReason(s takeover.Setting, refused []refusedSetting) string {
+func skipReason(s extract.Setting, refused []refusedSetting) string {
 	if s.SkipReason != "" {
 		return s.SkipReason
 	}
@@ -80,14 +80,14 @@ func (ad *adoption) render(ctx context.Context, t *patches.Trial, layer patches.
 }
 
 // findDrift returns, for each node, the running settings that the planned records do not reproduce.
-func (ad *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeover.Setting, error) {
+func (ad *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]extract.Setting, error) {
 	wanted, running, err := ad.render(ctx, t, patches.LayerRef{})
 	if err != nil {
 		return nil, err
 	}
-	drift := make([][]takeover.Setting, len(ad.nodes))
+	drift := make([][]extract.Setting, len(ad.nodes))
 	for i := range wanted {
-		if drift[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
+		if drift[i], err = extract.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +96,7 @@ func (ad *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeov
 
 // checkSameSecrets fails if the nodes have different secrets, which means that a rotation was left unfinished. The records use
 // the secrets of the first control plane.
-func (ad *adoption) checkSameSecrets(drift [][]takeover.Setting) error {
+func (ad *adoption) checkSameSecrets(drift [][]extract.Setting) error {
 	for i, all := range drift {
 		role := ad.Servers[i].Assignment.Role
 		for _, s := range all {
@@ -111,12 +111,12 @@ func (ad *adoption) checkSameSecrets(drift [][]takeover.Setting) error {
 }
 
 // allNodesHave reports whether all nodes of a role have the setting. An empty role means the whole cluster.
-func (ad *adoption) allNodesHave(drift [][]takeover.Setting, s *takeover.Setting, role fleet.Role) bool {
+func (ad *adoption) allNodesHave(drift [][]extract.Setting, s *extract.Setting, role fleet.Role) bool {
 	for i := range ad.nodes {
 		if role != "" && ad.Servers[i].Assignment.Role != role {
 			continue
 		}
-		if !slices.ContainsFunc(drift[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
+		if !slices.ContainsFunc(drift[i], func(o extract.Setting) bool { return s.Equal(&o) }) {
 			return false
 		}
 	}
@@ -124,7 +124,7 @@ func (ad *adoption) allNodesHave(drift [][]takeover.Setting, s *takeover.Setting
 }
 
 // groupByLayer assigns settings to layers, widest first.
-func (ad *adoption) groupByLayer(drift [][]takeover.Setting, widest fleet.Scope) (layers []layerSettings) {
+func (ad *adoption) groupByLayer(drift [][]extract.Setting, widest fleet.Scope) (layers []layerSettings) {
 	c := ad.Cluster
 	hasWorkers := ad.Servers[len(ad.Servers)-1].Assignment.Role == fleet.Worker
 	for _, scope := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeServer} {
@@ -149,7 +149,7 @@ func (ad *adoption) groupByLayer(drift [][]takeover.Setting, widest fleet.Scope)
 }
 
 // widestScope returns the widest scope that a setting fits into.
-func (ad *adoption) widestScope(drift [][]takeover.Setting, s *takeover.Setting, role fleet.Role, widest fleet.Scope, hasWorkers bool) fleet.Scope {
+func (ad *adoption) widestScope(drift [][]extract.Setting, s *extract.Setting, role fleet.Role, widest fleet.Scope, hasWorkers bool) fleet.Scope {
 	switch {
 	case s.Scope == fleet.ScopeServer || widest == fleet.ScopeServer:
 		return fleet.ScopeServer
@@ -171,7 +171,7 @@ func mergeLayer(layers []layerSettings, l layerSettings) []layerSettings {
 		return append(layers, l)
 	}
 	for _, s := range l.settings {
-		if !slices.ContainsFunc(layers[i].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
+		if !slices.ContainsFunc(layers[i].settings, func(o extract.Setting) bool { return s.Equal(&o) }) {
 			layers[i].settings = append(layers[i].settings, s)
 		}
 	}
@@ -182,7 +182,7 @@ func mergeLayer(layers []layerSettings, l layerSettings) []layerSettings {
 // returns the rejected ones.
 func (ad *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l layerSettings) (refused []refusedSetting, err error) {
 	before := slices.Clone(ad.layers)
-	try := func(settings []takeover.Setting) error {
+	try := func(settings []extract.Setting) error {
 		ad.layers = slices.Clone(before)
 		if err := ad.addPatches(l.ref, settings); err != nil {
 			return err
@@ -218,8 +218,8 @@ func (ad *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l la
 }
 
 // addPatches appends patches for the settings to the pending layer.
-func (ad *adoption) addPatches(ref patches.LayerRef, settings []takeover.Setting) error {
-	newPatches, err := takeover.ToPatches(settings)
+func (ad *adoption) addPatches(ref patches.LayerRef, settings []extract.Setting) error {
+	newPatches, err := extract.ToPatches(settings)
 	if err != nil || len(newPatches) == 0 {
 		return err
 	}

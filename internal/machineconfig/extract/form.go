@@ -1,4 +1,4 @@
-package takeover
+package extract
 
 import (
 	"slices"
@@ -62,9 +62,9 @@ func StructureKey(config []byte) (string, error) {
 	return strings.Join(slices.Compact(all), " "), nil
 }
 
-// ExtractSettings returns the settings that config has and our config for the same node lacks; see DiffSettingsWithSecrets. Errors are of
+// Settings returns the settings that config has and our config for the same node lacks; see DiffSettingsWithSecrets. Errors are of
 // kind fleet.Invalid.
-func ExtractSettings(config []byte, in machineconfig.Input) ([]Setting, error) {
+func Settings(config []byte, in machineconfig.Input) ([]Setting, error) {
 	if docs, err := splitConfig(config); err == nil { // the comparison reports an error
 		in.EphemeralDisk = ephemeralDisk(docs)
 	}

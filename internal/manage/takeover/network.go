@@ -1,23 +1,23 @@
-package manage
+package takeover
 
 import (
 	"context"
 	"net/netip"
 	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 )
 
 // detectPrivateNetwork finds the private network that all nodes share, each node's address in it, and its vSwitch. New nodes get an
 // address from it, and a replacement gets the old server's address. If the network is ambiguous, nothing is recorded.
 func (ad *adoption) detectPrivateNetwork(ctx context.Context) error {
-	configured, vips := make([][]takeover.Network, len(ad.nodes)), []netip.Addr{}
+	configured, vips := make([][]extract.Network, len(ad.nodes)), []netip.Addr{}
 	for i, n := range ad.nodes {
 		var err error
-		if configured[i], err = takeover.Networks(n.Config); err != nil {
+		if configured[i], err = extract.Networks(n.Config); err != nil {
 			return err
 		}
-		shared, err := takeover.VIPs(n.Config)
+		shared, err := extract.VIPs(n.Config)
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (ad *adoption) detectPrivateNetwork(ctx context.Context) error {
 }
 
 // addressesIn returns each node's address in a network, and the VLAN. It returns nil unless every node has exactly one address there.
-func (ad *adoption) addressesIn(network netip.Prefix, configured [][]takeover.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
+func (ad *adoption) addressesIn(network netip.Prefix, configured [][]extract.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
 	for i, n := range ad.nodes {
 		candidates := slices.Clone(n.Addresses)
 		for _, nodeNetwork := range configured[i] {

@@ -1,19 +1,21 @@
-package manage
+package takeover
 
 import (
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 )
 
-// AdoptionTalosconfig returns an admin talosconfig for an external cluster, and the addresses at which its nodes may answer. The
+// Talosconfig returns an admin talosconfig for an external cluster, and the addresses at which its nodes may answer. The
 // input is a talosconfig with a context, or secrets: a control plane's machine config or a secrets bundle.
-func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string) (config []byte, addresses []string, err error) {
+func Talosconfig(m *manage.Manager, name, talosconfig, context, secrets string) (config []byte, addresses []string, err error) {
 	var a machineconfig.TalosContext
 	if talosconfig != "" {
 		if a, err = machineconfig.ParseAdminContext([]byte(talosconfig), context, m.Now()); err != nil && (secrets == "" || fleet.KindOf(err) != fleet.Refused) {
@@ -32,8 +34,8 @@ func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string
 		return nil, nil, err
 	}
 	addresses = a.Addresses
-	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsCompleteConfig(text) {
-		info, err := takeover.ReadCluster(text)
+	if text := incoming.ExtractConfig([]byte(secrets)); extract.IsCompleteConfig(text) {
+		info, err := extract.ReadCluster(text)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -56,7 +58,7 @@ func RequireSettledConfig(address string, running, bootConfig []byte) ([]byte, e
 }
 
 // IsTalosconfig reports whether text is a talosconfig, rather than a machine config or a secrets bundle.
-func (m *Manager) IsTalosconfig(text []byte) bool {
-	a, _ := machineconfig.ParseAdminContext(text, "", m.Now()) // its validity is checked later
+func IsTalosconfig(text []byte, now time.Time) bool {
+	a, _ := machineconfig.ParseAdminContext(text, "", now) // its validity is checked later
 	return a.IsTalosconfig
 }

@@ -1,18 +1,35 @@
-package cluster
+// Package adopt brings running Talos nodes under management without reinstalling them. It finds the nodes, verifies
+// that each is the server in the records, and reads their machine configs. Package takeover turns those into records.
+//
+// Adoption runs within the request, not as a durable operation. It neither changes a node's machine config nor
+// reboots it.
+package adopt
 
 import (
 	"cmp"
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
+// Adopter adopts nodes and whole clusters.
+type Adopter struct {
+	*operation.Runner
+	manager *manage.Manager
+}
+
+// New returns an Adopter that reaches nodes through runner, and writes records through m.
+func New(runner *operation.Runner, m *manage.Manager) *Adopter {
+	return &Adopter{Runner: runner, manager: m}
+}
+
 // Adopt takes over a server that already runs Talos. The server must be assigned to a cluster whose secrets were imported, and
 // must answer with that cluster's certificates as the assigned node. The machine is not changed.
-func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server, error) {
-	s, err := o.Store.Server(ctx, ref)
+func (ad *Adopter) Adopt(ctx context.Context, actor, ref string) (fleet.Server, error) {
+	s, err := ad.Store.Server(ctx, ref)
 	if err != nil {
 		return s, err
 	}
@@ -20,21 +37,21 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		return s, err
 	}
 
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+	cluster, err := ad.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return s, err
 	}
-	node, err := o.verifyAssignedNode(ctx, &cluster, s)
+	node, err := ad.verifyAssignedNode(ctx, &cluster, s)
 	if err != nil {
 		return s, err
 	}
 
-	if err := o.RecordNodeUUID(ctx, s, node.UUID); err != nil {
+	if err := ad.RecordNodeUUID(ctx, s, node.UUID); err != nil {
 		return s, err
 	}
-	o.recordFacts(ctx, &s)
+	ad.recordFacts(ctx, &s)
 	if s.Assignment.Role == fleet.ControlPlane {
-		if err := o.adoptEtcd(ctx, cluster, s); err != nil {
+		if err := ad.adoptEtcd(ctx, cluster, s); err != nil {
 			return s, err
 		}
 	}
@@ -44,37 +61,37 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	if s.Assignment.InstallDisk == "" && len(s.Facts.Disks) > 1 { // an install could not tell which it is
 		s.Assignment.InstallDisk = systemDisk(s.Facts)
 	}
-	if _, err := o.Store.Assign(ctx, s.ID, s.Assignment); err != nil {
+	if _, err := ad.Store.Assign(ctx, s.ID, s.Assignment); err != nil {
 		return s, err
 	}
 
-	if err := o.Store.SetTakenOver(ctx, s.ID); err != nil {
+	if err := ad.Store.SetTakenOver(ctx, s.ID); err != nil {
 		return s, err
 	}
 
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.keepForeignRules(ctx, s) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return ad.keepForeignRules(ctx, s) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // a cluster is also adopted while its API is down
-		o.Log.Warn("the node may lose labels and taints from another manager's rules", "server", s.Name, "error", err)
+		ad.Log.Warn("the node may lose labels and taints from another manager's rules", "server", s.Name, "error", err)
 	}
 
 	state := fleet.Configured
-	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" {
+	if why, err := ad.NotReadyReason(ctx, s); err == nil && why == "" {
 		state = fleet.Ready
 	}
-	if err := o.SetServerState(ctx, s, state); err != nil {
+	if err := ad.SetServerState(ctx, s, state); err != nil {
 		return s, err
 	}
 	s.State = state
-	return s, o.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
+	return s, ad.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
 }
 
 // keepForeignRules keeps the labels and taints of another manager's rules, which would count as those of deleted rules.
-func (o *Operations) keepForeignRules(ctx context.Context, s fleet.Server) error {
-	rules, err := o.Store.Rules(ctx, s.Assignment.ClusterID)
+func (ad *Adopter) keepForeignRules(ctx context.Context, s fleet.Server) error {
+	rules, err := ad.Store.Rules(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
 	}
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+	k, err := ad.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
 	}
@@ -89,11 +106,11 @@ func (o *Operations) keepForeignRules(ctx context.Context, s fleet.Server) error
 
 // recordFacts reads the hardware of a server from its node, unless it is known. Variables such as ${mac} need it. Failures are
 // tolerated, because Talos before 1.8 does not report it.
-func (o *Operations) recordFacts(ctx context.Context, s *fleet.Server) {
+func (ad *Adopter) recordFacts(ctx context.Context, s *fleet.Server) {
 	if !s.Facts.At.IsZero() {
 		return
 	}
-	node, err := o.Connect(ctx, *s)
+	node, err := ad.Connect(ctx, *s)
 	if err != nil {
 		return
 	}
@@ -103,9 +120,9 @@ func (o *Operations) recordFacts(ctx context.Context, s *fleet.Server) {
 	if err != nil {
 		return
 	}
-	facts.At = o.Now()
-	if err := o.Store.SetFacts(ctx, s.ID, facts); err != nil {
-		o.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
+	facts.At = ad.Now()
+	if err := ad.Store.SetFacts(ctx, s.ID, facts); err != nil {
+		ad.Log.Warn("cannot save the hardware of a server that was taken over", "server", s.ID, "error", err)
 		return
 	}
 	s.Facts = facts
@@ -127,13 +144,13 @@ func checkAdoptable(s fleet.Server) error {
 }
 
 // verifyAssignedNode checks that the machine at the server's address is the node that the records describe.
-func (o *Operations) verifyAssignedNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
-	n, err := o.IdentifyNode(ctx, cluster, s)
+func (ad *Adopter) verifyAssignedNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
+	n, err := ad.IdentifyNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
 			WithHint("is it in that cluster, were its secrets imported, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
 	}
-	install, err := o.FindUnjoinedInstall(ctx, s)
+	install, err := ad.FindUnjoinedInstall(ctx, s)
 	if err != nil {
 		return n, err
 	}
@@ -173,13 +190,13 @@ func checkSameNodeName(hostname, kubernetesName string) error {
 }
 
 // adoptEtcd marks the cluster as bootstrapped if the control plane has etcd data, so that it is never bootstrapped again.
-func (o *Operations) adoptEtcd(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
-	state, err := o.Etcd.Service(ctx, &cluster, s)
+func (ad *Adopter) adoptEtcd(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
+	state, err := ad.Etcd.Service(ctx, &cluster, s)
 	if err != nil || !state.HasData || !cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	if _, err := o.Store.ClaimBootstrap(ctx, cluster.ID, s.ID); err != nil {
+	if _, err := ad.Store.ClaimBootstrap(ctx, cluster.ID, s.ID); err != nil {
 		return err
 	}
-	return o.Store.MarkBootstrapped(ctx, cluster.ID, o.Now())
+	return ad.Store.MarkBootstrapped(ctx, cluster.ID, ad.Now())
 }

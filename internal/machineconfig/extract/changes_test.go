@@ -1,4 +1,4 @@
-package takeover_test
+package extract_test
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 )
 
 // These settings cannot be reproduced by a plain merge: ordered lists, zero values and free-form sections.
@@ -93,11 +93,11 @@ func checkPatchesReproduce(t *testing.T, in machineconfig.Input, a, b fleet.Patc
 		return text
 	}
 	theirs := render(b)
-	found, err := takeover.DiffSettings(render(a), theirs)
-	if err != nil || len(found) == 0 || slices.ContainsFunc(found, func(s takeover.Setting) bool { return s.SkipReason != "" }) {
+	found, err := extract.DiffSettings(render(a), theirs)
+	if err != nil || len(found) == 0 || slices.ContainsFunc(found, func(s extract.Setting) bool { return s.SkipReason != "" }) {
 		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
-	patches, err := takeover.ToNamedPatches("kept", found)
+	patches, err := extract.ToNamedPatches("kept", found)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,17 +113,17 @@ func TestSecretsAndRecordsStayOutOfPatches(t *testing.T) {
 	theirs := "version: v1alpha1\nmachine: {type: worker, token: cccc.dddddddd, acceptedCAs: [{crt: YQ==}], sysctls: {a: b}, install: {image: factory.talos.dev/metal-installer/x:v1.14.1}}\n" +
 		"cluster: {controlPlane: {endpoint: https://10.0.0.2:6443}}\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: 'off'\nhostname: other\n" +
 		"---\napiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: registry.example.com\nusername: me\npassword: letmein-please\n"
-	found, err := takeover.DiffSettings([]byte(ours), []byte(theirs))
+	found, err := extract.DiffSettings([]byte(ours), []byte(theirs))
 	if err != nil || len(found) != 7 {
 		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
 
 	for _, s := range found {
-		if text := formatSettings([]takeover.Setting{s})[0]; (s.SkipReason == "") != strings.Contains(text, "sysctls") || strings.Contains(text, "letmein") || strings.Contains(text, "dddd") {
+		if text := formatSettings([]extract.Setting{s})[0]; (s.SkipReason == "") != strings.Contains(text, "sysctls") || strings.Contains(text, "letmein") || strings.Contains(text, "dddd") {
 			t.Errorf("%s", text)
 		}
 	}
-	patches, err := takeover.ToNamedPatches("kept", found)
+	patches, err := extract.ToNamedPatches("kept", found)
 	if err != nil || len(patches) != 1 || patches[0].Text != "machine:\n  sysctls:\n    a: b\n" {
 		t.Errorf("%+v, %v", patches, err)
 	}
@@ -138,8 +138,8 @@ func TestTheRulesOfOurFirewallStayOutOfPatches(t *testing.T) {
 	theirs := plain + rule("own", "192.0.2.0/24") + rule("talos-manager-talos-tcp", "192.0.2.1/32") + block
 
 	for ours, want := range map[string]int{plain: 1, plain + rule("talos-manager-talos-tcp", "192.0.2.2/32") + block: 1} {
-		all, err := takeover.DiffSettingsWithSecrets([]byte(ours), []byte(theirs))
-		if all = slices.DeleteFunc(all, func(s takeover.Setting) bool { return s.SkipReason != "" }); err != nil || len(all) != want {
+		all, err := extract.DiffSettingsWithSecrets([]byte(ours), []byte(theirs))
+		if all = slices.DeleteFunc(all, func(s extract.Setting) bool { return s.SkipReason != "" }); err != nil || len(all) != want {
 			t.Errorf("against %q, patches get %q, %v", ours, formatSettings(all), err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestADocumentThatIsThereTwiceIsNamed(t *testing.T) {
 		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2}\n": "VolumeConfig EPHEMERAL is there twice",
 		"machine: {sysctls: {a: b}}\n": "the document with machine: and cluster: is there twice",
 	} {
-		if _, err := takeover.DiffSettings([]byte(ours), []byte(ours+"---\n"+more)); err == nil || err.Error() != want || fleet.HintOf(err) == "" {
+		if _, err := extract.DiffSettings([]byte(ours), []byte(ours+"---\n"+more)); err == nil || err.Error() != want || fleet.HintOf(err) == "" {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package manage
+package takeover
 
 import (
 	"cmp"
@@ -9,7 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -23,13 +24,13 @@ type RunningNode struct {
 // ImportVersions records the versions of the first node, which should be a control plane, and the oldest form of all. A cluster that
 // is already in use is left unchanged. If the Talos version or form changes, patches imported earlier from a file are dropped,
 // because the nodes are the better source.
-func (m *Manager) ImportVersions(ctx context.Context, actor, ref string, nodes []RunningNode) (report TakeoverReport, err error) {
+func ImportVersions(ctx context.Context, m *manage.Manager, actor, ref string, nodes []RunningNode) (report Report, err error) {
 	talos, config := nodes[0].Server.TalosVersion, nodes[0].Config
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return report, err
 	}
-	info, err := takeover.ReadCluster(config)
+	info, err := extract.ReadCluster(config)
 	if err != nil {
 		return report, err
 	}
@@ -58,7 +59,7 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref string, nodes [
 		}
 	}
 
-	if err := m.saveVersions(ctx, actor, c, running); err != nil {
+	if err := saveVersions(ctx, m, actor, c, running); err != nil {
 		report.Skipped = append(report.Skipped, "Talos "+talos+", Kubernetes "+running.KubernetesVersion+"\n"+err.Error())
 		return report, nil
 	}
@@ -68,10 +69,10 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref string, nodes [
 
 // saveVersions gives a cluster the versions and the form of running. If its patches refuse that, the form follows in a second step,
 // which rewrites them.
-func (m *Manager) saveVersions(ctx context.Context, actor string, c, running fleet.Cluster) error {
+func saveVersions(ctx context.Context, m *manage.Manager, actor string, c, running fleet.Cluster) error {
 	update := func(form string) error {
 		change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &form, Why: "its nodes run them"}
-		_, err := m.saveClusterChange(ctx, actor, c.ID, change)
+		_, err := m.SaveClusterChange(ctx, actor, c.ID, change)
 		return err
 	}
 	err := update(running.ConfigForm)
@@ -82,32 +83,32 @@ func (m *Manager) saveVersions(ctx context.Context, actor string, c, running fle
 }
 
 func removeImportedPatches(c *fleet.Contents) error {
-	c.Patches = slices.DeleteFunc(slices.Clone(c.Patches), func(p fleet.Patch) bool { return strings.HasPrefix(p.Name, takeover.DefaultPatchName) })
+	c.Patches = slices.DeleteFunc(slices.Clone(c.Patches), func(p fleet.Patch) bool { return strings.HasPrefix(p.Name, extract.DefaultPatchName) })
 	return nil
 }
 
 // ImportSettings creates patches for the running settings of nodes that the records do not reproduce. Each goes to the cluster,
 // to a role whose nodes all have it, or else to the server. If save is false, it only reports the differences.
-func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes []RunningNode, save bool) (report TakeoverReport, err error) {
+func ImportSettings(ctx context.Context, m *manage.Manager, actor, ref string, nodes []RunningNode, save bool) (report Report, err error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return report, err
 	}
-	completeRoles, err := m.fullyCoveredRoles(ctx, c, nodes)
+	completeRoles, err := fullyCoveredRoles(ctx, m, c, nodes)
 	if err != nil {
 		return report, err
 	}
-	if nodes, err = m.importConfigForms(ctx, c, nodes); err != nil {
+	if nodes, err = importConfigForms(ctx, m, c, nodes); err != nil {
 		return report, err
 	}
 	// In the second round, settings that another patch overrides or a shared layer rejects go to the servers' layers.
 	for round := 0; round < 2 && save; round++ {
-		drift, err := m.findDrift(ctx, nodes)
+		drift, err := findDrift(ctx, m, nodes)
 		if err != nil {
 			return report, err
 		}
 		for _, l := range groupSettingsByLayer(c, nodes, drift, completeRoles, round > 0) {
-			if err := m.saveImportedSettings(ctx, actor, l); err != nil {
+			if err := saveImportedSettings(ctx, m, actor, l); err != nil {
 				if round > 0 {
 					report.addSkipped(l.settings, err)
 				}
@@ -119,7 +120,7 @@ func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes [
 		}
 	}
 
-	remaining, err := m.findDrift(ctx, nodes)
+	remaining, err := findDrift(ctx, m, nodes)
 	for i, all := range remaining {
 		for _, s := range all {
 			text := s.Text + "\nserver " + nodes[i].Server.Name
@@ -134,7 +135,7 @@ func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes [
 
 // importConfigForms records the form of nodes whose machine config has a newer form than their cluster. Without it, a plan would list
 // the defaults of that form as differences.
-func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode) ([]RunningNode, error) {
+func importConfigForms(ctx context.Context, m *manage.Manager, c fleet.Cluster, nodes []RunningNode) ([]RunningNode, error) {
 	forms, err := detectNodeConfigForms(&c, nodes)
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes 
 }
 
 // fullyCoveredRoles reports for each role whether nodes includes all of its running nodes.
-func (m *Manager) fullyCoveredRoles(ctx context.Context, c fleet.Cluster, nodes []RunningNode) (map[fleet.Role]bool, error) {
+func fullyCoveredRoles(ctx context.Context, m *manage.Manager, c fleet.Cluster, nodes []RunningNode) (map[fleet.Role]bool, error) {
 	all, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	covered := map[fleet.Role]bool{fleet.ControlPlane: true, fleet.Worker: true}
 	for _, s := range all {
@@ -166,7 +167,7 @@ func (m *Manager) fullyCoveredRoles(ctx context.Context, c fleet.Cluster, nodes 
 }
 
 // findDrift returns, for each node, the running settings that the current records do not reproduce.
-func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeover.Setting, error) {
+func findDrift(ctx context.Context, m *manage.Manager, nodes []RunningNode) ([][]extract.Setting, error) {
 	servers, running := make([]fleet.Server, len(nodes)), make([][]byte, len(nodes))
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.Config
@@ -175,9 +176,9 @@ func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeo
 	if err != nil {
 		return nil, err
 	}
-	all := make([][]takeover.Setting, len(nodes))
+	all := make([][]extract.Setting, len(nodes))
 	for i := range nodes {
-		if all[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
+		if all[i], err = extract.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, fleet.Errorf(fleet.KindOf(err), "compare node %s with its records: %w", nodes[i].Server.Name, err).WithHint("%s", fleet.AdviceOf(err))
 		}
 		for j := range all[i] {
@@ -193,16 +194,16 @@ func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeo
 type layerSettings struct {
 	ref      patches.LayerRef
 	title    string
-	settings []takeover.Setting
+	settings []extract.Setting
 }
 
-func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, drift [][]takeover.Setting, completeRoles map[fleet.Role]bool, serverOnly bool) (layers []layerSettings) {
-	shared := func(s takeover.Setting, role fleet.Role) bool {
+func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, drift [][]extract.Setting, completeRoles map[fleet.Role]bool, serverOnly bool) (layers []layerSettings) {
+	shared := func(s extract.Setting, role fleet.Role) bool {
 		for i, n := range nodes {
 			if role != "" && n.Server.Assignment.Role != role {
 				continue
 			}
-			if !slices.ContainsFunc(drift[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
+			if !slices.ContainsFunc(drift[i], func(o extract.Setting) bool { return s.Equal(&o) }) {
 				return false
 			}
 		}
@@ -225,7 +226,7 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, drift [][]takeov
 			if index < 0 {
 				index, layers = len(layers), append(layers, l)
 			}
-			if !slices.ContainsFunc(layers[index].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
+			if !slices.ContainsFunc(layers[index].settings, func(o extract.Setting) bool { return s.Equal(&o) }) {
 				layers[index].settings = append(layers[index].settings, s)
 			}
 		}
@@ -235,8 +236,8 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, drift [][]takeov
 }
 
 // saveImportedSettings adds patches for the settings to their layer. The nodes already run them, so they are saved for the next install.
-func (m *Manager) saveImportedSettings(ctx context.Context, actor string, l layerSettings) error {
-	imported, err := takeover.ToPatches(l.settings)
+func saveImportedSettings(ctx context.Context, m *manage.Manager, actor string, l layerSettings) error {
+	imported, err := extract.ToPatches(l.settings)
 	if err != nil || len(imported) == 0 {
 		return err
 	}

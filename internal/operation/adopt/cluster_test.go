@@ -1,4 +1,4 @@
-package cluster_test
+package adopt_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/adopt"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -77,7 +77,7 @@ func newUnmanagedClusterWith(t *testing.T, version, patch string, change func(*w
 func (uc *unmanagedCluster) waitForMembers(t *testing.T) {
 	t.Helper()
 	err := wait.Until(t.Context(), "the nodes to know each other", uc.WorldSecond(), func(ctx context.Context) (bool, error) {
-		all, err := uc.Ops.FindNodes(ctx, uc.talosconfig(), uc.address(0))
+		all, err := uc.Adopter.FindNodes(ctx, uc.talosconfig(), uc.address(0))
 		return err == nil && len(all) == len(uc.machines), nil
 	})
 	if err != nil {
@@ -112,9 +112,9 @@ func (uc *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 	}
 }
 
-func (uc *unmanagedCluster) adopt(t *testing.T, o cluster.AdoptClusterOptions) (cluster.AdoptResult, error) {
+func (uc *unmanagedCluster) adopt(t *testing.T, o adopt.ClusterOptions) (adopt.Result, error) {
 	t.Helper()
-	return uc.ClusterOps.AdoptCluster(t.Context(), uc.Manager, "ada", "home", o)
+	return uc.Adopter.AdoptCluster(t.Context(), "ada", "home", o)
 }
 
 // wantNoRecords fails the test if any part of the cluster was recorded.
@@ -144,13 +144,13 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 				h.patch(t, h.machines[0], "machine: {registries: {config: {registry.example.org: {auth: {username: ada, password: not-for-all}}}}}")
 				h.patch(t, h.machines[1], "machine: {sysctls: {vm.max_map_count: '262144'}}")
 				h.patch(t, h.machines[3], "machine: {sysctls: {vm.max_map_count: '262144'}}")
-				tried, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), DryRun: true})
+				tried, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig()), DryRun: true})
 				if err != nil || len(tried.Nodes) != 4 || len(tried.Skipped) > 0 {
 					t.Fatalf("%+v, %v", tried, err)
 				}
 				h.wantNoRecords(t)
 
-				done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
+				done, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())})
 				if err != nil || !slices.Equal(done.Imported, tried.Imported) || strings.Contains(strings.Join(done.Imported, " "), "not-for-all") {
 					t.Fatalf("%q, %v", done.Imported, err)
 				}
@@ -160,7 +160,7 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 					}
 				}
 				h.wantNoDiff(t)
-				if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "cluster adopt home") {
+				if _, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())}); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "cluster adopt home") {
 					t.Errorf("once more: %v; %s", err, fleet.HintOf(err))
 				}
 			})
@@ -182,7 +182,7 @@ func TestAClusterWithoutDiscoveryIsTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch+"  discovery: {enabled: false}\n")
-		if done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}); err != nil || len(done.Nodes) != 4 {
+		if done, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())}); err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
 		h.wantNoDiff(t)
@@ -198,7 +198,7 @@ func TestAClusterWithIPv6OnlyIsTakenOver(t *testing.T) {
 			m.IPv4, m.AutoIPv6 = netip.Addr{}, true
 			m.PowerOn()
 		})
-		done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
+		done, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())})
 		if err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -220,7 +220,7 @@ func TestAVirtualIPIsNotRecordedForAServer(t *testing.T) {
 		h := newUnmanagedClusterWith(t, "v1.13.9", manualPatch, func(m *world.Machine) { m.AutoIPv6 = true })
 		addresses := h.machines[3].Addresses()
 		h.patch(t, h.machines[3], "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: "+addresses[0].String()+"\nlink: eth0\n")
-		done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
+		done, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())})
 		if err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -244,7 +244,7 @@ func TestATalosconfigOfAnotherClusterIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Replace(string(files.Talosconfig), "endpoints: []", "endpoints: ["+h.address(0)+", "+h.address(1)+"]", 1)
-		if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
+		if _, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
 			t.Errorf("%v; %s", err, fleet.HintOf(err))
 		}
 		h.wantNoRecords(t)
@@ -271,7 +271,7 @@ func TestAClusterWithMixedSecretsOrAStagedConfigIsNotAdopted(t *testing.T) {
 			return "cluster:\n    ca:\n" + lines[0] + "\n" + lines[1] + "\n"
 		}
 		h.patch(t, h.machines[1], ca(files.ControlPlane))
-		o := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Confirmed: true}
+		o := adopt.ClusterOptions{Talosconfig: string(h.talosconfig()), Confirmed: true}
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not have the same secrets") {
 			t.Errorf("with two authorities: %v", err)
 		}
@@ -296,17 +296,17 @@ func TestAClusterIsTakenOverByTheConfigOfAControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
-		if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Context: "work"}); !strings.Contains(fleet.HintOf(err), "it has home") {
+		if _, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig()), Context: "work"}); !strings.Contains(fleet.HintOf(err), "it has home") {
 			t.Errorf("another context: %v; %s", err, fleet.HintOf(err))
 		}
 		h.ClockOffset.Store(int64(2 * 365 * 24 * time.Hour))
 		h.Manager.Now = h.Now
-		_, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
+		_, err := h.adopt(t, adopt.ClusterOptions{Talosconfig: string(h.talosconfig())})
 		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "ended on") || !strings.Contains(fleet.HintOf(err), "--secrets @controlplane.yaml") {
 			t.Errorf("an old certificate: %v; %s", err, fleet.HintOf(err))
 		}
 		h.ClockOffset.Store(0)
-		if done, err := h.adopt(t, cluster.AdoptClusterOptions{Secrets: string(h.files.ControlPlane)}); err != nil || len(done.Nodes) != 4 {
+		if done, err := h.adopt(t, adopt.ClusterOptions{Secrets: string(h.files.ControlPlane)}); err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
 		h.wantNoDiff(t)

@@ -1,4 +1,13 @@
-package manage
+// Package takeover creates the records of a cluster that another tool set up, so that the manager renders the machine
+// configs that its nodes already run. Package extract finds the settings; this package stores them as patches in the
+// widest layer that fits.
+//
+//   - FromNodes records a cluster with all its nodes, in one transaction.
+//   - FromConfig records a cluster from the machine config of one control plane. ImportVersions and ImportSettings
+//     complete it when its nodes are adopted.
+//
+// It never contacts a node: package adopt does that.
+package takeover
 
 import (
 	"context"
@@ -10,49 +19,50 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// TakeoverReport lists which settings of a running cluster were imported and which were not. The entries are text for users and
+// Report lists which settings of a running cluster were imported and which were not. The entries are text for users and
 // contain no secrets.
-type TakeoverReport struct {
+type Report struct {
 	Imported []string // "Talos v1.11.6"
 	Skipped  []string // each with the reason
 }
 
 // Empty reports whether there was nothing to take over.
-func (t TakeoverReport) Empty() bool { return len(t.Imported)+len(t.Skipped) == 0 }
+func (t Report) Empty() bool { return len(t.Imported)+len(t.Skipped) == 0 }
 
-// TakeOverCluster is like CreateCluster, but also accepts a running cluster. If n.Secrets is the machine config of a control
+// FromConfig is like CreateCluster, but also accepts a running cluster. If n.Secrets is the machine config of a control
 // plane, it supplies the endpoint and versions that the request leaves empty. Its other non-default settings become patches of
 // the cluster and its control planes. An endpoint equal to suggestedEndpoint was not typed by the user, so the config's endpoint
 // wins.
-func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggestedEndpoint string) (fleet.Cluster, TakeoverReport, error) {
+func FromConfig(ctx context.Context, m *manage.Manager, actor string, n client.NewCluster, suggestedEndpoint string) (fleet.Cluster, Report, error) {
 	running := incoming.ExtractConfig([]byte(n.Secrets))
 	if n.Secrets != "" {
 		bundle, err := m.ExtractSecrets([]byte(n.Secrets))
 		if err != nil {
-			return fleet.Cluster{}, TakeoverReport{}, err
+			return fleet.Cluster{}, Report{}, err
 		}
 		n.Secrets = string(bundle)
 	}
-	if !takeover.IsCompleteConfig(running) {
+	if !extract.IsCompleteConfig(running) {
 		if n.LoadBalancer != "" && n.Endpoint == suggestedEndpoint {
 			n.Endpoint = ""
 		}
 		c, err := m.CreateCluster(ctx, actor, n)
-		return c, TakeoverReport{}, err
+		return c, Report{}, err
 	}
-	info, err := takeover.ReadCluster(running)
+	info, err := extract.ReadCluster(running)
 	if err != nil {
-		return fleet.Cluster{}, TakeoverReport{}, err
+		return fleet.Cluster{}, Report{}, err
 	}
 	if n.Endpoint == suggestedEndpoint && info.Endpoint != "" {
 		n.Endpoint = ""
 	}
-	var report TakeoverReport
+	var report Report
 	for _, f := range []struct {
 		what   string
 		to     *string
@@ -76,7 +86,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 		n.TalosVersion = talos
 	}
 
-	c, err := m.newCluster(ctx, n, time.Time{})
+	c, err := m.BuildCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, report, err
 	}
@@ -86,7 +96,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	if err := detectConfigForm(&c, running); err != nil {
 		return c, report, err
 	}
-	settings, err := takeover.ExtractSettings(running, baseInput(&c))
+	settings, err := extract.Settings(running, baseInput(&c))
 	if err != nil {
 		return c, report, err
 	}
@@ -112,8 +122,8 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 
 // inheritFirewall reports whether a cluster starts with its firewall on. That needs a new endpoint, as in a restore:
 // otherwise its nodes may be running, and the default settings would close their custom ports.
-func inheritFirewall(c fleet.Cluster, settings []takeover.Setting, report *TakeoverReport) bool {
-	if !slices.ContainsFunc(settings, func(s takeover.Setting) bool { return s.IsFirewall }) {
+func inheritFirewall(c fleet.Cluster, settings []extract.Setting, report *Report) bool {
+	if !slices.ContainsFunc(settings, func(s extract.Setting) bool { return s.IsFirewall }) {
 		return false
 	}
 	command := fleet.Command("cluster firewall", c.Name, "on").String()
@@ -127,10 +137,10 @@ func inheritFirewall(c fleet.Cluster, settings []takeover.Setting, report *Takeo
 }
 
 // layersFromSettings turns the settings in which a control plane's config differs from the default into layers of patches.
-func layersFromSettings(c fleet.Cluster, all []takeover.Setting, report *TakeoverReport) []store.LayerEdit {
+func layersFromSettings(c fleet.Cluster, all []extract.Setting, report *Report) []store.LayerEdit {
 	in := baseInput(&c)
 	in.StoredPatches = map[string]bool{}
-	byScope := map[fleet.Scope][]takeover.Setting{}
+	byScope := map[fleet.Scope][]extract.Setting{}
 	for _, s := range all {
 		switch {
 		case s.DecidedByRecord: // endpoint and versions are already reported
@@ -167,8 +177,8 @@ func layersFromSettings(c fleet.Cluster, all []takeover.Setting, report *Takeove
 // validatedPatches converts settings to patches and checks that a control plane's config renders with them. If role is "" and a
 // worker's config does not render, the patches are limited to control planes. It adds the patches to in, so that later calls
 // build on them.
-func validatedPatches(settings []takeover.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
-	converted, err := takeover.ToPatches(settings)
+func validatedPatches(settings []extract.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
+	converted, err := extract.ToPatches(settings)
 	if err != nil || len(converted) == 0 {
 		return nil, err
 	}
@@ -199,7 +209,7 @@ func validatedPatches(settings []takeover.Setting, role fleet.Role, in *machinec
 	return converted, nil
 }
 
-func (t *TakeoverReport) addSkipped(settings []takeover.Setting, reason error) {
+func (t *Report) addSkipped(settings []extract.Setting, reason error) {
 	for _, s := range settings {
 		t.Skipped = append(t.Skipped, s.Text+"\n"+reason.Error())
 	}

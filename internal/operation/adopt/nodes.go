@@ -1,4 +1,4 @@
-package cluster
+package adopt
 
 import (
 	"cmp"
@@ -7,14 +7,14 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/manage/takeover"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AdoptOptions selects what to adopt from a running cluster.
-type AdoptOptions struct {
+// Options selects what to adopt from a running cluster.
+type Options struct {
 	// Servers lists names or IDs. If empty, all unassigned servers and the cluster's servers that are not yet nodes are tried.
 	Servers []string
 	// SkipSettings only lists the differences between the nodes' configs and the records, and creates no patches for them.
@@ -23,15 +23,15 @@ type AdoptOptions struct {
 	ControlPlaneFirst bool
 }
 
-// AdoptResult is the result of AdoptNodes or AdoptCluster.
-type AdoptResult struct {
-	Nodes      []AdoptedNode // the servers that answered or were named, sorted by name
-	Unanswered int           // other queried servers on which no node of the cluster answers
-	manage.TakeoverReport
+// Result is the result of AdoptNodes or AdoptCluster.
+type Result struct {
+	Nodes      []Node // the servers that answered or were named, sorted by name
+	Unanswered int    // other queried servers on which no node of the cluster answers
+	takeover.Report
 }
 
-// AdoptedNode is the result of trying to adopt one server.
-type AdoptedNode struct {
+// Node is the result of trying to adopt one server.
+type Node struct {
 	Server fleet.Server
 	Err    error // why it was not adopted
 	Added  bool  // no account lists it, so it was added by its address
@@ -42,22 +42,22 @@ type AdoptedNode struct {
 // AdoptNodes adopts the nodes of an externally created cluster whose secrets were imported. Each server that answers with the
 // cluster's certificates is assigned with its actual role, its versions and settings are recorded, and it counts as a node from
 // then on. The machines are not changed.
-func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, ref string, options AdoptOptions) (out AdoptResult, err error) {
-	cluster, err := o.Store.Cluster(ctx, ref)
+func (ad *Adopter) AdoptNodes(ctx context.Context, actor, ref string, options Options) (out Result, err error) {
+	cluster, err := ad.Store.Cluster(ctx, ref)
 	if err != nil {
 		return out, err
 	}
-	servers, err := o.adoptionCandidates(ctx, cluster, options.Servers)
+	servers, err := ad.adoptionCandidates(ctx, cluster, options.Servers)
 	if err != nil {
 		return out, err
 	}
-	for _, n := range o.probeCandidates(ctx, cluster, servers) {
+	for _, n := range ad.probeCandidates(ctx, cluster, servers) {
 		if n.Talos == "" && len(options.Servers) == 0 {
 			out.Unanswered++
 			continue
 		}
 		if n.Err == nil && !n.Server.Assignment.Assigned() {
-			n.Server, n.Err = m.Assign(ctx, actor, n.Server.ID, client.AssignmentChange{Cluster: &cluster.ID, Role: new(string(n.Role)), Hostname: &n.Hostname})
+			n.Server, n.Err = ad.manager.Assign(ctx, actor, n.Server.ID, client.AssignmentChange{Cluster: &cluster.ID, Role: new(string(n.Role)), Hostname: &n.Hostname})
 		}
 		if n.Err == nil {
 			n.Err = checkAdoptable(n.Server)
@@ -67,31 +67,31 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		}
 		if n.Err == nil {
 			n.Server.Assignment.Hostname = cmp.Or(n.Server.Assignment.Hostname, n.Hostname)
-			o.recordFacts(ctx, &n.Server) // before its config is rendered
+			ad.recordFacts(ctx, &n.Server) // before its config is rendered
 		}
 		out.Nodes = append(out.Nodes, n)
 	}
-	slices.SortFunc(out.Nodes, func(a, b AdoptedNode) int { // control planes first: they know whether etcd runs
+	slices.SortFunc(out.Nodes, func(a, b Node) int { // control planes first: they know whether etcd runs
 		return cmp.Or(cmp.Compare(a.Role, b.Role), fleet.CompareNames(a.Server.Name, b.Server.Name))
 	})
 
 	if options.ControlPlaneFirst && cluster.BootstrappedAt.IsZero() {
 		refuseLoneWorkers(out.Nodes)
 	}
-	if out.TakeoverReport, err = o.importVersionsAndSettings(ctx, m, actor, cluster, out.Nodes, !options.SkipSettings); err != nil {
+	if out.Report, err = ad.importVersionsAndSettings(ctx, actor, cluster, out.Nodes, !options.SkipSettings); err != nil {
 		return out, err
 	}
 	for i := range out.Nodes {
 		if n := &out.Nodes[i]; n.Err == nil {
-			n.Server, n.Err = o.Adopt(ctx, actor, n.Server.ID)
+			n.Server, n.Err = ad.Adopt(ctx, actor, n.Server.ID)
 		}
 	}
 	return out, ctx.Err()
 }
 
 // refuseLoneWorkers refuses all nodes unless a control plane among them can be adopted.
-func refuseLoneWorkers(nodes []AdoptedNode) {
-	if slices.ContainsFunc(nodes, func(n AdoptedNode) bool { return n.Err == nil && n.Role == fleet.ControlPlane }) {
+func refuseLoneWorkers(nodes []Node) {
+	if slices.ContainsFunc(nodes, func(n Node) bool { return n.Err == nil && n.Role == fleet.ControlPlane }) {
 		return
 	}
 	for i, n := range nodes {
@@ -100,11 +100,11 @@ func refuseLoneWorkers(nodes []AdoptedNode) {
 }
 
 // adoptionCandidates lists the servers that may be unrecorded nodes of the cluster.
-func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Cluster, refs []string) (servers []fleet.Server, err error) {
+func (ad *Adopter) adoptionCandidates(ctx context.Context, cluster fleet.Cluster, refs []string) (servers []fleet.Server, err error) {
 	for _, ref := range refs {
-		s, err := o.Store.ServerIn(ctx, cluster.ID, ref)
+		s, err := ad.Store.ServerIn(ctx, cluster.ID, ref)
 		if fleet.KindOf(err) == fleet.NotFound { // it need not be assigned yet
-			s, err = o.Store.Server(ctx, ref)
+			s, err = ad.Store.Server(ctx, ref)
 		}
 		if err != nil {
 			return nil, err
@@ -119,7 +119,7 @@ func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Clust
 	}
 	for _, f := range []store.ServerFilter{{ClusterID: cluster.ID}, {Unassigned: true}} {
 		f.States = []fleet.State{fleet.Known}
-		all, err := o.Store.Servers(ctx, f)
+		all, err := ad.Store.Servers(ctx, f)
 		if err != nil {
 			return nil, err
 		}
@@ -129,51 +129,51 @@ func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Clust
 }
 
 // probeCandidates checks in parallel which servers run as nodes of the cluster, and reads their machine configs.
-func (o *Operations) probeCandidates(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) []AdoptedNode {
-	found := make([]AdoptedNode, len(servers))
-	operation.ForEachParallel(len(servers), func(i int) { found[i] = o.probeCandidate(ctx, cluster, servers[i]) })
+func (ad *Adopter) probeCandidates(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) []Node {
+	found := make([]Node, len(servers))
+	operation.ForEachParallel(len(servers), func(i int) { found[i] = ad.probeCandidate(ctx, cluster, servers[i]) })
 	return found
 }
 
-func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (n AdoptedNode) {
+func (ad *Adopter) probeCandidate(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (n Node) {
 	n.Server = s
 	if s.IsNode() {
 		n.Err = checkAdoptable(s)
 		return n
 	}
-	if probe := o.ProbeTalos(ctx, s); !probe.Configured {
+	if probe := ad.ProbeTalos(ctx, s); !probe.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
 			WithHint("is it in the cluster, and is port 50000 open to the manager? Then try again: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
 		return n
 	}
-	if n.RunningNode, n.Err = o.IdentifyNode(ctx, &cluster, s); n.Err != nil {
+	if n.RunningNode, n.Err = ad.IdentifyNode(ctx, &cluster, s); n.Err != nil {
 		if talos.IsUnknownCA(n.Err) {
 			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("import the secrets of its cluster: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}
 		return n
 	}
 	s.Assignment.ClusterID = cluster.ID
-	n.config, n.Err = o.SettledConfig(ctx, s)
+	n.config, n.Err = ad.SettledConfig(ctx, s)
 	return n
 }
 
 // importVersionsAndSettings records the versions and settings of the nodes that are about to be adopted. Without createPatches,
 // it only lists the settings that differ.
-func (o *Operations) importVersionsAndSettings(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, createPatches bool) (report manage.TakeoverReport, err error) {
-	var running []manage.RunningNode
+func (ad *Adopter) importVersionsAndSettings(ctx context.Context, actor string, cluster fleet.Cluster, nodes []Node, createPatches bool) (report takeover.Report, err error) {
+	var running []takeover.RunningNode
 	for _, n := range nodes {
 		if n.Err == nil {
 			n.Server.TalosVersion = n.Talos
-			running = append(running, manage.RunningNode{Server: n.Server, Config: n.config})
+			running = append(running, takeover.RunningNode{Server: n.Server, Config: n.config})
 		}
 	}
 	if len(running) == 0 {
 		return report, nil
 	}
-	if report, err = m.ImportVersions(ctx, actor, cluster.ID, running); err != nil {
+	if report, err = takeover.ImportVersions(ctx, ad.manager, actor, cluster.ID, running); err != nil {
 		return report, err
 	}
-	settingsReport, err := m.ImportSettings(ctx, actor, cluster.ID, running, createPatches)
+	settingsReport, err := takeover.ImportSettings(ctx, ad.manager, actor, cluster.ID, running, createPatches)
 	report.Imported, report.Skipped = append(report.Imported, settingsReport.Imported...), append(report.Skipped, settingsReport.Skipped...)
 	return report, err
 }
