@@ -17,9 +17,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
-	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -107,17 +108,15 @@ func (p *program) cachedCertificate(ctx context.Context, r certificateRequest) (
 	})
 	defer cancel()
 
-	var lock *os.File
-	if err == nil {
-		lock, err = os.OpenFile(file+".lock", os.O_RDWR|os.O_CREATE, 0o600)
-	}
-	if err != nil { // a home folder may be read-only
+	if err != nil {
 		return p.fetchCertificate(ctx, r)
 	}
+	lock := flock.New(file + ".lock")
 	defer lock.Close()
-	_ = wait.Until(ctx, "another command to fetch the certificate", 10*time.Millisecond, func(context.Context) (bool, error) {
-		return filelock.TryLock(lock), nil // after a timeout, the renewal reports it
-	})
+	_, err = lock.TryLockContext(ctx, 10*time.Millisecond)
+	if err != nil && ctx.Err() == nil { // the home directory may be read-only; the renewal reports a timeout
+		return p.fetchCertificate(ctx, r)
+	}
 
 	if cached = readKeyPair(file); cached.isFresh(p.Now()) {
 		return cached, nil
@@ -144,7 +143,7 @@ func (p *program) renewCertificate(ctx context.Context, r certificateRequest, fi
 
 	text, err := json.Marshal(pair)
 	if err == nil {
-		err = replaceFile(file, text)
+		err = atomicfile.Write(file, text, 0o600)
 	}
 	if err != nil {
 		p.Notef("warning: the certificate is not cached: %v", err)

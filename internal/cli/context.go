@@ -15,11 +15,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
@@ -105,23 +106,16 @@ func updateContexts(ctx context.Context, change func(*contextConfig) error) erro
 
 // lockContextFile locks a file beside the context file, which is itself replaced at each write. It is not the lock of up, which
 // holds that one while it writes the context.
-func lockContextFile(ctx context.Context, file string) (*os.File, error) {
+func lockContextFile(ctx context.Context, file string) (*flock.Flock, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := os.OpenFile(file+".write-lock", os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	err = wait.Until(ctx, "another command to unlock "+lock.Name(), 10*time.Millisecond, func(context.Context) (bool, error) { return filelock.TryLock(lock), nil })
-	if err != nil {
-		lock.Close()
-		return nil, err
-	}
-	return lock, nil
+
+	lock := flock.New(file + ".write-lock")
+	tryLock := func(context.Context) (bool, error) { return lock.TryLock() }
+	return lock, wait.Until(ctx, "another command to unlock "+lock.Path(), 10*time.Millisecond, tryLock)
 }
 
 // write replaces the context file atomically, readable only by its owner.
@@ -130,11 +124,10 @@ func (c contextConfig) write(file string) error {
 	if err != nil {
 		return err
 	}
-	temporary := file + ".new"
-	if err := os.WriteFile(temporary, text, 0o600); err != nil {
+	if err := atomicfile.WriteUnsynced(file, text); err != nil {
 		return fleet.Errorf(fleet.Invalid, "context file: %w", err)
 	}
-	return os.Rename(temporary, file)
+	return nil
 }
 
 // currentContext returns the context named by --context, or else the file's current one.

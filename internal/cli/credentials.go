@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -316,22 +317,7 @@ func savePrivateFile(file string, text []byte, force bool) error {
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return checkNotExists(file)
 	}
-	return wrapWriteError(replaceFile(file, text))
-}
-
-// replaceFile replaces file in one step, with mode 0600. After an error, its folder is as it was.
-func replaceFile(file string, text []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
+	return wrapWriteError(atomicfile.Write(file, text, 0o600))
 }
 
 // writePrivateFile opens file with flags and writes text. With O_CREATE it sets mode 0600.

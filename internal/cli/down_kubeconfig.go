@@ -15,6 +15,7 @@ import (
 	kubeconfig "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -126,7 +127,7 @@ func (d *downRun) saveRemovalNote(c client.Cluster) {
 	path, err := d.removalNotePath(c.Name)
 	if err == nil {
 		if err = os.MkdirAll(filepath.Dir(path), 0o700); err == nil {
-			err = replaceFile(path, text)
+			err = atomicfile.Write(path, text, 0o600)
 		}
 	}
 	if err != nil && len(findOwnContexts(c)) > 0 {

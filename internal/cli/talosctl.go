@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -90,5 +91,5 @@ func (p *program) writeTalosconfig(ctx context.Context, cluster string) (path, r
 	if err != nil {
 		return "", "", err
 	}
-	return file + talosconfigSuffix, pair.As, wrapWriteError(replaceFile(file+talosconfigSuffix, text))
+	return file + talosconfigSuffix, pair.As, wrapWriteError(atomicfile.Write(file+talosconfigSuffix, text, 0o600))
 }

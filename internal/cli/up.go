@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -216,21 +216,22 @@ func (u *upRun) run(ctx context.Context) error {
 // lock keeps two runs of one user from starting the same things. Without a writable folder there is no lock; the manager still
 // refuses a second install on a server. unlock may be called twice.
 func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
-	f, err := openUpLock()
+	lock, err := tryUpLock()
 	if err != nil {
 		return func() {}, nil //nolint:nilerr // see above
 	}
-	if !filelock.TryLock(f) {
+	if !lock.Locked() {
 		u.Notef("waiting for another talos-manager up on this computer; it may have a question")
-		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return filelock.TryLock(f), nil })
+		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return lock.TryLock() })
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, err
 	}
-	return func() { f.Close() }, nil
+	return func() { lock.Close() }, nil
 }
 
-func openUpLock() (*os.File, error) {
+// tryUpLock returns the lock, which is not acquired if another run holds it.
+func tryUpLock() (*flock.Flock, error) {
 	file, err := contextFilePath()
 	if err != nil {
 		return nil, err
@@ -238,7 +239,9 @@ func openUpLock() (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, err
 	}
-	return os.OpenFile(file+".lock", os.O_RDWR|os.O_CREATE, 0o600)
+	lock := flock.New(file + ".lock")
+	_, err = lock.TryLock()
+	return lock, err
 }
 
 // chooseCluster returns the named cluster, or the only one if name is empty. A cluster that does not exist has only its name.

@@ -14,8 +14,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -133,24 +134,24 @@ func prepareDir(dir string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
-	f, err := os.OpenFile(filepath.Join(dir, markerFile), os.O_CREATE|os.O_WRONLY, 0o600)
+	lock := flock.New(filepath.Join(dir, markerFile))
+	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
 
-	if !filelock.TryLock(f) {
-		f.Close()
+	if !locked {
 		return nil, fleet.Errorf(fleet.Conflict, "a demo runs in --dir %s", dir).WithHint("end it first, or name another folder")
 	}
-	if err := resetDir(dir, f); err != nil {
-		f.Close()
+	if err := resetDir(dir); err != nil {
+		lock.Close()
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
-	return func() { f.Close() }, nil
+	return func() { lock.Close() }, nil
 }
 
 // resetDir removes the files of an earlier demo.
-func resetDir(dir string, marker *os.File) error {
+func resetDir(dir string) error {
 	for _, name := range []string{"data", "talosconfig", "kubeconfig", "env.sh", "manager.log"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
@@ -159,8 +160,8 @@ func resetDir(dir string, marker *os.File) error {
 	if err := os.Mkdir(filepath.Join(dir, "data"), 0o700); err != nil {
 		return err
 	}
-	_, err := marker.WriteString("made by talos-manager demo; it may delete what is in here\n")
-	return err
+	const note = "made by talos-manager demo; it may delete what is in here\n"
+	return os.WriteFile(filepath.Join(dir, markerFile), []byte(note), 0o600)
 }
 
 // runner holds the manager and the simulator of a running demo.

@@ -20,8 +20,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -46,7 +47,7 @@ type Move struct {
 	url    string
 	folder folder
 	server server
-	lock   *os.File
+	lock   *flock.Flock
 }
 
 // Open locks the data folder against other moves, and rolls back a move that was interrupted before its handover. The caller must
@@ -63,7 +64,8 @@ func Open(o Options) (m *Move, err error) {
 		return nil, fleet.Errorf(fleet.Refused, "this manager's data is in Postgres (DATABASE_URL), so there is nothing to copy").WithHint(postgresHint)
 	}
 
-	if m.lock, err = os.Open(o.Local.DataDir); err != nil {
+	m.lock = flock.New(o.Local.DataDir, flock.SetFlag(os.O_RDONLY))
+	if _, err := m.lock.TryLock(); err != nil {
 		return nil, m.folder.noManagerError()
 	}
 	if err := m.resume(); err != nil {
@@ -75,7 +77,7 @@ func Open(o Options) (m *Move, err error) {
 const postgresHint = "install a manager on the server with the same DATABASE_URL and SEAL_KEY, then stop this one: docs/install-manager.md"
 
 func (m *Move) resume() (err error) {
-	if !filelock.TryLock(m.lock) {
+	if !m.lock.Locked() {
 		return fleet.Errorf(fleet.Conflict, "another move of %s is running", m.folder).WithHint("wait for it, or end it and repeat the command")
 	}
 	if m.Mark, err = app.ReadMoveMark(string(m.folder)); err != nil {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 )
 
 // image is one cached file.
@@ -298,10 +300,7 @@ func (i *image) saveMetadata(meta metadata) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(i.metadataPath()+".new", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(i.metadataPath()+".new", i.metadataPath())
+	return atomicfile.WriteUnsynced(i.metadataPath(), text)
 }
 
 // load indexes the files that earlier runs left in the directory.

@@ -17,6 +17,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/singleflight"
+
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 )
 
 const (
@@ -87,10 +89,7 @@ func (c *catalog) save() {
 		err = os.MkdirAll(filepath.Dir(c.path), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(c.path+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(c.path+".new", c.path)
+		err = atomicfile.WriteUnsynced(c.path, text)
 	}
 	if err != nil {
 		c.log.Warn("the catalog of the registry cache cannot be saved", "error", err)

@@ -18,7 +18,8 @@ import (
 	"runtime"
 	"syscall"
 
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/gofrs/flock"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -31,7 +32,7 @@ type Workspace struct {
 
 	dir    string // holds the image cache
 	runDir string // temporary subfolder for this drill
-	lock   *os.File
+	lock   *flock.Flock
 	ports  func(n int) ([]string, error)
 }
 
@@ -40,12 +41,12 @@ func Open(dir string) (*Workspace, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, wrapDiskError(dir, err)
 	}
-	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	lock := flock.New(filepath.Join(dir, "lock"))
+	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, wrapDiskError(dir, err)
 	}
-	if !filelock.TryLock(lock) {
-		lock.Close()
+	if !locked {
 		return nil, fleet.Errorf(fleet.Conflict, "another restore test runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}
 	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, runFolder), lock: lock, ports: freePorts}

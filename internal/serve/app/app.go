@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gofrs/flock"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/base/panics"
@@ -83,8 +84,8 @@ type App struct {
 	tls             *tls.Config // nil: plain HTTP
 	telemetry       *telemetry.Telemetry
 	shutdownTracing func(context.Context) error
-	draining        atomic.Bool             // shutdown has begun
-	runningLock     atomic.Pointer[os.File] // see markRunning
+	draining        atomic.Bool                 // shutdown has begun
+	runningLock     atomic.Pointer[flock.Flock] // see markRunning
 }
 
 // New opens the database and builds all components without starting them. The caller must Close the App.

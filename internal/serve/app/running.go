@@ -7,7 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/talos-manager/talos-manager/internal/base/filelock"
+	"github.com/gofrs/flock"
+
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -34,13 +35,15 @@ func pidNamespace() string {
 // FindRunning returns the manager that runs on the SQLite database in dataDir. It finds a manager from the end of its start until
 // its database is closed. It does not find releases that write no such file.
 func FindRunning(dataDir string) (r Running, ok bool) {
-	f, err := os.Open(filepath.Join(dataDir, runningFile))
-	if err != nil {
+	// The lock is shared, so that two callers do not mistake each other for the manager.
+	lock := flock.New(filepath.Join(dataDir, runningFile), flock.SetFlag(os.O_RDONLY))
+	defer lock.Close()
+	if free, err := lock.TryRLock(); free || err != nil {
 		return Running{}, false
 	}
-	defer f.Close()
 
-	if !filelock.IsLocked(f) || json.NewDecoder(f).Decode(&r) != nil {
+	text, err := os.ReadFile(lock.Path())
+	if err != nil || json.Unmarshal(text, &r) != nil {
 		return Running{}, false
 	}
 	return r, true
@@ -52,33 +55,35 @@ func (a *App) markRunning(l net.Listener) {
 	if a.Settings.DatabaseURL != "" {
 		return
 	}
-	f, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l), Namespace: pidNamespace()})
+	lock, err := writeRunning(a.Settings.DataDir, Running{PID: os.Getpid(), URL: a.localURL(l), Namespace: pidNamespace()})
 	if err != nil {
 		a.log.Warn("commands on this computer will not find the manager by its data folder", "error", err)
 		return
 	}
-	a.runningLock.Store(f)
+	a.runningLock.Store(lock)
 }
 
 // writeRunning locks and fills the file before it gets its name, so that a reader never sees the contents of an earlier run.
-func writeRunning(dataDir string, r Running) (*os.File, error) {
-	file := filepath.Join(dataDir, runningFile)
-	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+func writeRunning(dataDir string, r Running) (*flock.Flock, error) {
+	text, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
-	store.ChownToDirOwner(f.Name())
+	file := filepath.Join(dataDir, runningFile)
+	temporary := file + ".new"
+	if err := os.WriteFile(temporary, append(text, '\n'), 0o600); err != nil {
+		return nil, err
+	}
+	store.ChownToDirOwner(temporary)
 
-	if !filelock.TryLock(f) {
-		return nil, errors.Join(errors.New("cannot lock "+f.Name()), f.Close())
+	lock := flock.New(temporary)
+	if locked, err := lock.TryLock(); !locked {
+		return nil, errors.Join(errors.New("cannot lock "+temporary), err)
 	}
-	if err := json.NewEncoder(f).Encode(r); err != nil {
-		return nil, errors.Join(err, f.Close())
+	if err := os.Rename(temporary, file); err != nil {
+		return nil, errors.Join(err, lock.Close())
 	}
-	if err := os.Rename(f.Name(), file); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return lock, nil
 }
 
 // localURL returns the URL of l for programs on this computer. A certificate is valid only for the public name.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -101,16 +102,7 @@ func RotateKeyFile(path string) error {
 		return fmt.Errorf("read the key file: %w", err)
 	}
 	text := fileHeader + NewKey().Base64() + "\n" + strings.TrimPrefix(string(oldText), fileHeader)
-	f, err := os.CreateTemp(filepath.Dir(path), ".key-*")
-	if err != nil {
-		return fmt.Errorf("write the key file: %w", err)
-	}
-	defer os.Remove(f.Name())
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Chmod(info.Mode().Perm()&^0o007), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("write the key file: %w", err)
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := atomicfile.Write(path, []byte(text), info.Mode().Perm()&^0o007); err != nil {
 		return fmt.Errorf("write the key file: %w", err)
 	}
 	return syncDir(filepath.Dir(path))
