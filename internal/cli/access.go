@@ -21,29 +21,25 @@ func (p *program) clusterAccess() *cobra.Command {
 	return p.newGroupCommand("access", "Issued talosconfigs and kubeconfigs, and when they expire",
 		`The talosconfigs and kubeconfigs issued for a cluster. Each works until it expires. You cannot revoke one, only all,
 with a CA rotation ("cluster rotate-ca"). People need no such file: see "cluster kubeconfig --login" and "talosctl".`,
-		p.accessList(), p.accessRemaining(), p.accessInfo(), p.accessRenew())
+		accessList.build(p), p.accessRemaining(), p.accessInfo(), p.accessRenew())
 }
 
-func (p *program) accessList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list CLUSTER", Aliases: []string{"ls"}, Short: "List who has a talosconfig or kubeconfig of a cluster", Example: "  talos-manager cluster access list prod",
-		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			l, err := c.Accesses(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			p.NoteIfEmpty(len(l.Items), "talosconfigs or kubeconfigs", "talos-manager cluster talosconfig "+args[0]+" --role os:reader --lasts 30d")
-			return p.show(l, func(t *term.Table) {
-				for i, a := range l.Items {
-					if i == 0 {
-						t.Row("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
-					}
-					t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(a.Until), a.By)
-				}
-			})
-		}),
-	}
+var accessList = listCommand[client.Access]{
+	Use:     "list CLUSTER",
+	Short:   "List who has a talosconfig or kubeconfig of a cluster",
+	Example: "  talos-manager cluster access list prod",
+	Names:   clusterNames,
+	ListIn:  (*client.Client).Accesses,
+	Noun:    "talosconfigs or kubeconfigs",
+	HintIn: func(cluster string) string {
+		return "talos-manager cluster talosconfig " + cluster + " --role os:reader --lasts 30d"
+	},
+	Write: func(t *term.Table, all []client.Access) {
+		t.Header("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")
+		for _, a := range all {
+			t.Row(a.For, a.Opens, strings.Join(a.As, ", "), formatExpiry(a.Until), a.By)
+		}
+	},
 }
 
 // formatExpiry formats an expiry date and notes if it is near or past.

@@ -48,10 +48,8 @@ It also lists former holders of read-only Talos certificates. They could read th
 }
 
 func writeRemainingAccess(t *term.Table, all []client.RemainingAccess) {
-	for i, a := range all {
-		if i == 0 {
-			t.Row("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
-		}
+	t.Header("CLUSTER", "HOLDER", "OPENS", "UNTIL", "THROUGH")
+	for _, a := range all {
 		through, until := "a file: "+a.As, a.Until.Local().Format(time.DateOnly)
 		switch {
 		case a.Through == client.ThroughManifests:

@@ -15,7 +15,9 @@ import (
 )
 
 func (p *program) accountCommand() *cobra.Command {
-	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountLeftovers(), p.accountRotate(), p.accountRemove())
+	return p.newGroupCommand("account", "Hetzner accounts: Cloud projects and Robot logins", "",
+		p.accountAdd(), accountList.build(p), accountShow.build(p), p.accountCheck(), p.accountBudgets(),
+		p.accountLeftovers(), p.accountRotate(), accountRemove.build(p))
 }
 
 func (p *program) accountAdd() *cobra.Command {
@@ -47,7 +49,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 			return err
 		}
 		p.Notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, term.FormatCount(a.Servers, "server"), a.Name)
-		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
+		return accountList.showOne(p, a)
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
 	in.addFlags(cmd)
@@ -125,7 +127,7 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 			return err
 		}
 		p.Notef("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
-		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
+		return accountList.showOne(p, a)
 	})
 	in.addFlags(cmd)
 	addStructFlags(cmd, client.Credentials{})
@@ -148,56 +150,41 @@ func fillCredentialsFromEnv(account *client.NewAccount, getenv func(string) stri
 	account.Password = cmp.Or(account.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
 }
 
-// showAccounts prints l as a table, or v as JSON or YAML.
-func (p *program) showAccounts(l client.List[client.Account], v any) error {
-	p.NoteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
-	return p.show(v, func(t *term.Table) {
-		for i, a := range l.Items {
-			if i == 0 {
-				t.Row("NAME", "PROVIDER", "SERVERS", "SYNCED", "PROBLEM")
-			}
+var accountList = listCommand[client.Account]{
+	Use:     "list [ACCOUNT...]",
+	Short:   "List the accounts",
+	Example: "  talos-manager account list",
+	Names:   accountNames,
+	List:    (*client.Client).Accounts,
+	Get:     (*client.Client).Account,
+	Noun:    "accounts",
+	Hint:    "talos-manager account add --name NAME",
+	Write: func(t *term.Table, all []client.Account) {
+		t.Header("NAME", "PROVIDER", "SERVERS", "SYNCED", "PROBLEM")
+		for _, a := range all {
 			t.Row(a.Name, a.Provider, strconv.Itoa(a.Servers), t.Age(a.SyncedAt), a.Problem)
 		}
-	})
+	},
 }
 
-func (p *program) accountList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list [ACCOUNT...]", Aliases: []string{"ls"}, Short: "List the accounts", Example: "  talos-manager account list", Args: expectArgs("[ACCOUNT]..."),
-		ValidArgsFunction: p.completeArgs(accountNames, true),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
-			l, v, err := listOrGet(ctx, p, names, c.Accounts, c.Account)
-			if err != nil {
-				return err
-			}
-			return p.showAccounts(l, v)
-		}),
-	}
-}
-
-func (p *program) accountShow() *cobra.Command {
-	return &cobra.Command{
-		Use: "show ACCOUNT", Short: "Show an account", Example: "  talos-manager account show cloud", Args: expectArgs("ACCOUNT"),
-		ValidArgsFunction: p.completeArgs(accountNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			a, err := c.Account(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return p.show(a, func(t *term.Table) {
-				t.Field("name", a.Name)
-				t.Field("id", a.ID)
-				t.Field("provider", a.Provider)
-				t.Field("user", a.User)
-				writeStructFields(t, a)
-				t.Field("servers", strconv.Itoa(a.Servers))
-				t.Field("added", t.Ago(a.CreatedAt))
-				t.Field("checked", t.Ago(a.CheckedAt))
-				t.Field("synced", t.Ago(a.SyncedAt))
-				t.Field("problem", a.Problem)
-			})
-		}),
-	}
+var accountShow = showCommand[client.Account]{
+	Use:     "show ACCOUNT",
+	Short:   "Show an account",
+	Example: "  talos-manager account show cloud",
+	Names:   accountNames,
+	Get:     (*client.Client).Account,
+	Write: func(t *term.Table, a client.Account) {
+		t.Field("name", a.Name)
+		t.Field("id", a.ID)
+		t.Field("provider", a.Provider)
+		t.Field("user", a.User)
+		writeStructFields(t, a)
+		t.Field("servers", strconv.Itoa(a.Servers))
+		t.Field("added", t.Ago(a.CreatedAt))
+		t.Field("checked", t.Ago(a.CheckedAt))
+		t.Field("synced", t.Ago(a.SyncedAt))
+		t.Field("problem", a.Problem)
+	},
 }
 
 func (p *program) accountCheck() *cobra.Command {
@@ -223,25 +210,19 @@ func (p *program) accountCheck() *cobra.Command {
 				l.Items = append(l.Items, a)
 			}
 			if len(l.Items) > 0 || len(problems) == 0 {
-				problems = append(problems, p.showAccounts(l, l))
+				problems = append(problems, accountList.show(p, l.Items, l))
 			}
 			return errors.Join(problems...)
 		}),
 	}
 }
 
-func (p *program) accountRemove() *cobra.Command {
-	return &cobra.Command{
-		Use: "remove ACCOUNT", Aliases: []string{"rm", "delete"}, Short: "Forget an account; nothing changes at Hetzner",
-		Long:    "Forget an account and its servers. Nothing changes at Hetzner. Take its servers out of their clusters first.",
-		Example: "  talos-manager account remove cloud", Args: expectArgs("ACCOUNT"),
-		ValidArgsFunction: p.completeArgs(accountNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.RemoveAccount(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("account %s removed", args[0])
-			return nil
-		}),
-	}
+var accountRemove = removeCommand{
+	Use:     "remove ACCOUNT",
+	Short:   "Forget an account; nothing changes at Hetzner",
+	Long:    "Forget an account and its servers. Nothing changes at Hetzner. Take its servers out of their clusters first.",
+	Example: "  talos-manager account remove cloud",
+	Names:   accountNames,
+	Remove:  (*client.Client).RemoveAccount,
+	Done:    "account %s removed",
 }

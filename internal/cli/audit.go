@@ -16,7 +16,8 @@ import (
 )
 
 func (p *program) auditCommand() *cobra.Command {
-	return p.newGroupCommand("audit", "The audit log: who changed what, and who read a secret", "", p.auditListCommand(), p.auditShowCommand(), p.auditExportCommand())
+	return p.newGroupCommand("audit", "The audit log: who changed what, and who read a secret", "",
+		p.auditListCommand(), auditShow.build(p), p.auditExportCommand())
 }
 
 func (p *program) auditListCommand() *cobra.Command {
@@ -80,21 +81,18 @@ func writeAuditRows(t *term.Table, entries []client.AuditEntry) {
 	}
 }
 
-func (p *program) auditShowCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "show NUMBER", Short: "Show an entry, with each field before and after", Example: "  talos-manager audit show 42", Args: expectArgs("NUMBER"),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			seq, err := strconv.ParseInt(args[0], 10, 64)
-			if err != nil || seq < 1 {
-				return fleet.Errorf(fleet.Invalid, "%q is not the number of an entry", args[0])
-			}
-			e, err := c.AuditEntry(ctx, seq)
-			if err != nil {
-				return err
-			}
-			return p.show(e, func(t *term.Table) { writeAuditEntry(t, e) })
-		}),
-	}
+var auditShow = showCommand[client.AuditEntry]{
+	Use:     "show NUMBER",
+	Short:   "Show an entry, with each field before and after",
+	Example: "  talos-manager audit show 42",
+	Get: func(c *client.Client, ctx context.Context, number string) (client.AuditEntry, error) {
+		seq, err := strconv.ParseInt(number, 10, 64)
+		if err != nil || seq < 1 {
+			return client.AuditEntry{}, fleet.Errorf(fleet.Invalid, "%q is not the number of an entry", number)
+		}
+		return c.AuditEntry(ctx, seq)
+	},
+	Write: writeAuditEntry,
 }
 
 func writeAuditEntry(t *term.Table, e client.AuditEntry) {

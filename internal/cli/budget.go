@@ -40,10 +40,8 @@ itself. Operations that need more calls wait.`,
 }
 
 func writeBudgetTable(t *term.Table, all []client.Budget) {
-	for i, b := range all {
-		if i == 0 {
-			t.Row("ACCOUNT", "CALLS", "LEFT", "ALLOWED", "BACK", "GROUP")
-		}
+	t.Header("ACCOUNT", "CALLS", "LEFT", "ALLOWED", "BACK", "GROUP")
+	for _, b := range all {
 		back := ""
 		if !b.BackAt.IsZero() {
 			back = "in " + term.FormatDuration(b.BackAt.Sub(t.Now))

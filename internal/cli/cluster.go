@@ -16,7 +16,10 @@ import (
 
 func (p *program) clusterCommand() *cobra.Command {
 	return p.newGroupCommand("cluster", "Talos and Kubernetes clusters", "", append(p.verbCommands("cluster"),
-		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterFirewall(), p.clusterWorkers(), p.clusterApproval(), p.clusterDelete())...)
+		p.clusterCreate(), p.clusterAdopt(), clusterList.build(p), p.clusterShow(), p.clusterHealth(),
+		p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(),
+		p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterCredential(), p.clusterAccess(), p.clusterBackup(),
+		p.clusterPolicy(), p.clusterFirewall(), p.clusterWorkers(), p.clusterApproval(), p.clusterDelete())...)
 }
 
 func (p *program) clusterCreate() *cobra.Command {
@@ -47,7 +50,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 			p.Notef("note: %s", v.EndpointNote)
 		}
 		p.printClusterCreated(v, n.Secrets != "")
-		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
+		return clusterList.showOne(p, v)
 	})
 	f := cmd.Flags()
 	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
@@ -76,33 +79,23 @@ func (p *program) printClusterCreated(v client.Cluster, imported bool) {
 	p.Notef("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
 }
 
-// showClusters prints l as a table, or v as JSON or YAML.
-func (p *program) showClusters(l client.List[client.Cluster], v any) error {
-	p.NoteIfEmpty(len(l.Items), "clusters", "talos-manager cluster create NAME --endpoint https://HOST:6443")
-	return p.show(v, func(t *term.Table) {
-		for i, c := range l.Items {
-			if i == 0 {
-				t.Row("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
-			}
+var clusterList = listCommand[client.Cluster]{
+	Use:     "list [CLUSTER...]",
+	Short:   "List the clusters",
+	Example: "  talos-manager cluster list",
+	Names:   clusterNames,
+	List:    (*client.Client).Clusters,
+	Get:     (*client.Client).Cluster,
+	Noun:    "clusters",
+	Hint:    "talos-manager cluster create NAME --endpoint https://HOST:6443",
+	Write: func(t *term.Table, all []client.Cluster) {
+		t.Header("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
+		for _, c := range all {
 			s := c.Servers
 			t.Row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
 				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, cmp.Or(t.Age(c.BootstrappedAt), "no"), t.Age(c.CreatedAt))
 		}
-	})
-}
-
-func (p *program) clusterList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list [CLUSTER...]", Aliases: []string{"ls"}, Short: "List the clusters", Example: "  talos-manager cluster list", Args: expectArgs("[CLUSTER]..."),
-		ValidArgsFunction: p.completeArgs(clusterNames, true),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
-			l, v, err := listOrGet(ctx, p, names, c.Clusters, c.Cluster)
-			if err != nil {
-				return err
-			}
-			return p.showClusters(l, v)
-		}),
-	}
+	},
 }
 
 func (p *program) clusterShow() *cobra.Command {
@@ -238,7 +231,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 			return err
 		}
 		p.Notef("cluster %s has new secrets: its installs use them from now on", v.Name)
-		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
+		return clusterList.showOne(p, v)
 	})
 	cmd.Flags().StringVar(&secrets, "secrets", "", "the secrets, YAML or @FILE; @- is stdin")
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")

@@ -29,37 +29,32 @@ func (p *program) clusterBackup() *cobra.Command {
 	return p.newGroupCommand("backup", "Back up clusters, and inspect the backups",
 		`A backup is one file with everything needed to recover a cluster: a snapshot of etcd, its secrets, and the machine configs of its control planes. Only
 the recipient can read it. The manager does not have the recipient's secret key.`,
-		append(p.verbCommands("cluster backup"), p.backupList(), p.backupPlan(), p.backupCheck(), p.backupDrill(), p.backupGet())...)
+		append(p.verbCommands("cluster backup"),
+			backupList.build(p), p.backupPlan(), p.backupCheck(), p.backupDrill(), p.backupGet())...)
 }
 
-func (p *program) backupList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list CLUSTER", Aliases: []string{"ls"}, Short: "List the backups of a cluster", Example: "  talos-manager cluster backup list prod",
-		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			l, err := c.Backups(ctx, args[0])
-			if err != nil {
-				return err
+var backupList = listCommand[client.Backup]{
+	Use:     "list CLUSTER",
+	Short:   "List the backups of a cluster",
+	Example: "  talos-manager cluster backup list prod",
+	Names:   clusterNames,
+	ListIn:  (*client.Client).Backups,
+	Noun:    "backups",
+	HintIn:  func(cluster string) string { return "talos-manager cluster backup now " + cluster },
+	Write: func(t *term.Table, all []client.Backup) {
+		t.Header("ID", t.TimeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
+		for _, b := range all {
+			drill := "-"
+			if b.Drill != nil {
+				drill = string(b.Drill.Result) + " " + b.Drill.At.Local().Format(time.DateOnly)
 			}
-			p.NoteIfEmpty(len(l.Items), "backups", "talos-manager cluster backup now "+args[0])
-			return p.show(l, func(t *term.Table) {
-				for i, b := range l.Items {
-					if i == 0 {
-						t.Row("ID", t.TimeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
-					}
-					drill := "-"
-					if b.Drill != nil {
-						drill = string(b.Drill.Result) + " " + b.Drill.At.Local().Format(time.DateOnly)
-					}
-					revision, source := strconv.FormatInt(b.Revision, 10), b.Source
-					if b.SHA256 == "" {
-						revision, source = "-", "(no record)"
-					}
-					t.Row(b.ID, term.FormatLocalTime(b.At, t.Now, time.DateTime), revision, fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), source, drill, b.To)
-				}
-			})
-		}),
-	}
+			revision, source := strconv.FormatInt(b.Revision, 10), b.Source
+			if b.SHA256 == "" {
+				revision, source = "-", "(no record)"
+			}
+			t.Row(b.ID, term.FormatLocalTime(b.At, t.Now, time.DateTime), revision, fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), source, drill, b.To)
+		}
+	},
 }
 
 func (p *program) backupPlan() *cobra.Command {

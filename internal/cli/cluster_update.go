@@ -53,7 +53,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 			p.Notef("note: %s", v.SchematicNote)
 		}
 		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
-		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
+		return clusterList.showOne(p, v)
 	})
 
 	return cmd

@@ -16,7 +16,8 @@ func (p *program) configCommand() *cobra.Command {
 		`A config (patch set) is a named set of patches that several clusters and servers can use. Patches are written as for
 talosctl: strategic merge patches, documents or JSON patches. They can use values of each server: ${hostname},
 ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a new revision.`,
-		p.configCreate(), p.configList(), p.configShow(), p.configUpdate(), p.configDelete(), p.configRender(), p.configDiff(), p.configLint(), p.configModernise(),
+		p.configCreate(), configList.build(p), p.configShow(), p.configUpdate(), configDelete.build(p),
+		p.configRender(), p.configDiff(), p.configLint(), p.configModernise(),
 		p.configGenerate(), p.configPatch(), p.configValidate())
 }
 
@@ -71,23 +72,10 @@ func (p *program) configCreate() *cobra.Command {
 		if n.Modernise {
 			p.printSchematicParts(v.ConfigContents)
 		}
-		return p.showConfigs(client.List[client.Config]{Items: []client.Config{v}}, v)
+		return configList.showOne(p, v)
 	})
 
 	return cmd
-}
-
-// showConfigs prints l as a table, or v as JSON or YAML.
-func (p *program) showConfigs(l client.List[client.Config], v any) error {
-	p.NoteIfEmpty(len(l.Items), "configs", "talos-manager config create NAME --patch-all @FILE")
-	return p.show(v, func(t *term.Table) {
-		for i, c := range l.Items {
-			if i == 0 {
-				t.Row("NAME", "REVISION", "PATCHES", "KUBESPAN", "UPDATED")
-			}
-			t.Row(c.Name, fmt.Sprintf("%.12s", c.Revision), formatPatchNames(c.ConfigContents), yesOrEmpty(c.KubeSpan), t.Age(c.UpdatedAt))
-		}
-	})
 }
 
 func formatPatchNames(c client.ConfigContents) (text string) {
@@ -103,18 +91,21 @@ func formatPatchNames(c client.ConfigContents) (text string) {
 	return text
 }
 
-func (p *program) configList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list [CONFIG...]", Aliases: []string{"ls"}, Short: "List the configs", Example: "  talos-manager config list", Args: expectArgs("[CONFIG]..."),
-		ValidArgsFunction: p.completeArgs(configNames, true),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
-			l, v, err := listOrGet(ctx, p, names, c.Configs, c.Config)
-			if err != nil {
-				return err
-			}
-			return p.showConfigs(l, v)
-		}),
-	}
+var configList = listCommand[client.Config]{
+	Use:     "list [CONFIG...]",
+	Short:   "List the configs",
+	Example: "  talos-manager config list",
+	Names:   configNames,
+	List:    (*client.Client).Configs,
+	Get:     (*client.Client).Config,
+	Noun:    "configs",
+	Hint:    "talos-manager config create NAME --patch-all @FILE",
+	Write: func(t *term.Table, all []client.Config) {
+		t.Header("NAME", "REVISION", "PATCHES", "KUBESPAN", "UPDATED")
+		for _, c := range all {
+			t.Row(c.Name, fmt.Sprintf("%.12s", c.Revision), formatPatchNames(c.ConfigContents), yesOrEmpty(c.KubeSpan), t.Age(c.UpdatedAt))
+		}
+	},
 }
 
 func (p *program) configShow() *cobra.Command {
@@ -191,22 +182,17 @@ server, or that conflicts with another one. Running nodes keep their machine con
 		if modernise {
 			p.printSchematicParts(v.ConfigContents)
 		}
-		return p.showConfigs(client.List[client.Config]{Items: []client.Config{v}}, v)
+		return configList.showOne(p, v)
 	})
 
 	return cmd
 }
 
-func (p *program) configDelete() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete CONFIG", Aliases: []string{"rm", "remove"}, Short: "Delete an unused config", Example: "  talos-manager config delete base", Args: expectArgs("CONFIG"),
-		ValidArgsFunction: p.completeArgs(configNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteConfig(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("config %s deleted", args[0])
-			return nil
-		}),
-	}
+var configDelete = removeCommand{
+	Use:     "delete CONFIG",
+	Short:   "Delete an unused config",
+	Example: "  talos-manager config delete base",
+	Names:   configNames,
+	Remove:  (*client.Client).DeleteConfig,
+	Done:    "config %s deleted",
 }

@@ -87,10 +87,8 @@ talos-manager etcd defragment, then --disarm. This disarms the alarms of all mem
 			alarmed := slices.DeleteFunc(slices.Clone(e.Members), func(m client.EtcdMember) bool { return len(m.Alarms) == 0 })
 			p.NoteIfEmpty(len(alarmed), "alarms", "")
 			return p.showEtcd(args[0], e, func(t *term.Table) {
-				for i, m := range alarmed {
-					if i == 0 {
-						t.Row("MEMBER", "ALARM")
-					}
+				t.Header("MEMBER", "ALARM")
+				for _, m := range alarmed {
 					t.Row(cmp.Or(m.Hostname, m.ID), strings.Join(m.Alarms, ", "))
 				}
 			})

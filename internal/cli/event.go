@@ -30,10 +30,8 @@ func (p *program) eventCommand() *cobra.Command {
 				}
 			}
 			err = p.show(l, func(t *term.Table) {
-				for i, e := range l.Items {
-					if i == 0 {
-						t.Row(t.TimeHeader("TIME"), "BY", "WHAT", "TEXT")
-					}
+				t.Header(t.TimeHeader("TIME"), "BY", "WHAT", "TEXT")
+				for _, e := range l.Items {
 					t.Row(term.FormatLocalTime(e.At, t.Now, time.DateTime), e.Actor, e.Verb, e.Text)
 					t.Name(e.ID)
 				}

@@ -20,7 +20,8 @@ func (p *program) extensionCommand() *cobra.Command {
 files of one, and "install" brings them to the nodes of a cluster. "init", "lint" and "build" need no manager.
 
 For official extensions, use a schematic. See docs/extensions.md.`,
-		p.extensionInit(), p.extensionLint(), p.extensionInstall(), p.extensionList(), p.extensionRemove(), p.extensionBuild())
+		p.extensionInit(), p.extensionLint(), p.extensionInstall(), extensionList.build(p), p.extensionRemove(),
+		p.extensionBuild())
 }
 
 func (p *program) extensionInit() *cobra.Command {

@@ -15,33 +15,23 @@ func (p *program) gateCommand() *cobra.Command {
 	return p.newGroupCommand("gate", "Conditions that a roll-out waits for before each node",
 		`A gate is a condition that must pass before a roll-out (upgrade, apply or reboot) starts the next node. It must pass for
 some time without a break (--for). If it does not pass in time (--within), the roll-out asks you.`,
-		p.gateList(), p.gateSet(), p.gateRemove(), p.gateTest())
+		gateList.build(p), p.gateSet(), p.gateRemove(), p.gateTest())
 }
 
-func (p *program) gateList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list CLUSTER", Aliases: []string{"ls"}, Short: "List the gates of a cluster", Example: "  talos-manager gate list prod", Args: expectArgs("CLUSTER"),
-		ValidArgsFunction: p.completeArgs(clusterNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			l, err := c.Gates(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			p.NoteIfEmpty(len(l.Items), "gates", "talos-manager gate set "+args[0]+" nodes")
-			return p.showGates(l.Items, l)
-		}),
-	}
-}
-
-func (p *program) showGates(all []client.Gate, v any) error {
-	return p.show(v, func(t *term.Table) {
-		for i, g := range all {
-			if i == 0 {
-				t.Row("GATE", "WANTS THAT", "FOR", "WITHIN")
-			}
+var gateList = listCommand[client.Gate]{
+	Use:     "list CLUSTER",
+	Short:   "List the gates of a cluster",
+	Example: "  talos-manager gate list prod",
+	Names:   clusterNames,
+	ListIn:  (*client.Client).Gates,
+	Noun:    "gates",
+	HintIn:  func(cluster string) string { return "talos-manager gate set " + cluster + " nodes" },
+	Write: func(t *term.Table, all []client.Gate) {
+		t.Header("GATE", "WANTS THAT", "FOR", "WITHIN")
+		for _, g := range all {
 			t.Row(g.Name, g.Says, g.For, g.Within)
 		}
-	})
+	},
 }
 
 func (p *program) gateSet() *cobra.Command {
@@ -62,7 +52,7 @@ An address must be public or belong to a node of the cluster. Only the HTTP stat
 			if err != nil {
 				return err
 			}
-			return p.showGates([]client.Gate{v}, v)
+			return gateList.showOne(p, v)
 		}),
 	}
 	addStructFlags(cmd, client.NewGate{})
@@ -103,10 +93,8 @@ func (p *program) gateTest() *cobra.Command {
 				}
 			}
 			err = p.show(l, func(t *term.Table) {
-				for i, g := range l.Items {
-					if i == 0 {
-						t.Row("GATE", "SAYS", "SAW")
-					}
+				t.Header("GATE", "SAYS", "SAW")
+				for _, g := range l.Items {
 					t.Row(g.Name, cmp.Or(yesOrEmpty(g.Yes), "no"), g.Saw)
 				}
 			})

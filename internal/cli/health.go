@@ -53,10 +53,8 @@ func (p *program) showHealthHistory(ctx context.Context, c *client.Client, clust
 	}
 	p.NoteIfEmpty(len(l.Items), "problems in this period", "")
 	return p.show(l, func(t *term.Table) {
-		for i, v := range l.Items {
-			if i == 0 {
-				t.Row(t.TimeHeader("BEGAN"), "LASTED", "PROBLEM")
-			}
+		t.Header(t.TimeHeader("BEGAN"), "LASTED", "PROBLEM")
+		for _, v := range l.Items {
 			lasted := "still there"
 			if v.Until != nil {
 				lasted = term.FormatDuration(v.Until.Sub(v.Since))

@@ -19,7 +19,8 @@ revision.`
 
 func (p *program) layerCommand() *cobra.Command {
 	return p.newGroupCommand("layer", "Layers of patches: history, drafts, blame", layersHelp,
-		p.layerShow(), p.layerRevisions(), p.layerDiff(), p.layerBlame(), p.layerRevert(), p.layerPublish(), p.layerDiscard(), p.layerDrafts())
+		p.layerShow(), p.layerRevisions(), p.layerDiff(), p.layerBlame(), p.layerRevert(), p.layerPublish(),
+		p.layerDiscard(), layerDrafts.build(p))
 }
 
 // newLayerCommand returns a command whose first argument is a layer.
@@ -303,21 +304,17 @@ func (p *program) layerDiscard() *cobra.Command {
 		})
 }
 
-func (p *program) layerDrafts() *cobra.Command {
-	return &cobra.Command{
-		Use: "drafts", Short: "List the drafts of all layers", Example: "  talos-manager layer drafts", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			v, err := c.Drafts(ctx)
-			if err != nil {
-				return err
-			}
-			p.NoteIfEmpty(len(v.Items), "drafts", "talos-manager patch add LAYER NAME @FILE --draft")
-			return p.show(v, func(t *term.Table) {
-				t.Row("LAYER", "REVISION", "OUT OF DATE")
-				for _, d := range v.Items {
-					t.Row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yesOrEmpty(d.Stale))
-				}
-			})
-		}),
-	}
+var layerDrafts = listCommand[client.Draft]{
+	Use:     "drafts",
+	Short:   "List the drafts of all layers",
+	Example: "  talos-manager layer drafts",
+	List:    (*client.Client).Drafts,
+	Noun:    "drafts",
+	Hint:    "talos-manager patch add LAYER NAME @FILE --draft",
+	Write: func(t *term.Table, all []client.Draft) {
+		t.Row("LAYER", "REVISION", "OUT OF DATE")
+		for _, d := range all {
+			t.Row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yesOrEmpty(d.Stale))
+		}
+	},
 }

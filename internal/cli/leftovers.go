@@ -61,10 +61,8 @@ The manager takes over and deletes only servers with its own label. Delete every
 // showLeftovers fails after the list if an account could not be read, because the list is then incomplete.
 func (p *program) showLeftovers(l client.Leftovers) error {
 	err := p.show(l, func(t *term.Table) {
-		for i, item := range l.Items {
-			if i == 0 {
-				t.Row("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
-			}
+		t.Header("ACCOUNT", "KIND", "NAME", "WHAT", "NET A MONTH")
+		for _, item := range l.Items {
 			t.Row(item.Account.Name, item.Kind, item.Name, item.Detail, strings.TrimSpace(item.Net+" "+item.Currency))
 		}
 	})

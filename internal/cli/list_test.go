@@ -160,3 +160,11 @@ func cmdCheckLists(ts *testscript.TestScript, _ bool, values []string) {
 		}
 	}
 }
+
+func TestAShowCommandWithoutNamesCompletesNothing(t *testing.T) {
+	t.Parallel()
+	cmd := subcommand(subcommand((&program{}).root(), "audit"), "show")
+	if got, _ := cmd.ValidArgsFunction(cmd, nil, ""); len(got) > 0 {
+		t.Errorf("got %q, want no completions", got)
+	}
+}

@@ -98,18 +98,12 @@ func (p *program) serverMove() *cobra.Command {
 	return cmd
 }
 
-func (p *program) serverRemove() *cobra.Command {
-	return &cobra.Command{
-		Use: "remove SERVER", Aliases: []string{"rm", "delete"}, Short: "Forget a server that no account lists",
-		Long:    "Forget a server that you added by hand, or that its account no longer lists. The machine does not change. Take the server\nout of its cluster first.",
-		Example: "  talos-manager server remove rack-7", Args: expectArgs("SERVER"),
-		ValidArgsFunction: p.completeArgs(serverNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.RemoveServer(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("server %s removed", args[0])
-			return nil
-		}),
-	}
+var serverRemove = removeCommand{
+	Use:     "remove SERVER",
+	Short:   "Forget a server that no account lists",
+	Long:    "Forget a server that you added by hand, or that its account no longer lists. The machine does not change. Take the server\nout of its cluster first.",
+	Example: "  talos-manager server remove rack-7",
+	Names:   serverNames,
+	Remove:  (*client.Client).RemoveServer,
+	Done:    "server %s removed",
 }

@@ -12,7 +12,8 @@ import (
 
 func (p *program) notifierCommand() *cobra.Command {
 	return p.newGroupCommand("notifier", "Alert channels: chat, e-mail, ntfy, webhook", `Alert channels get a message when a problem begins and when it ends: unhealthy clusters, operations that ask or have
-stopped, accounts that cannot be read. Similar problems share a line.`, p.notifierAdd(), p.notifierList(), p.notifierUpdate(), p.notifierTest(), p.notifierRemove())
+stopped, accounts that cannot be read. Similar problems share a line.`,
+		p.notifierAdd(), notifierList.build(p), p.notifierUpdate(), p.notifierTest(), notifierRemove.build(p))
 }
 
 func (p *program) notifierAdd() *cobra.Command {
@@ -38,7 +39,7 @@ func (p *program) notifierAdd() *cobra.Command {
 				return err
 			}
 			p.Notef("alert channel %s added; it accepted a test message", added.Name)
-			return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{added}}, added)
+			return notifierList.showOne(p, added)
 		}),
 	}
 	f := cmd.Flags()
@@ -51,34 +52,23 @@ func (p *program) notifierAdd() *cobra.Command {
 	return cmd
 }
 
-// showNotifiers prints l as a table, or v as JSON or YAML.
-func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
-	p.NoteIfEmpty(len(l.Items), "alert channels", "talos-manager notifier add NAME --kind slack")
-	return p.show(v, func(t *term.Table) {
-		for i, n := range l.Items {
-			if i == 0 {
-				t.Row("NAME", "KIND", "ADDRESS", "QUIET", "PROBLEM")
-			}
+var notifierList = listCommand[client.Notifier]{
+	Use:     "list",
+	Short:   "List the alert channels",
+	Example: "  talos-manager notifier list",
+	List:    (*client.Client).Notifiers,
+	Noun:    "alert channels",
+	Hint:    "talos-manager notifier add NAME --kind slack",
+	Write: func(t *term.Table, all []client.Notifier) {
+		t.Header("NAME", "KIND", "ADDRESS", "QUIET", "PROBLEM")
+		for _, n := range all {
 			quiet := strings.Join(n.Quiet, ", ")
 			if n.UrgentOnly {
 				quiet = "urgent only"
 			}
 			t.Row(n.Name, n.Kind, n.Address, quiet, n.Problem)
 		}
-	})
-}
-
-func (p *program) notifierList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the alert channels", Example: "  talos-manager notifier list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Notifiers(ctx)
-			if err != nil {
-				return err
-			}
-			return p.showNotifiers(l, l)
-		}),
-	}
+	},
 }
 
 func (p *program) notifierUpdate() *cobra.Command {
@@ -107,7 +97,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{n}}, n)
+		return notifierList.showOne(p, n)
 	})
 	f.String("name", "", "another name")
 	addStructFlags(cmd, client.NotifierUpdate{})
@@ -132,18 +122,13 @@ func (p *program) notifierTest() *cobra.Command {
 	}
 }
 
-func (p *program) notifierRemove() *cobra.Command {
-	return &cobra.Command{
-		Use: "remove NOTIFIER", Aliases: []string{"rm", "delete"}, Short: "Remove an alert channel", Example: "  talos-manager notifier remove ops", Args: expectArgs("NOTIFIER"),
-		ValidArgsFunction: p.completeArgs(notifierNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.RemoveNotifier(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("alert channel %s removed", args[0])
-			return nil
-		}),
-	}
+var notifierRemove = removeCommand{
+	Use:     "remove NOTIFIER",
+	Short:   "Remove an alert channel",
+	Example: "  talos-manager notifier remove ops",
+	Names:   notifierNames,
+	Remove:  (*client.Client).RemoveNotifier,
+	Done:    "alert channel %s removed",
 }
 
 func notifierNames(ctx context.Context, c *client.Client) ([]string, error) {

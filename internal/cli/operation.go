@@ -67,10 +67,8 @@ const wholeIDWidth = 120
 // showOperations prints l as a table, or v as JSON or YAML.
 func (p *program) showOperations(l client.List[client.Operation], v any) error {
 	return p.show(v, func(t *term.Table) {
-		for i, o := range l.Items {
-			if i == 0 {
-				t.Row("ID", "KIND", "SUBJECT", "STATE", "STEP", "BY", "AGE", "DETAIL")
-			}
+		t.Header("ID", "KIND", "SUBJECT", "STATE", "STEP", "BY", "AGE", "DETAIL")
+		for _, o := range l.Items {
 			id := o.ID
 			if t.Width > 0 && t.Width < wholeIDWidth {
 				id = shortID(id)

@@ -17,7 +17,8 @@ import (
 
 func (p *program) personCommand() *cobra.Command {
 	return p.newGroupCommand("person", "People who log in, and their roles", "",
-		p.personAdd(), p.personList(), p.personShow(), p.personUpdate(), p.personReset(), p.personRemove(), p.personDisableAdmin(), p.personEnableAdmin())
+		p.personAdd(), personList.build(p), personShow.build(p), p.personUpdate(), p.personReset(), p.personRemove(),
+		p.personDisableAdmin(), p.personEnableAdmin())
 }
 
 func personNames(ctx context.Context, c *client.Client) ([]string, error) {
@@ -55,36 +56,26 @@ func (p *program) showInvitation(c *client.Client, i client.Invitation) error {
 	return p.show(i, func(t *term.Table) { fmt.Fprintln(t, i.Link) })
 }
 
-func (p *program) personList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the people", Example: "  talos-manager person list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.People(ctx)
-			if err != nil {
-				return err
-			}
-			return p.show(l, func(t *term.Table) {
-				t.Row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
-				for _, person := range l.Items {
-					t.Row(person.Name, string(person.Login), t.Age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
-				}
-			})
-		}),
-	}
+var personList = listCommand[client.Person]{
+	Use:     "list",
+	Short:   "List the people",
+	Example: "  talos-manager person list",
+	List:    (*client.Client).People,
+	Write: func(t *term.Table, all []client.Person) {
+		t.Row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
+		for _, person := range all {
+			t.Row(person.Name, string(person.Login), t.Age(person.LoginAt), access.DescribeBindings(person.AllRoles()))
+		}
+	},
 }
 
-func (p *program) personShow() *cobra.Command {
-	return &cobra.Command{
-		Use: "show PERSON", Short: "Show a person's roles, login and tokens", Example: "  talos-manager person show anna", Args: expectArgs("PERSON"),
-		ValidArgsFunction: p.completeArgs(personNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			person, err := c.Person(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return p.show(person, func(t *term.Table) { writePerson(t, person) })
-		}),
-	}
+var personShow = showCommand[client.Person]{
+	Use:     "show PERSON",
+	Short:   "Show a person's roles, login and tokens",
+	Example: "  talos-manager person show anna",
+	Names:   personNames,
+	Get:     (*client.Client).Person,
+	Write:   writePerson,
 }
 
 func writePerson(t *term.Table, person client.Person) {

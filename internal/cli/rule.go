@@ -17,7 +17,7 @@ import (
 func (p *program) ruleCommand() *cobra.Command {
 	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
 		"A rule puts labels and taints on nodes, and keeps them there. It matches part of a server's name,\nor a selector such as role=worker. If two\nrules set the same key, the newer one wins.",
-		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("on", false), p.ruleOnOff("off", true), p.ruleDelete())
+		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("on", false), p.ruleOnOff("off", true), ruleDelete.build(p))
 }
 
 func (p *program) ruleCreate() *cobra.Command {
@@ -135,10 +135,8 @@ func mergeLabelsAndTaints(ctx context.Context, c *client.Client, ref string, u *
 func (p *program) showRules(l client.List[client.Rule], v any) error {
 	p.noteIfNoMatch(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
 	return p.show(v, func(t *term.Table) {
-		for i, r := range l.Items {
-			if i == 0 {
-				t.Row("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
-			}
+		t.Header("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
+		for _, r := range l.Items {
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
 			t.Row(r.ID, r.Name, r.Match, cmp.Or(term.RefName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.Age(r.CreatedAt))
 		}
@@ -182,16 +180,11 @@ func (p *program) ruleList() *cobra.Command {
 	return cmd
 }
 
-func (p *program) ruleDelete() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose its labels and taints", Example: "  talos-manager rule delete databases", Args: expectArgs("RULE"),
-		ValidArgsFunction: p.completeArgs(ruleNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteRule(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("rule %s deleted", args[0])
-			return nil
-		}),
-	}
+var ruleDelete = removeCommand{
+	Use:     "delete RULE",
+	Short:   "Delete a rule; nodes lose its labels and taints",
+	Example: "  talos-manager rule delete databases",
+	Names:   ruleNames,
+	Remove:  (*client.Client).DeleteRule,
+	Done:    "rule %s deleted",
 }

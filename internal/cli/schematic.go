@@ -16,8 +16,9 @@ func (p *program) schematicCommand() *cobra.Command {
 	return p.newGroupCommand("schematic", "System extensions and kernel arguments for Talos images",
 		`A schematic lists what the Talos image factory adds to an image: system extensions, kernel arguments, META, an overlay.
 Anybody who knows its id can read it there, so it must not contain secrets.`,
-		p.schematicCreate(), p.schematicList(), p.schematicShow(), p.schematicUpdate(), p.schematicCheck(), p.schematicExtensions(),
-		p.schematicOverlays(), p.schematicDelete())
+		p.schematicCreate(), schematicList.build(p), p.schematicShow(), p.schematicUpdate(), p.schematicCheck(),
+		p.schematicExtensions(),
+		p.schematicOverlays(), schematicDelete.build(p))
 }
 
 func (p *program) schematicCreate() *cobra.Command {
@@ -46,7 +47,7 @@ overlays for the newest Talos version, or for --talos-version.`,
 		}
 		p.Notef("schematic %s created", v.Name)
 		p.noteIdenticalSchematics(v)
-		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
+		return schematicList.showOne(p, v)
 	})
 
 	return cmd
@@ -58,35 +59,25 @@ func (p *program) noteIdenticalSchematics(v client.Schematic) {
 	}
 }
 
-// showSchematics prints l as a table, or v as JSON or YAML.
-func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
-	p.NoteIfEmpty(len(l.Items), "schematics", "talos-manager schematic create NAME --extension EXTENSION")
-	return p.show(v, func(t *term.Table) {
-		for i, s := range l.Items {
-			if i == 0 {
-				t.Row("NAME", "FACTORY ID", "EXTENSIONS", "SAME AS", "AGE")
-			}
+var schematicList = listCommand[client.Schematic]{
+	Use:     "list [SCHEMATIC...]",
+	Short:   "List the schematics",
+	Example: "  talos-manager schematic list",
+	Names:   schematicNames,
+	List:    (*client.Client).Schematics,
+	Get:     (*client.Client).Schematic,
+	Noun:    "schematics",
+	Hint:    "talos-manager schematic create NAME --extension EXTENSION",
+	Write: func(t *term.Table, all []client.Schematic) {
+		t.Header("NAME", "FACTORY ID", "EXTENSIONS", "SAME AS", "AGE")
+		for _, s := range all {
 			var extensions []string
 			if s.Parts != nil {
 				extensions = mapSlice(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
 			}
 			t.Row(s.Name, s.FactoryID, strings.Join(extensions, ","), strings.Join(s.SameAs, ","), t.Age(s.CreatedAt))
 		}
-	})
-}
-
-func (p *program) schematicList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list [SCHEMATIC...]", Aliases: []string{"ls"}, Short: "List the schematics", Example: "  talos-manager schematic list", Args: expectArgs("[SCHEMATIC]..."),
-		ValidArgsFunction: p.completeArgs(schematicNames, true),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, names []string) error {
-			l, v, err := listOrGet(ctx, p, names, c.Schematics, c.Schematic)
-			if err != nil {
-				return err
-			}
-			return p.showSchematics(l, v)
-		}),
-	}
+	},
 }
 
 func (p *program) schematicShow() *cobra.Command {
@@ -159,7 +150,7 @@ the clusters that use it.`,
 		p.Notef("schematic %s changed", v.Name)
 		p.printPendingUpgrades(v.Upgrades)
 		p.noteIdenticalSchematics(v)
-		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
+		return schematicList.showOne(p, v)
 	})
 
 	return cmd
@@ -250,10 +241,8 @@ func (p *program) schematicExtensions() *cobra.Command {
 		}
 		p.NoteIfEmpty(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *term.Table) {
-			for i, e := range l.Items {
-				if i == 0 {
-					t.Row("EXTENSION", "VERSION", "WHAT IT IS (TALOS "+l.TalosVersion+")")
-				}
+			t.Header("EXTENSION", "VERSION", "WHAT IT IS (TALOS "+l.TalosVersion+")")
+			for _, e := range l.Items {
 				t.Row(e.Name, e.Ref[strings.LastIndex(e.Ref, ":")+1:], strings.TrimSpace(e.Description))
 			}
 		})
@@ -275,10 +264,8 @@ func (p *program) schematicOverlays() *cobra.Command {
 		}
 		p.NoteIfEmpty(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *term.Table) {
-			for i, o := range l.Items {
-				if i == 0 {
-					t.Row("OVERLAY", "IMAGE", "VERSION")
-				}
+			t.Header("OVERLAY", "IMAGE", "VERSION")
+			for _, o := range l.Items {
 				t.Row(o.Name, o.Image, o.Ref[strings.LastIndex(o.Ref, ":")+1:])
 			}
 		})
@@ -292,16 +279,11 @@ func addFactoryFilterFlags(cmd *cobra.Command, f *client.FactoryFilter) {
 	cmd.Flags().StringVar(&f.Search, "search", "", "part of the name or description")
 }
 
-func (p *program) schematicDelete() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete SCHEMATIC", Aliases: []string{"rm", "remove"}, Short: "Delete an unused schematic", Example: "  talos-manager schematic delete storage", Args: expectArgs("SCHEMATIC"),
-		ValidArgsFunction: p.completeArgs(schematicNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteSchematic(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("schematic %s deleted", args[0])
-			return nil
-		}),
-	}
+var schematicDelete = removeCommand{
+	Use:     "delete SCHEMATIC",
+	Short:   "Delete an unused schematic",
+	Example: "  talos-manager schematic delete storage",
+	Names:   schematicNames,
+	Remove:  (*client.Client).DeleteSchematic,
+	Done:    "schematic %s deleted",
 }

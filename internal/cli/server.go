@@ -18,7 +18,9 @@ import (
 
 func (p *program) serverCommand() *cobra.Command {
 	return p.newGroupCommand("server", "Servers: list, assign, install, upgrade, reboot", "", append(p.verbCommands("server"),
-		p.serverList(), p.serverShow(), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(), p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(), p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), p.serverRemove(),
+		p.serverList(), serverShow.build(p), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(),
+		p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(),
+		p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), serverRemove.build(p),
 		p.serverCreate(), p.serverTypes(), p.serverOrders(), p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
 }
 
@@ -119,18 +121,13 @@ func currentActivity(s client.Server, t *term.Table) string {
 	return ""
 }
 
-func (p *program) serverShow() *cobra.Command {
-	return &cobra.Command{
-		Use: "show SERVER", Short: "Show all details of a server", Example: "  talos-manager server show worker-1", Args: expectArgs("SERVER"),
-		ValidArgsFunction: p.completeArgs(serverNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			s, err := c.Server(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return p.show(s, func(t *term.Table) { writeServerDetails(t, s) })
-		}),
-	}
+var serverShow = showCommand[client.Server]{
+	Use:     "show SERVER",
+	Short:   "Show all details of a server",
+	Example: "  talos-manager server show worker-1",
+	Names:   serverNames,
+	Get:     (*client.Client).Server,
+	Write:   writeServerDetails,
 }
 
 func writeServerDetails(t *term.Table, s client.Server) {
@@ -225,10 +222,8 @@ func (p *program) serverSync() *cobra.Command {
 }
 
 func writeSyncTable(t *term.Table, all []client.Synced) {
-	for i, s := range all {
-		if i == 0 {
-			t.Row("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
-		}
+	t.Header("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
+	for _, s := range all {
 		if s.Error != nil {
 			t.Row(s.Account.Name, "failed")
 			continue
@@ -281,26 +276,23 @@ func (p *program) serverVSwitch() *cobra.Command {
 }
 
 func (p *program) vswitchCommand() *cobra.Command {
-	return p.newGroupCommand("vswitch", "vSwitches: private networks of dedicated servers", "",
-		&cobra.Command{
-			Use: "list", Aliases: []string{"ls"}, Short: "List the vSwitches of all Robot accounts", Example: "  talos-manager vswitch list", Args: expectArgs(),
-			RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-				l, err := c.VSwitches(ctx)
-				if err != nil {
-					return err
-				}
-				p.NoteIfEmpty(len(l.Items), "vSwitches", "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync")
-				return p.show(l, func(t *term.Table) {
-					for i, v := range l.Items {
-						if i == 0 {
-							t.Row("ID", "NAME", "VLAN", "ACCOUNT", "MISSING")
-						}
-						t.Row(v.ID, v.Name, strconv.Itoa(v.VLAN), v.Account.Name, t.Age(v.MissingSince))
-						t.Name(v.ID)
-					}
-				})
-			}),
-		})
+	return p.newGroupCommand("vswitch", "vSwitches: private networks of dedicated servers", "", vswitchList.build(p))
+}
+
+var vswitchList = listCommand[client.VSwitch]{
+	Use:     "list",
+	Short:   "List the vSwitches of all Robot accounts",
+	Example: "  talos-manager vswitch list",
+	List:    (*client.Client).VSwitches,
+	Noun:    "vSwitches",
+	Hint:    "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync",
+	Write: func(t *term.Table, all []client.VSwitch) {
+		t.Header("ID", "NAME", "VLAN", "ACCOUNT", "MISSING")
+		for _, v := range all {
+			t.Row(v.ID, v.Name, strconv.Itoa(v.VLAN), v.Account.Name, t.Age(v.MissingSince))
+			t.Name(v.ID)
+		}
+	},
 }
 
 func (p *program) sshKeyCommand() *cobra.Command {

@@ -54,10 +54,8 @@ func (p *program) dropOrder(ctx context.Context, c *client.Client, ref string) e
 }
 
 func writeOrders(t *term.Table, all []client.Order) {
-	for i, o := range all {
-		if i == 0 {
-			t.Row("NAME", "STATE", "CLUSTER", "TYPE", "LOCATION", "AGE", "PROBLEM")
-		}
+	t.Header("NAME", "STATE", "CLUSTER", "TYPE", "LOCATION", "AGE", "PROBLEM")
+	for _, o := range all {
 		if !o.RetryAt.IsZero() && o.State != "dropped" {
 			o.Problem += "; next try in " + term.FormatDuration(max(o.RetryAt.Sub(t.Now), time.Second))
 		}

@@ -26,10 +26,8 @@ func (p *program) sessionList() *cobra.Command {
 			}
 			p.NoteIfEmpty(len(l.Items), "sessions", "those of admin are never listed")
 			return p.show(l, func(t *term.Table) {
-				for i, s := range l.Items {
-					if i == 0 {
-						t.Row("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
-					}
+				t.Header("ID", "PERSON", "BROWSER", "FROM", "AGE", "USED")
+				for _, s := range l.Items {
 					t.Row(s.ID, s.Person, s.Browser, s.Address, t.Age(s.StartedAt), t.Age(s.SeenAt))
 				}
 			})

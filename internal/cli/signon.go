@@ -17,7 +17,7 @@ const maxNamesInCell = 3
 
 func (p *program) groupCommand() *cobra.Command {
 	return p.newGroupCommand("group", "Roles for the groups of single sign-on", `A person who logs in by single sign-on has the roles of all their groups, and those that an administrator gave them.`,
-		p.groupSet(), p.groupList(), p.groupRemove())
+		p.groupSet(), groupList.build(p), groupRemove.build(p))
 }
 
 func (p *program) groupSet() *cobra.Command {
@@ -45,49 +45,33 @@ than you have.`,
 		if err != nil {
 			return err
 		}
-		return p.showGroups([]client.Group{g}, g)
+		return groupList.showOne(p, g)
 	})
 	return cmd
 }
 
-// showGroups prints groups as a table, or v as JSON or YAML.
-func (p *program) showGroups(groups []client.Group, v any) error {
-	p.NoteIfEmpty(len(groups), "groups", "talos-manager group set NAME --role reader")
-	return p.show(v, func(t *term.Table) {
-		for i, g := range groups {
-			if i == 0 {
-				t.Row("NAME", "ROLES", "PEOPLE")
-			}
+var groupList = listCommand[client.Group]{
+	Use:     "list",
+	Short:   "List the groups that have roles, or that people came with",
+	Example: "  talos-manager group list",
+	List:    (*client.Client).Groups,
+	Noun:    "groups",
+	Hint:    "talos-manager group set NAME --role reader",
+	Write: func(t *term.Table, all []client.Group) {
+		t.Header("NAME", "ROLES", "PEOPLE")
+		for _, g := range all {
 			t.Row(g.Name, access.DescribeBindings(g.Roles), fleet.JoinTruncated(g.People, maxNamesInCell))
 		}
-	})
+	},
 }
 
-func (p *program) groupList() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the groups that have roles, or that people came with", Example: "  talos-manager group list", Args: expectArgs(),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			l, err := c.Groups(ctx)
-			if err != nil {
-				return err
-			}
-			return p.showGroups(l.Items, l)
-		}),
-	}
-}
-
-func (p *program) groupRemove() *cobra.Command {
-	return &cobra.Command{
-		Use: "remove NAME", Aliases: []string{"rm", "delete"}, Short: "Take all roles from a group", Example: "  talos-manager group remove developers",
-		Args: expectArgs("NAME"), ValidArgsFunction: p.completeArgs(groupNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.RemoveGroup(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("group %s gives no role now", args[0])
-			return nil
-		}),
-	}
+var groupRemove = removeCommand{
+	Use:     "remove NAME",
+	Short:   "Take all roles from a group",
+	Example: "  talos-manager group remove developers",
+	Names:   groupNames,
+	Remove:  (*client.Client).RemoveGroup,
+	Done:    "group %s gives no role now",
 }
 
 func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
@@ -113,10 +97,8 @@ func (p *program) identityList() *cobra.Command {
 				p.Notef("nobody has logged in by single sign-on")
 			}
 			return p.show(l, func(t *term.Table) {
-				for n, i := range l.Items {
-					if n == 0 {
-						t.Row("PERSON", "GROUPS", "PROBLEM")
-					}
+				t.Header("PERSON", "GROUPS", "PROBLEM")
+				for _, i := range l.Items {
 					t.Row(i.Person, fleet.JoinTruncated(i.Groups, maxNamesInCell), identityProblem(i))
 				}
 			})

@@ -35,10 +35,8 @@ func (p *program) etcdSnapshots() *cobra.Command {
 			}
 			p.NoteIfEmpty(len(l.Items), "snapshots", "")
 			return p.show(l, func(t *term.Table) {
-				for i, s := range l.Items {
-					if i == 0 {
-						t.Row("ID", t.TimeHeader("MADE"), "OF", "REVISION", "SIZE")
-					}
+				t.Header("ID", t.TimeHeader("MADE"), "OF", "REVISION", "SIZE")
+				for _, s := range l.Items {
 					t.Row(s.ID, term.FormatLocalTime(s.MadeAt, t.Now, term.LayoutToMinute), s.Source, fmt.Sprint(s.Revision), term.FormatBytes(s.Size))
 				}
 			})

@@ -37,10 +37,8 @@ follow the table. The exit code does not depend on their health; that of "cluste
 }
 
 func writeStatusTable(t *term.Table, all []client.Cluster) {
-	for i, c := range all {
-		if i == 0 {
-			t.Row("NAME", "STATE", "NODES", "TALOS", "KUBERNETES", "WHY")
-		}
+	t.Header("NAME", "STATE", "NODES", "TALOS", "KUBERNETES", "WHY")
+	for _, c := range all {
 		s, why := c.Servers, ""
 		if c.Condition != nil {
 			why = c.Condition.Why

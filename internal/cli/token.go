@@ -15,7 +15,8 @@ import (
 )
 
 func (p *program) tokenCommand() *cobra.Command {
-	return p.newGroupCommand("token", "API tokens", "", p.tokenCreate(), p.tokenList(), p.tokenRenew(), p.tokenUpdate(), p.tokenDelete())
+	return p.newGroupCommand("token", "API tokens", "",
+		p.tokenCreate(), p.tokenList(), p.tokenRenew(), p.tokenUpdate(), tokenDelete.build(p))
 }
 
 const expiresUsage = "when it expires: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: "
@@ -115,10 +116,8 @@ func (p *program) tokenList() *cobra.Command {
 			p.NoteIfEmpty(len(l.Items), "tokens", "talos-manager token create NAME")
 			defer p.noteTokenEnds(l.Items...)
 			return p.show(l, func(t *term.Table) {
-				for i, k := range l.Items {
-					if i == 0 {
-						t.Row("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
-					}
+				t.Header("NAME", "MADE BY", "AGE", "USED", "ENDS", "OWNER", "RIGHTS")
+				for _, k := range l.Items {
 					t.Row(k.Name, k.Actor, t.Age(k.CreatedAt), formatLastUse(t, k), formatTimeLeft(t, k.ExpiresAt), k.Owner, access.DescribeBindings(k.Roles))
 				}
 			})
@@ -220,16 +219,11 @@ func (p *program) tokenUpdate() *cobra.Command {
 	return cmd
 }
 
-func (p *program) tokenDelete() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete TOKEN", Aliases: []string{"rm", "remove"}, Short: "Revoke an API token", Example: "  talos-manager token delete ci", Args: expectArgs("TOKEN"),
-		ValidArgsFunction: p.completeArgs(tokenNames, false),
-		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteToken(ctx, args[0]); err != nil {
-				return err
-			}
-			p.Notef("token %s revoked", args[0])
-			return nil
-		}),
-	}
+var tokenDelete = removeCommand{
+	Use:     "delete TOKEN",
+	Short:   "Revoke an API token",
+	Example: "  talos-manager token delete ci",
+	Names:   tokenNames,
+	Remove:  (*client.Client).DeleteToken,
+	Done:    "token %s revoked",
 }

@@ -258,7 +258,7 @@ func (u *upRun) listClusters(all client.List[client.Cluster]) error {
 		return &term.UsageError{Text: "up: which cluster? There are " + term.SummarizeNames(names), Hint: u.commandLineWith("CLUSTER")}
 	}
 	defer u.Notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
-	return u.showClusters(all, all)
+	return clusterList.show(u.program, all.Items, all)
 }
 
 // finish saves the kubeconfig if Kubernetes answers, and reports the cluster's health.

@@ -10,16 +10,24 @@ import (
 // Table builds human-readable output: aligned rows, fields and blocks.
 type Table struct {
 	*tableWriter
-	Now   time.Time
-	Wide  bool           // extra columns are wanted
-	names map[int]string // for -o name, by row
+	Now    time.Time
+	Wide   bool           // extra columns are wanted
+	names  map[int]string // for -o name, by row
+	header []string       // waits for the next row
 }
 
 // NewTable returns a table that fits the width of w. The caller must flush it.
 func NewTable(w io.Writer) *Table { return &Table{tableWriter: newTableWriter(w)} }
 
+// Header sets the column titles. They are added with the next row, so an empty list prints nothing.
+func (t *Table) Header(titles ...string) { t.header = titles }
+
 // Row adds a row. An empty cell becomes a dash, and line breaks become spaces.
 func (t *Table) Row(cells ...string) {
+	if header := t.header; header != nil {
+		t.header = nil
+		t.Row(header...)
+	}
 	for i, c := range cells {
 		if c == "" {
 			c = "-"
