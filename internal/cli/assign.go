@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -138,7 +139,7 @@ func (p *program) printOutdatedAssigned(ctx context.Context, c *client.Client, s
 		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeServer, Owner: nodes[0].ID})
 		return
 	}
-	clusters := mapSlice(nodes, func(s client.Server) string { return s.Assignment.Cluster.ID })
+	clusters := lists.Map(nodes, func(s client.Server) string { return s.Assignment.Cluster.ID })
 	slices.Sort(clusters)
 	for _, id := range slices.Compact(clusters) {
 		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: id})

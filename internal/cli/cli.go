@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -152,7 +153,7 @@ func unjoin(err error) []error {
 		return []error{err}
 	}
 	parts := many.Unwrap()
-	if strings.Join(mapSlice(parts, error.Error), "\n") != err.Error() { // a single error with several %w
+	if strings.Join(lists.Map(parts, error.Error), "\n") != err.Error() { // a single error with several %w
 		return []error{err}
 	}
 	var all []error

@@ -167,7 +167,7 @@ func TestDurationsAreShort(t *testing.T) {
 
 func TestSizesUseDecimalUnits(t *testing.T) {
 	for want, n := range map[string]int64{"0 B": 0, "999 B": 999, "1 kB": 1000, "512 GB": 512e9, "1.9 TB": 1.92e12, "67.3 GB": 67.3e9} {
-		if got := term.FormatBytes(n); got != want {
+		if got := fleet.FormatBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -167,32 +168,32 @@ func (p *program) completeFlag(cmd *cobra.Command, flag string, list nameLister)
 
 func accountNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Accounts(ctx)
-	return mapSlice(l.Items, func(v client.Account) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Account) string { return v.Name }), err
 }
 
 func clusterNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Clusters(ctx)
-	return mapSlice(l.Items, func(v client.Cluster) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Cluster) string { return v.Name }), err
 }
 
 func configNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Configs(ctx)
-	return mapSlice(l.Items, func(v client.Config) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Config) string { return v.Name }), err
 }
 
 func schematicNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Schematics(ctx)
-	return mapSlice(l.Items, func(v client.Schematic) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Schematic) string { return v.Name }), err
 }
 
 func ruleNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Rules(ctx)
-	return mapSlice(l.Items, func(v client.Rule) string { return ruleRef(v) + "\t" + v.Match }), err
+	return lists.Map(l.Items, func(v client.Rule) string { return ruleRef(v) + "\t" + v.Match }), err
 }
 
 func tokenNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Tokens(ctx)
-	return mapSlice(l.Items, func(v client.Token) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Token) string { return v.Name }), err
 }
 
 func mapSlice[T, U any](all []T, f func(T) U) []U {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 )
 
@@ -50,7 +51,7 @@ func (p *program) completePositional(lists ...nameLister) cobra.CompletionFunc {
 
 func vswitchIDs(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.VSwitches(ctx)
-	return mapSlice(l.Items, func(v client.VSwitch) string { return v.ID + "\t" + v.Name }), err
+	return lists.Map(l.Items, func(v client.VSwitch) string { return v.ID + "\t" + v.Name }), err
 }
 
 func vswitchIDsAndNone(ctx context.Context, c *client.Client) ([]string, error) {
@@ -60,7 +61,7 @@ func vswitchIDsAndNone(ctx context.Context, c *client.Client) ([]string, error) 
 
 func locationNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Servers(ctx, client.ServerFilter{})
-	all := mapSlice(l.Items, func(v client.Server) string { return v.Location })
+	all := lists.Map(l.Items, func(v client.Server) string { return v.Location })
 	slices.Sort(all)
 	return slices.Compact(all), err
 }
@@ -79,10 +80,10 @@ func layerPartNames(l client.LayerRef, argument string) nameLister {
 				slices.Sort(all)
 				return all, err
 			}
-			return mapSlice(v.Patches, func(q client.Patch) string { return q.Name }), err
+			return lists.Map(v.Patches, func(q client.Patch) string { return q.Name }), err
 		case "REVISION", "FROM", "TO":
 			v, err := c.LayerRevisions(ctx, l)
-			return mapSlice(v.Items, func(r client.LayerRevision) string {
+			return lists.Map(v.Items, func(r client.LayerRevision) string {
 				return r.Revision[:min(len(r.Revision), 12)] + "\t" + r.Actor + " " + r.Why
 			}), err
 		}
@@ -96,5 +97,5 @@ func completeRecipeParameters(_ *cobra.Command, args []string, _ string) ([]cobr
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	r, _ := recipe.Get(args[0])
-	return mapSlice(r.Parameters, func(x recipe.Parameter) string { return x.Name + "=" }), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	return lists.Map(r.Parameters, func(x recipe.Parameter) string { return x.Name + "=" }), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -21,7 +22,7 @@ const maxCompletedOperations = 50
 func operationIDs(states ...string) nameLister {
 	return func(ctx context.Context, c *client.Client) ([]string, error) {
 		l, err := c.Operations(ctx, client.OperationFilter{States: states, Limit: maxCompletedOperations})
-		return mapSlice(l.Items, operationCompletion), err
+		return lists.Map(l.Items, operationCompletion), err
 	}
 }
 
@@ -95,7 +96,7 @@ func (p *program) completeAfter(owners nameLister, parts partLister) cobra.Compl
 
 func gateNames(ctx context.Context, c *client.Client, cluster string) ([]string, error) {
 	l, err := c.Gates(ctx, cluster)
-	return mapSlice(l.Items, func(g client.Gate) string { return g.Name }), err
+	return lists.Map(l.Items, func(g client.Gate) string { return g.Name }), err
 }
 
 // settableGateNames adds the gates that need no flags.
@@ -114,10 +115,10 @@ func etcdMemberNames(ctx context.Context, c *client.Client, cluster string) ([]s
 		return nil, err
 	}
 	if v.Vitals != nil && len(v.Vitals.Members) > 0 {
-		return dropEmpty(mapSlice(v.Vitals.Members, func(m client.EtcdVoter) string { return m.Name })), nil
+		return dropEmpty(lists.Map(v.Vitals.Members, func(m client.EtcdVoter) string { return m.Name })), nil
 	}
 	e, err := c.Etcd(ctx, cluster)
-	return dropEmpty(mapSlice(e.Members, func(m client.EtcdMember) string { return m.Hostname })), err
+	return dropEmpty(lists.Map(e.Members, func(m client.EtcdMember) string { return m.Hostname })), err
 }
 
 // serviceNames completes the services of a node. Unless action is "", it leaves out those for which Talos does not allow it.
@@ -171,5 +172,5 @@ func (p *program) completeLoggedServices(cmd *cobra.Command, args []string, word
 	}, true)(cmd, args, word)
 
 	earlier := word[:strings.LastIndex(word, ",")+1]
-	return mapSlice(append(names, "kernel"), func(name string) string { return earlier + name }), directive
+	return lists.Map(append(names, "kernel"), func(name string) string { return earlier + name }), directive
 }

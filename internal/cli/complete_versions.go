@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
@@ -37,8 +39,8 @@ func (p *program) completeTalosVersions(words ...string) cobra.CompletionFunc {
 			return l.Items, err
 		}, true)(cmd, args, word)
 
-		releases := mapSlice(machineconfig.FormsUpTo(machineconfig.NewestTalos()), func(version string) string {
-			return machineconfig.TalosRelease(version[:strings.LastIndex(version, ".")], published...)
+		releases := lists.Map(machineconfig.FormsUpTo(machineconfig.NewestTalos()), func(version string) string {
+			return machineconfig.TalosRelease(fleet.TrimPatch(version), published...)
 		})
 		return versionCompletions(releases, words, word)
 	}
@@ -47,7 +49,7 @@ func (p *program) completeTalosVersions(words ...string) cobra.CompletionFunc {
 // completeKubernetesVersions completes words, and the version that comes with each minor version of Talos.
 func completeKubernetesVersions(words ...string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, _ []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		releases := mapSlice(machineconfig.FormsUpTo(machineconfig.NewestTalos()), machineconfig.DefaultKubernetesFor)
+		releases := lists.Map(machineconfig.FormsUpTo(machineconfig.NewestTalos()), machineconfig.DefaultKubernetesFor)
 		return versionCompletions(slices.Compact(releases), words, word)
 	}
 }
@@ -55,7 +57,7 @@ func completeKubernetesVersions(words ...string) cobra.CompletionFunc {
 // versionCompletions keeps releases newest first, and leaves out their v if the user does.
 func versionCompletions(releases, words []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if strings.HasPrefix(typed, "1") {
-		releases = mapSlice(releases, func(version string) string { return strings.TrimPrefix(version, "v") })
+		releases = lists.Map(releases, func(version string) string { return strings.TrimPrefix(version, "v") })
 	}
 	return append(releases, words...), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -189,7 +190,7 @@ func (p *program) uploadExtensionArchive(ctx context.Context, c *client.Client, 
 }
 
 func uploadWarnings(added client.AddedExtension) extension.Problems {
-	return mapSlice(added.Warnings, func(w client.ExtensionProblem) extension.Problem { return extension.Problem(w) })
+	return lists.Map(added.Warnings, func(w client.ExtensionProblem) extension.Problem { return extension.Problem(w) })
 }
 
 // suggestServiceCommands names the commands that show an installed extension at work.
@@ -210,7 +211,7 @@ func (p *program) suggestServiceCommands(node string, e client.OwnExtension, end
 // findExampleNode returns a node of the operation's target, preferably one that runs the extension. It returns "" if there is none,
 // and on an error, which must not fail an install that has begun.
 func (o extensionOperation) findExampleNode(ctx context.Context, c *client.Client, id string) string {
-	nodeStates := mapSlice(fleet.NodeStates, func(s fleet.State) string { return string(s) })
+	nodeStates := lists.Map(fleet.NodeStates, func(s fleet.State) string { return string(s) })
 	if o.server != "" {
 		if s, _ := c.Server(ctx, o.server); slices.Contains(nodeStates, s.State) {
 			return s.Arg()

@@ -8,7 +8,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // writeFacts adds a server's hardware facts and install history to t.
@@ -34,14 +36,14 @@ func writeFacts(t *term.Table, s client.Server) {
 	t.Field("facts of", t.Ago(f.At))
 	t.Field("UUID", f.UUID)
 	writeMachineFacts(t, *f)
-	t.Block("interfaces", alignColumns(mapSlice(f.NICs, nicRow)))
+	t.Block("interfaces", alignColumns(lists.Map(f.NICs, nicRow)))
 	for _, d := range f.Disks {
 		t.Block("disk "+d.Name, formatDisk(d))
 	}
 
-	t.Block("arrays", alignColumns(mapSlice(f.Arrays, arrayRow)))
-	t.Block("boot menu", alignColumns(mapSlice(f.BootEntries, bootRow)))
-	t.Block("found changed", strings.Join(mapSlice(s.Changes, func(c client.Change) string {
+	t.Block("arrays", alignColumns(lists.Map(f.Arrays, arrayRow)))
+	t.Block("boot menu", alignColumns(lists.Map(f.BootEntries, bootRow)))
+	t.Block("found changed", strings.Join(lists.Map(s.Changes, func(c client.Change) string {
 		return term.WrapText(c.At.Local().Format(term.LayoutWithZone)+"  "+c.Text, term.MaxTextWidth-2)
 	}), "\n"))
 	t.Block("UUID problem", term.WrapText(s.UUIDProblem, term.MaxTextWidth-2))
@@ -68,7 +70,7 @@ func writeMachineFacts(t *term.Table, f client.Facts) {
 	}
 	t.Field("firmware", firmware)
 	t.Field("CPU", fmt.Sprintf("%s, %d cores", cmp.Or(f.CPU, "unknown"), f.Cores))
-	t.Field("memory", term.FormatBytes(f.MemoryBytes))
+	t.Field("memory", fleet.FormatBytes(f.MemoryBytes))
 	gateway := strings.Join(strings.Fields(f.Gateway+" "+f.Gateway6), ", ")
 	if gateway != "" && f.DHCP {
 		gateway += " (DHCP)"
@@ -104,7 +106,7 @@ func formatDisk(d client.Disk) string {
 	if d.Rotational {
 		kind += " hard disk"
 	}
-	lines := []string{strings.Join(strings.Fields(strings.Join([]string{term.FormatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
+	lines := []string{strings.Join(strings.Fields(strings.Join([]string{fleet.FormatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
 	id := cmp.Or(d.ID, "(no identity: it cannot be named in an assignment)")
 	if d.Serial != "" && d.ID != "serial:"+d.Serial {
 		id += "  serial number " + d.Serial
@@ -116,7 +118,7 @@ func formatDisk(d client.Disk) string {
 
 	switch {
 	case len(d.Partitions) > 0:
-		lines = append(lines, alignColumns(mapSlice(d.Partitions, partitionRow)))
+		lines = append(lines, alignColumns(lists.Map(d.Partitions, partitionRow)))
 	case len(d.Contents) > 0:
 		lines = append(lines, term.WrapText(strings.Join(d.Contents, ", "), term.MaxTextWidth-2))
 	case d.BeforeInstall:
@@ -136,7 +138,7 @@ func partitionRow(p client.Partition) []string {
 	if len(p.Loaders) > 0 {
 		what += " with " + strings.Join(p.Loaders, ", ")
 	}
-	return []string{fmt.Sprint(p.Number), cmp.Or(p.Label, "-"), term.FormatBytes(p.SizeBytes), strings.TrimSpace(what)}
+	return []string{fmt.Sprint(p.Number), cmp.Or(p.Label, "-"), fleet.FormatBytes(p.SizeBytes), strings.TrimSpace(what)}
 }
 
 func arrayRow(a client.Array) []string {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/firewall"
@@ -75,7 +76,7 @@ func (f *firewallCommand) completeOwnPorts(cmd *cobra.Command, args []string, wo
 			return nil, nil
 		}
 		saved, err := c.Firewall(ctx, args[0])
-		return mapSlice(saved.Settings.Ports, firewall.PortName), err
+		return lists.Map(saved.Settings.Ports, firewall.PortName), err
 	}, false)(cmd, nil, word)
 }
 
@@ -116,8 +117,8 @@ func (f *firewallCommand) checkAction(action string) error {
 
 // changedSettings returns the saved settings with the changes of the flags.
 func (f *firewallCommand) changedSettings(s client.FirewallSettings) (client.FirewallSettings, error) {
-	ports, names := s.Ports, mapSlice(s.Ports, firewall.PortName)
-	dropped := mapSlice(f.ports, firewall.PortName)
+	ports, names := s.Ports, lists.Map(s.Ports, firewall.PortName)
+	dropped := lists.Map(f.ports, firewall.PortName)
 	for _, name := range f.removed {
 		switch {
 		case slices.Contains(names, name):
@@ -165,7 +166,7 @@ func (f *firewallCommand) confirm(ctx context.Context, preview client.Firewall) 
 		writeFirewallWarnings(t, preview.Warnings)
 		return t.Flush()
 	}
-	preview.Providers = mapSlice(preview.Providers, func(p client.ProviderFirewall) client.ProviderFirewall {
+	preview.Providers = lists.Map(preview.Providers, func(p client.ProviderFirewall) client.ProviderFirewall {
 		return client.ProviderFirewall{Notes: p.Notes} // their rules would push the table off the screen
 	})
 	writeFirewallRules(t, preview)
@@ -191,5 +192,5 @@ func (p *program) checkFirewall(ctx context.Context, c *client.Client, cluster s
 	if err := p.show(check, func(t *term.Table) { writeFirewallCheck(t, check) }); err != nil || len(check.Faults) == 0 {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, term.FormatCount(len(check.Faults), "fault"))
+	return fleet.Errorf(fleet.Refused, "the check of cluster %s has found %s", cluster, fleet.FormatCount(len(check.Faults), "fault"))
 }

@@ -143,9 +143,9 @@ func (p *program) planFiles(ctx context.Context, c *client.Client, in fleetInput
 
 	switch {
 	case len(plan.Refusals) > 0:
-		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", term.FormatCount(len(plan.Refusals), "problem"))
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "it would be refused: %s", fleet.FormatCount(len(plan.Refusals), "problem"))
 	case exitCode && len(plan.Changes) > 0:
-		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", term.FormatCount(len(plan.Changes), "record"))
+		return fleet.Errorf(fleet.Conflict, "the files differ from the manager in %s", fleet.FormatCount(len(plan.Changes), "record"))
 	}
 	return nil
 }
@@ -199,7 +199,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 		if err := p.showFleetPlan(plan); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "nothing was saved: %s", term.FormatCount(len(plan.Refusals), "problem"))
+		return fleet.Errorf(fleet.Kind(plan.Refusals[0].Kind), "nothing was saved: %s", fleet.FormatCount(len(plan.Refusals), "problem"))
 	}
 
 	dialog := *p
@@ -220,7 +220,7 @@ func (p *program) approveFleetPlan(ctx context.Context, plan client.FleetPlan, c
 	if !dialog.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nothing was saved: nobody is at a terminal to confirm it").WithHint("add --yes if you want these changes")
 	}
-	question := "Save " + term.FormatCount(len(plan.Changes), "change")
+	question := "Save " + fleet.FormatCount(len(plan.Changes), "change")
 	if removed := removals(plan); len(removed) > 0 {
 		question += ", and remove " + fleet.JoinTruncated(removed, 10)
 	}
@@ -270,10 +270,10 @@ func addedRemovals(before, after client.FleetPlan) []string {
 // reportAppliedFiles says what was saved, and what brings it to the nodes.
 func (p *program) reportAppliedFiles(ctx context.Context, c *client.Client, plan client.FleetPlan) error {
 	if len(plan.Changes) > 0 {
-		p.Notef("saved %s", term.FormatCount(len(plan.Changes), "change"))
+		p.Notef("saved %s", fleet.FormatCount(len(plan.Changes), "change"))
 		p.printOutdatedClusters(ctx, c, plan.Configs)
 		for _, u := range plan.Configs.Upgrades {
-			p.NoteWrapped(fmt.Sprintf("to bring the new image to %s: %s", term.FormatCount(len(u.Servers), "node"), u.Command))
+			p.NoteWrapped(fmt.Sprintf("to bring the new image to %s: %s", fleet.FormatCount(len(u.Servers), "node"), u.Command))
 		}
 		p.printFileWarnings(slices.DeleteFunc(slices.Clone(plan.Warnings), func(w client.FileProblem) bool { return w.Hint == "" }))
 	}
@@ -297,7 +297,7 @@ func (p *program) printOutdatedClusters(ctx context.Context, c *client.Client, p
 		}
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(counts)) {
-		p.NoteWrapped(fmt.Sprintf("to bring it to %s: %s", term.FormatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
+		p.NoteWrapped(fmt.Sprintf("to bring it to %s: %s", fleet.FormatCount(counts[cluster], "node"), fleet.Command("cluster apply", cluster)))
 		if policy, err := c.Policy(ctx, cluster); err == nil && policy.Apply && !policy.Stopped {
 			p.Notef("or leave that to the cluster's policy, in a maintenance window")
 		}

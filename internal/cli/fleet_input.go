@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
@@ -26,7 +27,7 @@ const maxFleetFiles = 20_000
 
 // readFleetFiles returns the decoded and decrypted text of files, folders and stdin ("-").
 func (p *program) readFleetFiles(paths []string) ([]client.File, error) {
-	paths = mapSlice(paths, inputPath)
+	paths = lists.Map(paths, inputPath)
 	var stdin io.Reader
 	for _, path := range paths {
 		if path != stdinName {

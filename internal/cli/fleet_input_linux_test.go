@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 func TestWhichFilesAreRead(t *testing.T) {
@@ -43,7 +44,7 @@ func TestWhichFilesAreRead(t *testing.T) {
 		{"too large", "big", "big/a.yaml: the limit is 32 MiB in 20000 files"},
 	} {
 		files, err := collectFiles(strings.NewReader("{}"), strings.Fields(c.paths)...)
-		got := strings.Join(mapSlice(files, func(f client.File) string { return f.Name }), " ")
+		got := strings.Join(lists.Map(files, func(f client.File) string { return f.Name }), " ")
 		if err != nil {
 			got = err.Error()
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -44,25 +45,12 @@ func (p *program) printFleetPlan(plan client.FleetPlan) {
 }
 
 func (p *program) printRecordChanges(all []client.RecordChange) {
-	for _, changes := range groupBy(all, func(c client.RecordChange) string { return c.Op + c.Kind }) {
+	for _, changes := range lists.GroupBy(all, func(c client.RecordChange) string { return c.Op + c.Kind }) {
 		writeRecordChanges(p.Out, changes)
 	}
 	if len(all) > 0 {
 		fmt.Fprintln(p.Out)
 	}
-}
-
-// groupBy groups items by key, in the order of their first appearance.
-func groupBy[T any](items []T, key func(T) string) (groups [][]T) {
-	index := map[string]int{}
-	for _, item := range items {
-		k := key(item)
-		if _, ok := index[k]; !ok {
-			index[k], groups = len(groups), append(groups, nil)
-		}
-		groups[index[k]] = append(groups[index[k]], item)
-	}
-	return groups
 }
 
 // writeIndented wraps text, and indents its further lines.
@@ -75,7 +63,7 @@ func writeIndented(w io.Writer, indent, text string) {
 // never cut.
 func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 	names := func(all []client.RecordChange) []string {
-		return mapSlice(all, func(c client.RecordChange) string { return c.Name })
+		return lists.Map(all, func(c client.RecordChange) string { return c.Name })
 	}
 	title := map[string]string{"create": "+ ", "change": "~ ", "remove": "- "}[changes[0].Op] + changes[0].Kind + " "
 	if changes[0].Op == "remove" {
@@ -83,7 +71,7 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 		return
 	}
 
-	groups := groupBy(changes, func(c client.RecordChange) string { return fmt.Sprintf("%#v", c.Fields) })
+	groups := lists.GroupBy(changes, func(c client.RecordChange) string { return fmt.Sprintf("%#v", c.Fields) })
 	shown := min(len(groups), maxPlanItems)
 	for _, g := range groups[:shown] {
 		where := ""
@@ -99,7 +87,7 @@ func writeRecordChanges(w io.Writer, changes []client.RecordChange) {
 	if rest := slices.Concat(groups[shown:]...); len(rest) > 0 {
 		var paths []string
 		for _, c := range rest {
-			paths = append(paths, mapSlice(c.Fields, func(f client.FieldChange) string { return f.Path })...)
+			paths = append(paths, lists.Map(c.Fields, func(f client.FieldChange) string { return f.Path })...)
 		}
 		slices.Sort(paths)
 		writeIndented(w, "", title+fleet.JoinTruncated(names(rest), maxPlanItems))
@@ -129,7 +117,7 @@ func formatFieldChange(f client.FieldChange, newRecord bool) []string {
 	}
 	lines := diff.Lines(before, after)
 	if len(lines) > maxDiffLines {
-		lines = append(lines[:maxDiffLines], fmt.Sprintf("and %s; -o yaml shows all", term.FormatCount(len(lines)-maxDiffLines, "more line")))
+		lines = append(lines[:maxDiffLines], fmt.Sprintf("and %s; -o yaml shows all", fleet.FormatCount(len(lines)-maxDiffLines, "more line")))
 	}
 	return append([]string{title}, lines...)
 }
@@ -167,14 +155,14 @@ func needsReboot(g client.PlanGroup) bool {
 }
 
 func writeKeptRecords(w io.Writer, all []client.KeptRecord) {
-	for _, section := range groupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
+	for _, section := range lists.GroupBy(all, func(k client.KeptRecord) string { return fmt.Sprint(k.Prunable) }) {
 		if section[0].Prunable {
 			fmt.Fprintln(w, "No longer in the files, and kept; --prune removes what is not in use:")
 		} else {
 			fmt.Fprintln(w, "Not in the files, and left alone:")
 		}
-		for _, kind := range groupBy(section, func(k client.KeptRecord) string { return k.Kind }) {
-			names := mapSlice(kind, func(k client.KeptRecord) string {
+		for _, kind := range lists.GroupBy(section, func(k client.KeptRecord) string { return k.Kind }) {
+			names := lists.Map(kind, func(k client.KeptRecord) string {
 				if k.Part == "" {
 					return k.Name
 				}
@@ -210,7 +198,7 @@ func writeFileProblems(w io.Writer, prefix string, all []client.FileProblem) {
 
 func formatFleetPlanSummary(plan client.FleetPlan) string {
 	if len(plan.Changes) == 0 {
-		return "no changes in " + term.FormatCount(plan.Unchanged, "document")
+		return "no changes in " + fleet.FormatCount(plan.Unchanged, "document")
 	}
 	count := map[string]int{}
 	for _, c := range plan.Changes {
@@ -225,7 +213,7 @@ func formatFleetPlanSummary(plan client.FleetPlan) string {
 
 	text := fmt.Sprintf("%s, %d unchanged", strings.Join(parts, ", "), plan.Unchanged)
 	if nodes, reboots := changedNodes(plan.Configs); len(nodes) > 0 {
-		text += fmt.Sprintf("; affects %s, %d with a reboot", term.FormatCount(len(nodes), "node"), reboots)
+		text += fmt.Sprintf("; affects %s, %d with a reboot", fleet.FormatCount(len(nodes), "node"), reboots)
 	}
 	return text
 }

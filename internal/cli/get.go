@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -79,7 +80,7 @@ func nounFirst(root *cobra.Command, args []string) []string {
 		if start != nil {
 			later := rest[i+1:]
 			if noun, _, named := strings.Cut(word, "/"); named { // get server/a server/b
-				later = mapSlice(later, func(arg string) string { return strings.TrimPrefix(arg, noun+"/") })
+				later = lists.Map(later, func(arg string) string { return strings.TrimPrefix(arg, noun+"/") })
 			}
 			return slices.Concat(start, rest[:i], later)
 		}

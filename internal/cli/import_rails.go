@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/rails"
@@ -63,7 +64,7 @@ func missingRecordsError(r rails.Result) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", term.FormatCount(len(missing), "other record")).
+	return fleet.Errorf(fleet.Invalid, "%s cannot be imported", fleet.FormatCount(len(missing), "other record")).
 		WithHint("keep the old database. Correct in the application what the notes name, and run the import again")
 }
 
@@ -71,7 +72,7 @@ func (p *program) printRailsImport(r rails.Result) {
 	p.printRecordChanges(r.Plan.Changes)
 	writeRuleMatches(p.Out, r.Plan.Rules)
 	for _, a := range r.Accounts {
-		text := fmt.Sprintf("* account %s comes with %s", a.Name, term.FormatCount(a.Servers, "server"))
+		text := fmt.Sprintf("* account %s comes with %s", a.Name, fleet.FormatCount(a.Servers, "server"))
 		if len(a.VSwitches) > 0 {
 			text += " and the vSwitch " + strings.Join(a.VSwitches, ", ")
 		}
@@ -106,8 +107,8 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 	if len(running) == 0 {
 		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s: no node was taken over, so Talos %s and Kubernetes %s are guesses.", c.Name, c.Talos, c.Kubernetes))
 	} else {
-		names := term.SummarizeNames(mapSlice(running, func(n rails.Node) string { return n.Name }))
-		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, term.FormatCount(len(running), "node"), names))
+		names := term.SummarizeNames(lists.Map(running, func(n rails.Node) string { return n.Name }))
+		writeIndented(p.Out, "", fmt.Sprintf("Cluster %s runs Talos %s and Kubernetes %s on %s: %s", c.Name, c.Talos, c.Kubernetes, fleet.FormatCount(len(running), "node"), names))
 	}
 
 	if len(c.Silent) > 0 {
@@ -134,7 +135,7 @@ func (p *program) printRailsCluster(c rails.Cluster) {
 }
 
 func (p *program) printRailsSummary(r rails.Result, dryRun bool, location string) {
-	records := term.FormatCount(len(r.Plan.Changes), "record")
+	records := fleet.FormatCount(len(r.Plan.Changes), "record")
 	p.Notef("")
 	switch {
 	case dryRun:

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -232,7 +233,7 @@ func followCommand(ids []string) string {
 }
 
 func (p *program) showWatched(ops []watchedOperation, single bool) error {
-	l := client.List[client.Operation]{Items: mapSlice(ops, func(w watchedOperation) client.Operation { return w.Operation })}
+	l := client.List[client.Operation]{Items: lists.Map(ops, func(w watchedOperation) client.Operation { return w.Operation })}
 	if single {
 		return p.showOperations(l, l.Items[0])
 	}

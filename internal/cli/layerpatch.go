@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
@@ -36,7 +37,7 @@ func (p *program) planLayerEdit(ctx context.Context, c *client.Client, l client.
 func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {
 	i := slices.IndexFunc(contents.Patches, func(q client.Patch) bool { return q.Name == name })
 	if i < 0 {
-		existing := mapSlice(contents.Patches, func(q client.Patch) string { return q.Name })
+		existing := lists.Map(contents.Patches, func(q client.Patch) string { return q.Name })
 		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "it has " + cmp.Or(strings.Join(existing, ", "), "none")}
 	}
 	return i, nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) logCommand() *cobra.Command {
@@ -176,14 +177,14 @@ func writeLogStatus(t *term.Table, s client.NodeLogStatus) {
 		t.Field("passed on", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
 		t.Field("not at the moment", f.Problem)
 	}
-	t.Field("on disk", fmt.Sprintf("%s of %s", term.FormatBytes(s.Bytes), term.FormatBytes(s.MaxBytes)))
+	t.Field("on disk", fmt.Sprintf("%s of %s", fleet.FormatBytes(s.Bytes), fleet.FormatBytes(s.MaxBytes)))
 	t.Field("oldest line", t.Ago(s.Oldest))
 	for i, n := range s.Nodes {
 		if i == 0 {
 			fmt.Fprintln(t)
 			t.Row("NODE", "SIZE", "LAST LINE")
 		}
-		t.Row(term.RefName(&n.Node), term.FormatBytes(n.Bytes), t.Age(n.Last))
+		t.Row(term.RefName(&n.Node), fleet.FormatBytes(n.Bytes), t.Age(n.Last))
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {

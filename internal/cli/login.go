@@ -56,7 +56,7 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 		return err
 	}
 	m.LoginID = me.Token.ID
-	p.Notef("logged in as %s until %s", term.StripControlChars(me.Person), earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(term.LayoutWithZone))
+	p.Notef("logged in as %s until %s", term.StripControlChars(me.Person), fleet.Earliest(me.Token.ExpiresAt, me.SSOExpiresAt).Local().Format(term.LayoutWithZone))
 	p.warnOfSSOExpiry(me.SSOExpiresAt)
 	p.Notef("rights: %s", term.StripControlChars(access.DescribeBindings(me.Roles)))
 	if err := p.useContext(ctx, name, m); err != nil {
@@ -196,7 +196,7 @@ func (p *program) whoamiCommand() *cobra.Command {
 				t.Field("Rights", access.DescribeBindings(me.Roles))
 				if me.Token != nil {
 					t.Field("Token", me.Token.Name)
-					t.Field("Ends", formatTimeLeft(t, earliestExpiry(me.Token.ExpiresAt, me.SSOExpiresAt)))
+					t.Field("Ends", formatTimeLeft(t, fleet.Earliest(me.Token.ExpiresAt, me.SSOExpiresAt)))
 				}
 			})
 		}),

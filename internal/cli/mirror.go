@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
@@ -35,9 +36,9 @@ func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
 		names = append(names, r.Name)
 	}
 	t.Field("registries", strings.Join(names, ", "))
-	t.Field("on disk", fmt.Sprintf("%s of %s", term.FormatBytes(s.Bytes), term.FormatBytes(s.MaxBytes)))
-	t.Field("served to nodes", term.FormatBytes(s.Given))
-	t.Field("from registries", term.FormatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
+	t.Field("on disk", fmt.Sprintf("%s of %s", fleet.FormatBytes(s.Bytes), fleet.FormatBytes(s.MaxBytes)))
+	t.Field("served to nodes", fleet.FormatBytes(s.Given))
+	t.Field("from registries", fleet.FormatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
 	for i, image := range s.Images {
 		if i == 0 {
 			fmt.Fprintln(t)
@@ -47,7 +48,7 @@ func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
 		if more := len(image.Tags) - 3; more > 0 {
 			tags += fmt.Sprintf(" and %d more", more)
 		}
-		t.Row(image.Name, tags, term.FormatBytes(image.Given), term.FormatBytes(image.Fetched), t.Age(image.Last), image.Lacked)
+		t.Row(image.Name, tags, fleet.FormatBytes(image.Given), fleet.FormatBytes(image.Fetched), t.Age(image.Last), image.Lacked)
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {

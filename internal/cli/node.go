@@ -115,14 +115,14 @@ func diskRows(t *term.Table, n client.NodeInside, row func(...string)) {
 		if v.Encrypted {
 			system += ", encrypted"
 		}
-		row(v.Name, v.At, term.FormatBytes(int64(v.Size)), used, system, v.Mounted, cmp.Or(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
+		row(v.Name, v.At, fleet.FormatBytes(v.Size), used, system, v.Mounted, cmp.Or(v.Problem, v.Phase))
 	}
 	for _, d := range n.Disks {
 		what := strings.TrimSpace(d.Transport + " " + d.Model)
 		if d.System {
 			what += " (Talos is on it)"
 		}
-		row("disk", "/dev/"+d.Name, term.FormatBytes(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
+		row("disk", "/dev/"+d.Name, fleet.FormatBytes(d.Size), "", "", d.Serial, what)
 		t.Name("/dev/" + d.Name)
 	}
 }
@@ -218,7 +218,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 		for _, n := range all {
 			if l, m := n.Load, n.Memory; l != nil && m != nil {
 				t.Row(n.Node.Name, t.Age(l.Booted), fmt.Sprintf("%.0f%% of %d", l.Busy, l.Cores), fmt.Sprintf("%.2f %.2f %.2f", l.Average[0], l.Average[1], l.Average[2]),
-					fmt.Sprintf("%s of %s", term.FormatBytes(int64(m.Total-min(m.Total, m.Available))), term.FormatBytes(int64(m.Total)))) //nolint:gosec // bytes of memory
+					fmt.Sprintf("%s of %s", fleet.FormatBytes(m.Total-min(m.Total, m.Available)), fleet.FormatBytes(m.Total)))
 			}
 		}
 		if maxProcesses == 0 {
@@ -228,7 +228,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 		t.Row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
 		for _, n := range all {
 			for _, x := range n.Processes {
-				t.Row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), term.FormatDuration(time.Duration(x.Seconds)*time.Second), term.FormatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
+				t.Row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), term.FormatDuration(time.Duration(x.Seconds)*time.Second), fleet.FormatBytes(x.Memory), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth))
 			}
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -47,7 +48,7 @@ func (p *program) resolveOperation(ctx context.Context, c *client.Client, ref st
 	case len(found) == 1:
 		return found[0].ID, nil
 	}
-	choices := mapSlice(found, func(o client.Operation) string { return fmt.Sprintf("%s (%s)", o.ID, describeOperation(o)) })
+	choices := lists.Map(found, func(o client.Operation) string { return fmt.Sprintf("%s (%s)", o.ID, describeOperation(o)) })
 	return "", fleet.Errorf(fleet.Conflict, "%q means %d operations", ref, len(found)).WithHint("give the id of one: %s", fleet.JoinTruncated(choices, 5))
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -117,7 +118,7 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 			if err != nil {
 				return err
 			}
-			ids = append(ids, mapSlice(l.Items, func(o client.Operation) string { return o.ID })...)
+			ids = append(ids, lists.Map(l.Items, func(o client.Operation) string { return o.ID })...)
 		}
 	}
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -107,7 +108,7 @@ func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.I
 	if err := p.show(plan, func(t *term.Table) { writeInstallPlan(t, plan) }); err != nil {
 		return err
 	}
-	problems := mapSlice(plan.Servers, func(s client.PlannedInstall) error { return installProblemError(s.Server.Name, s.Problems) })
+	problems := lists.Map(plan.Servers, func(s client.PlannedInstall) error { return installProblemError(s.Server.Name, s.Problems) })
 	return joinRefusalsFirst(problems)
 }
 

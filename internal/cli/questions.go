@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
@@ -43,7 +44,7 @@ func (p *program) followAndAsk(ctx context.Context, c *client.Client, ids []stri
 // askAboutBlockers asks the user about each operation. followed are the IDs that the command waits for.
 func (p *program) askAboutBlockers(ctx context.Context, c *client.Client, blockers []client.Operation, followed []string) error {
 	if !p.IsInteractive() || !term.IsTerminal(p.Err) { // nobody would see the question
-		return errors.Join(mapSlice(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
+		return errors.Join(lists.Map(blockers, func(o client.Operation) error { return newNeedsPersonError(o, followed, "nobody is at a terminal") })...)
 	}
 	for _, o := range blockers {
 		if awaitsApproval(o) {
@@ -121,7 +122,7 @@ func listBlockers(ctx context.Context, c *client.Client, ids []string) (blockers
 	if isMissingRoute(err) { // an earlier release shows only which of them ask themselves
 		var asking client.List[client.Operation]
 		asking, err = c.Operations(ctx, client.OperationFilter{States: []string{client.Asking}, Limit: searchedOperations})
-		l.Items = mapSlice(asking.Items, func(o client.Operation) client.Blocker { return client.Blocker{Operation: o, Blocks: []string{o.ID}} })
+		l.Items = lists.Map(asking.Items, func(o client.Operation) client.Blocker { return client.Blocker{Operation: o, Blocks: []string{o.ID}} })
 	}
 	for _, b := range l.Items {
 		if slices.ContainsFunc(b.Blocks, func(id string) bool { return slices.Contains(ids, id) }) {

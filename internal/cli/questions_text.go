@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func isDiskChoice(q client.Question) bool { return len(q.Disks) > 0 && !q.All }
@@ -77,7 +78,7 @@ func formatAskedDisks(q client.Question) string {
 		case contents == "":
 			contents = "blank"
 		}
-		fmt.Fprintf(&b, "%3s  serial number %s, %s, %s\n", label, d.Name, term.FormatBytes(d.Disk.SizeBytes), d.Disk.Model)
+		fmt.Fprintf(&b, "%3s  serial number %s, %s, %s\n", label, d.Name, fleet.FormatBytes(d.Disk.SizeBytes), d.Disk.Model)
 		fmt.Fprintf(&b, "%s%s\n", indent, strings.ReplaceAll(term.WrapText(contents, term.MaxTextWidth-len(indent)), "\n", "\n"+indent))
 	}
 	return b.String()

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -46,5 +47,5 @@ func (f *roleFlags) bindings() ([]client.RoleBinding, error) {
 	case flags.Changed("cluster") && len(f.clusters) == 0, slices.ContainsFunc(f.clusters, isBlank):
 		return nil, &term.UsageError{Text: "--cluster: a name is empty", Hint: "write --cluster prod,staging; leave it out for all clusters"}
 	}
-	return client.BindRole(f.role, f.secrets, mapSlice(f.clusters, strings.TrimSpace)...), nil
+	return client.BindRole(f.role, f.secrets, lists.Map(f.clusters, strings.TrimSpace)...), nil
 }

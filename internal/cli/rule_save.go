@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -75,7 +74,7 @@ func (p *program) printRuleEffects(w io.Writer, preview client.RulePreview) {
 		return
 	}
 
-	writeIndented(w, "", title+" on "+term.FormatCount(count, "server")+":")
+	writeIndented(w, "", title+" on "+fleet.FormatCount(count, "server")+":")
 	for _, e := range preview.Effects {
 		writeIndented(w, "  ", e.Text)
 	}

@@ -37,7 +37,7 @@ func (n schematicNeeds) flags() string {
 	for _, a := range n.kernelArgs {
 		words = append(words, "--kernel-arg", term.QuoteForShell(a))
 	}
-	if len(n.extensions) > 0 && machineconfig.IsNewerMinor(machineconfig.NewestTalos(), n.talosVersion) { // extensions get renamed
+	if len(n.extensions) > 0 && fleet.IsNewerMinor(machineconfig.NewestTalos(), n.talosVersion) { // extensions get renamed
 		words = append(words, "--talos-version", n.talosVersion)
 	}
 	return term.StripControlChars(strings.Join(words, " "))

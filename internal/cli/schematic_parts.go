@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
@@ -60,12 +61,12 @@ func (p *program) addSchematicFlags(cmd *cobra.Command) *schematicFlags {
 
 func extensionNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Extensions(ctx, client.FactoryFilter{})
-	return mapSlice(l.Items, func(e client.Extension) string { return e.Name + "\t" + strings.TrimSpace(e.Description) }), err
+	return lists.Map(l.Items, func(e client.Extension) string { return e.Name + "\t" + strings.TrimSpace(e.Description) }), err
 }
 
 func overlayNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Overlays(ctx, client.FactoryFilter{})
-	return mapSlice(l.Items, func(o client.OfficialOverlay) string { return o.Name + "\t" + o.Image }), err
+	return lists.Map(l.Items, func(o client.OfficialOverlay) string { return o.Name + "\t" + o.Image }), err
 }
 
 // hasYAML reports whether --yaml or --file was given.

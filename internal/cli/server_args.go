@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -69,7 +70,7 @@ func (p *program) completeClusterServers(cmd *cobra.Command, args []string, word
 	f := client.ServerFilter{Cluster: clusterOfCommand(cmd, args), Missing: true}
 	names, directive := p.completeArgs(filteredServerNames(f), true)(cmd, args, word)
 	earlier := word[:strings.LastIndex(word, ",")+1]
-	return mapSlice(names, func(name string) string { return earlier + name }), directive
+	return lists.Map(names, func(name string) string { return earlier + name }), directive
 }
 
 // argumentUses returns the serverUse of each of n arguments by the command's usage line; "" if it names no server.
@@ -150,7 +151,7 @@ func (w *serverWords) preferCluster(ctx context.Context, c *client.Client, cmd *
 	if command != "operation list" && command != "server adopt" || !cmd.Flags().Changed("cluster") {
 		return nil
 	}
-	resolved, err := resolveServers(ctx, c, cmd.Flag("cluster").Value.String(), mapSlice(w.anywhere, func(word *string) string { return *word })...)
+	resolved, err := resolveServers(ctx, c, cmd.Flag("cluster").Value.String(), lists.Map(w.anywhere, func(word *string) string { return *word })...)
 	for i, r := range resolved {
 		if len(r.Servers) == 1 {
 			*w.anywhere[i] = r.Servers[0].ID
@@ -174,7 +175,7 @@ func (p *program) chooseServersOfCommand(ctx context.Context, c *client.Client, 
 	})
 
 	choose := func(cluster string, words []*string) error {
-		chosen, err := p.chooseServers(ctx, c, cluster, mapSlice(words, func(word *string) string { return *word }))
+		chosen, err := p.chooseServers(ctx, c, cluster, lists.Map(words, func(word *string) string { return *word }))
 		for i, name := range chosen {
 			*words[i] = name
 		}

@@ -123,7 +123,7 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	if !f.IsInteractive() {
 		return fleet.Errorf(fleet.Refused, "nobody is at a terminal to agree to this sum: nothing was ordered").WithHint("add --yes if you want that")
 	}
-	return f.ConfirmYes(ctx, "Order "+term.FormatCount(len(q.Servers), "server")+"?")
+	return f.ConfirmYes(ctx, "Order "+fleet.FormatCount(len(q.Servers), "server")+"?")
 }
 
 // describeDuration returns "" for the quote of an earlier release.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -32,7 +33,7 @@ func (p *program) chooseServers(ctx context.Context, c *client.Client, cluster s
 		switch {
 		case len(r.Servers) < 2:
 		case !p.IsInteractive():
-			problems = append(problems, fleet.AmbiguousError(r.Name, mapSlice(r.Servers, func(s client.Candidate) fleet.Candidate { return fleet.Candidate(s) })))
+			problems = append(problems, fleet.AmbiguousError(r.Name, lists.Map(r.Servers, func(s client.Candidate) fleet.Candidate { return fleet.Candidate(s) })))
 		case p.chosenServers[r.Name] != "":
 			chosen[i] = p.chosenServers[r.Name]
 		default:

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -88,7 +89,7 @@ func writeServerTypes(t *term.Table, types []client.ServerType) {
 func serverTypeNames(account *string) nameLister {
 	return func(ctx context.Context, c *client.Client) ([]string, error) {
 		catalog, err := c.Catalog(ctx, *account)
-		return mapSlice(catalog.Types, func(t client.ServerType) string {
+		return lists.Map(catalog.Types, func(t client.ServerType) string {
 			return cobra.CompletionWithDesc(t.Name, fmt.Sprintf("%d cores, %g GB, %s", t.Cores, t.MemoryGB, t.Architecture))
 		}), err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 )
 
@@ -58,19 +59,11 @@ func (p *program) showSecret(t client.CreatedToken) error {
 	}
 	p.warnOfSSOExpiry(t.SSOExpiresAt)
 	until := ""
-	if end := earliestExpiry(t.ExpiresAt, t.SSOExpiresAt); !end.IsZero() {
+	if end := fleet.Earliest(t.ExpiresAt, t.SSOExpiresAt); !end.IsZero() {
 		until = ", good until " + end.Local().Format(term.LayoutWithZone)
 	}
 	p.Notef("token %s%s; it is not shown again:", t.Name, until)
 	return p.show(t, func(out *term.Table) { fmt.Fprintln(out, t.Token) })
-}
-
-// earliestExpiry returns the earlier of two times, where zero means never.
-func earliestExpiry(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }
 
 func (p *program) warnOfSSOExpiry(expiry time.Time) {

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
@@ -63,7 +64,7 @@ func (u *upRun) findGivenAccount(ctx context.Context) error {
 	}
 
 	if len(found.Items) == 0 {
-		names := mapSlice(accounts.Items, func(a client.Account) string { return a.Name })
+		names := lists.Map(accounts.Items, func(a client.Account) string { return a.Name })
 		return fleet.Errorf(fleet.Conflict, "no account of the manager has the given credentials; it has %s", term.SummarizeNames(names)).
 			WithHint("leave them out, to use these accounts.\n" +
 				"If they are for another project: talos-manager account add --name NAME\n" +

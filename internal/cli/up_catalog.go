@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -119,7 +120,7 @@ func (u *upRun) askForType(ctx context.Context, catalog client.Catalog) (err err
 	proposal := slices.IndexFunc(types, func(s client.ServerType) bool {
 		return s.MemoryGB >= minMemoryGB && s.Architecture == string(fleet.AMD64) && !s.Offers[0].SoldOut
 	})
-	f.serverType, err = u.askForOneOf(ctx, "Server type", types[max(0, proposal)].Name, mapSlice(types, func(s client.ServerType) string { return s.Name }))
+	f.serverType, err = u.askForOneOf(ctx, "Server type", types[max(0, proposal)].Name, lists.Map(types, func(s client.ServerType) string { return s.Name }))
 	return err
 }
 

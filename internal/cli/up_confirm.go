@@ -9,13 +9,14 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // confirm shows what will happen, and asks once.
 func (u *upRun) confirm(ctx context.Context, w upWork) error {
-	servers := append(serverIDs(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
+	servers := append(serverIDs(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
 	note, err := u.findDeliveryNote(ctx, w, servers)
 	if err != nil {
 		return err
@@ -34,9 +35,9 @@ func (u *upRun) confirm(ctx context.Context, w upWork) error {
 	case !u.IsInteractive():
 		return missingConfirmation(ordered > 0)
 	case ordered > 0:
-		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", term.FormatCount(ordered, "server"), sum))
+		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", fleet.FormatCount(ordered, "server"), sum))
 	}
-	return u.ConfirmYes(ctx, "Install Talos on "+term.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
+	return u.ConfirmYes(ctx, "Install Talos on "+fleet.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
 }
 
 // findDeliveryNote returns what it means for safety if a machine config is pushed, or "".
@@ -76,7 +77,7 @@ func (u *upRun) describeWork(w upWork, deliveryNote string) string {
 	if u.cluster.ID == "" && u.flags.firewall {
 		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
 	}
-	list("try again", mapSlice(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
+	list("try again", lists.Map(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
 
 	for _, o := range w.toRetry() {
 		list("try again", []string{describeStoppedOrder(o)})
@@ -125,7 +126,7 @@ func describeCost(w upWork) string {
 
 // describeRestarts returns what happens to the servers that exist, or "" if the run touches none.
 func (u *upRun) describeRestarts(w upWork) string {
-	names := append(namesOf(w.toInstall()), mapSlice(w.stopped, func(o client.Operation) string { return o.Subject() })...)
+	names := append(namesOf(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Subject() })...)
 	if len(names) == 0 {
 		return ""
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -71,8 +72,8 @@ func (u *upRun) lastJoinTime(ctx context.Context) (time.Time, error) {
 	joining, err := u.client.Servers(ctx, client.ServerFilter{Cluster: u.cluster.ID, Conditions: []string{"joining"}})
 
 	times := slices.Concat([]time.Time{{}},
-		mapSlice(installs.Items, func(o client.Operation) time.Time { return o.FinishedAt }),
-		mapSlice(joining.Items, func(s client.Server) time.Time { return s.Condition.Since }))
+		lists.Map(installs.Items, func(o client.Operation) time.Time { return o.FinishedAt }),
+		lists.Map(joining.Items, func(s client.Server) time.Time { return s.Condition.Since }))
 	return slices.MaxFunc(times, time.Time.Compare), err
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -230,7 +231,7 @@ func (u *upRun) findOrderFailure(ctx context.Context, op client.Operation) error
 	if !failed {
 		e = &client.Error{Kind: client.OperationFailed, Message: "cluster " + u.cluster.Name + " lacks servers"}
 		if len(left) > 0 {
-			e.Message += ": " + term.SummarizeNames(mapSlice(left, describeStoppedOrder))
+			e.Message += ": " + term.SummarizeNames(lists.Map(left, describeStoppedOrder))
 		}
 	}
 	if i := slices.IndexFunc(left, isUnfilled); i >= 0 {
@@ -270,7 +271,7 @@ func (w orderWork) addedCost() (sum fleet.Price, servers int) {
 
 // describeQuote returns "5 × cpx32 in fsn1" for each type and location.
 func describeQuote(q client.Quote) (parts []string) {
-	kinds := mapSlice(q.Servers, func(s client.QuotedServer) string { return s.Type + " in " + s.Location })
+	kinds := lists.Map(q.Servers, func(s client.QuotedServer) string { return s.Type + " in " + s.Location })
 	counts := map[string]int{}
 	for _, kind := range kinds {
 		counts[kind]++
@@ -320,7 +321,7 @@ func (u *upRun) startOrders(ctx context.Context, w upWork) (op client.Operation,
 func (u *upRun) checkSizeUnchanged(ctx context.Context, asked upWork) error {
 	now, err := u.findWork(ctx)
 	if err == nil && now.size() != asked.size()+len(asked.replaced) {
-		return fleet.Errorf(fleet.Conflict, "cluster %s has %s now, so nothing was ordered", u.cluster.Name, term.FormatCount(now.size(), "server")).WithHint("%s", u.continueHint())
+		return fleet.Errorf(fleet.Conflict, "cluster %s has %s now, so nothing was ordered", u.cluster.Name, fleet.FormatCount(now.size(), "server")).WithHint("%s", u.continueHint())
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -113,7 +114,7 @@ func unansweredError(server, question, hint string) error {
 // answerHint names the flags that answer a question.
 func answerHint(o client.Operation) string {
 	q := o.Asked
-	flags := mapSlice(q.Answers, func(answer string) string { return "--answer " + term.QuoteForShell(o.Server.Arg()+"="+answer) })
+	flags := lists.Map(q.Answers, func(answer string) string { return "--answer " + term.QuoteForShell(o.Server.Arg()+"="+answer) })
 	switch {
 	case q.Shared != "":
 		return "add --answer " + q.Shared + ", which loses nothing"

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -175,11 +176,11 @@ func parseSelection(answer string, listed []client.Server) (names []string, err 
 }
 
 func serverIDs(servers []client.Server) []string {
-	return mapSlice(servers, func(s client.Server) string { return s.ID })
+	return lists.Map(servers, func(s client.Server) string { return s.ID })
 }
 
 func namesOf(servers []client.Server) []string {
-	return mapSlice(servers, func(s client.Server) string { return s.Name })
+	return lists.Map(servers, func(s client.Server) string { return s.Name })
 }
 
 func (u *upRun) askForServers(ctx context.Context, c serverChoice) ([]client.Server, error) {
@@ -281,7 +282,7 @@ func (u *upRun) askUntilValid(ctx context.Context, c serverChoice, question stri
 // proposeControlPlanes returns the added servers that become control planes by default. If an interrupted run has assigned only
 // some servers of a new cluster, it completes the proposal of that run.
 func proposeControlPlanes(members, added []client.Server, isNew bool) (planes []client.Server) {
-	assigned := mapSlice(members, func(s client.Server) fleet.Role { return fleet.Role(s.Assignment.Role) })
+	assigned := lists.Map(members, func(s client.Server) fleet.Role { return fleet.Role(s.Assignment.Role) })
 	roles := proposeRoles(added, slices.Contains(assigned, fleet.ControlPlane))
 	if all := proposeRoles(slices.Concat(members, added), false); isNew && slices.Equal(all[:len(members)], assigned) {
 		roles = all[len(members):]
@@ -295,7 +296,7 @@ func proposeControlPlanes(members, added []client.Server, isNew bool) (planes []
 }
 
 func proposeRoles(servers []client.Server, hasPlanes bool) []fleet.Role {
-	roles := fleet.DefaultRoles(mapSlice(servers, func(s client.Server) fleet.Server { return fleet.Server{Name: s.Name} }), hasPlanes)
+	roles := fleet.DefaultRoles(lists.Map(servers, func(s client.Server) fleet.Server { return fleet.Server{Name: s.Name} }), hasPlanes)
 	fleet.ResolveRoles(roles, hasPlanes)
 	return roles
 }

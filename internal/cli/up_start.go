@@ -297,7 +297,7 @@ func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
 	}
 
 	if len(notes) > 1 {
-		notes[0] += ". The same goes for " + term.FormatCount(len(notes)-1, "more server")
+		notes[0] += ". The same goes for " + fleet.FormatCount(len(notes)-1, "more server")
 	}
 	if len(notes) > 0 {
 		u.NoteWrapped("note: " + notes[0])

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -14,7 +15,7 @@ import (
 func isUnfilled(o client.Order) bool { return o.Unfilled }
 
 func orderNames(orders []client.Order) []string {
-	return mapSlice(orders, func(o client.Order) string { return o.Name })
+	return lists.Map(orders, func(o client.Order) string { return o.Name })
 }
 
 // replaceUnfilled takes the unfilled orders out of the cluster's size, so that only the flags decide what is bought.
@@ -101,7 +102,7 @@ func (u *upRun) describeChoices(w upWork, o client.Order) string {
 		lines = append(lines, fmt.Sprintf("For one control plane and workers: %s && %s",
 			fleet.Command("server destroy", held.Name, "--wait"), up(o.Type, o.Location, w.size())))
 	} else if w.size() > 0 && !slices.ContainsFunc(w.orders, isUnanswered) {
-		lines = append(lines, "To stay at "+term.FormatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
+		lines = append(lines, "To stay at "+fleet.FormatCount(w.size(), "server")+": "+up(o.Type, o.Location, w.size()))
 	}
 	return strings.Join(append(lines, "To delete the cluster and its servers: talos-manager down "+u.cluster.Name), "\n")
 }
@@ -122,6 +123,6 @@ func describeReplaced(orders []client.Order) string {
 	if len(orders) == 0 {
 		return ""
 	}
-	names := mapSlice(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
-	return "This drops " + term.FormatCount(len(orders), "unfilled order") + ": " + term.SummarizeNames(names) + "."
+	names := lists.Map(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
+	return "This drops " + fleet.FormatCount(len(orders), "unfilled order") + ": " + term.SummarizeNames(names) + "."
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -22,7 +23,7 @@ type watchedOperation struct {
 }
 
 func operationIDsOf(ops []watchedOperation) []string {
-	return mapSlice(ops, func(o watchedOperation) string { return o.ID })
+	return lists.Map(ops, func(o watchedOperation) string { return o.ID })
 }
 
 // lastLogSeq returns the number of an operation's last log line, or 0.

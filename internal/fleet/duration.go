@@ -31,6 +31,22 @@ func FormatDuration(d time.Duration) string {
 	return fmt.Sprintf("%d s", d.Round(time.Second)/time.Second)
 }
 
+// DurationText is the inverse of ParseDuration: "6h", "30d". API responses and exported files contain this format.
+func DurationText(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return ""
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return strings.TrimSuffix(d.String(), "0s")
+	}
+	return d.String()
+}
+
 // ParseDuration parses a positive duration such as "90m" or "30d". It returns 0 for "".
 func ParseDuration(text string) (time.Duration, error) {
 	if text == "" {
@@ -58,4 +74,20 @@ func Elapsed(now, at time.Time) time.Duration {
 		return math.MaxInt64
 	}
 	return now.Sub(at)
+}
+
+// Earliest returns the earlier of two times, ignoring a zero one.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// Latest returns the later of two times.
+func Latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

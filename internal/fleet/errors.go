@@ -175,11 +175,3 @@ func KindOf(err error) Kind {
 	}
 	return Internal
 }
-
-// JoinTruncated joins the first limit names and counts the rest: "a, b and 3 more".
-func JoinTruncated(names []string, limit int) string {
-	if len(names) <= limit+1 { // one more name is no longer than "and 1 more"
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
-}

@@ -18,17 +18,17 @@ func ParseVersionRange(text string) (semver.Range, error) {
 // TalosConflict returns why the extension does not fit a Talos version, as a phrase that follows its name, or "" if it fits. As in
 // Talos' imager, a pre-release counts as its release.
 func (e Extension) TalosConflict(version string) string {
-	v, err := semver.ParseTolerant(version)
+	v, err := ParseVersion(version)
 	if err != nil {
 		return fmt.Sprintf("cannot be checked against Talos %q", version)
 	}
-	v.Pre = nil
+	v = v.Release()
 
-	if inRange, err := ParseVersionRange(e.TalosVersions); e.TalosVersions != "" && (err != nil || !inRange(v)) {
+	if supported, err := ParseVersionRange(e.TalosVersions); e.TalosVersions != "" && (err != nil || !v.In(supported)) {
 		return "is for Talos " + e.TalosVersions
 	}
-	if oldest, err := semver.ParseTolerant(e.MinTalos); err == nil && v.LT(oldest) {
-		return fmt.Sprintf("needs Talos v%s or later, because of %s", oldest, e.MinTalosReason)
+	if oldest, err := ParseVersion(e.MinTalos); err == nil && v.Before(oldest) {
+		return fmt.Sprintf("needs Talos %s or later, because of %s", oldest, e.MinTalosReason)
 	}
 	return ""
 }

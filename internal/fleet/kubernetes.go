@@ -3,7 +3,6 @@ package fleet
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Kubernetes components that have their own image in machine configs.
@@ -51,7 +50,7 @@ func (u KubernetesUpgrade) Retarget(version string) KubernetesUpgrade {
 	if u.Version != "" {
 		next.Abandoned = append(slices.Clone(u.Abandoned), u.Version)
 	}
-	if sameMinor(u.Version, version) {
+	if SameMinor(u.Version, version) {
 		next.Components = slices.Clone(u.Components)
 	}
 	return next
@@ -90,10 +89,4 @@ func (c Cluster) KubernetesProgress(servers []Server) string {
 		return "1 kubelet differs"
 	}
 	return fmt.Sprintf("%d kubelets differ", differing)
-}
-
-// sameMinor reports whether two versions, such as v1.37.0, belong to the same minor release.
-func sameMinor(a, b string) bool {
-	x, y := strings.SplitN(a, ".", 3), strings.SplitN(b, ".", 3)
-	return len(x) == 3 && len(y) == 3 && x[0] == y[0] && x[1] == y[1]
 }

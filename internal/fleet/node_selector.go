@@ -16,7 +16,7 @@ type NodeSelector struct {
 // refer to the server, and any other key is a Kubernetes label of the node. An empty text selects all nodes.
 func ParseNodeSelector(text string) (NodeSelector, error) {
 	sel := NodeSelector{terms: map[string][]string{}}
-	for _, part := range splitList(text) {
+	for _, part := range SplitList(text, ruleSeparators) {
 		key, value, isTerm := strings.Cut(part, "=")
 		switch key, value = strings.TrimSpace(key), strings.TrimSpace(value); {
 		case !isTerm:

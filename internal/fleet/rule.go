@@ -65,7 +65,7 @@ func ParseTaint(s string) (Taint, error) {
 // ParseTaints parses taints separated by commas or newlines. If two have the same key and effect, the later wins.
 func ParseTaints(s string) ([]Taint, error) {
 	var all []Taint
-	for _, part := range splitList(s) {
+	for _, part := range SplitList(s, ruleSeparators) {
 		t, err := ParseTaint(part)
 		if err != nil {
 			return nil, err
@@ -106,7 +106,7 @@ func CheckLabels(labels map[string]string) error {
 // (node-role.kubernetes.io/db).
 func ParseLabels(s string) (map[string]string, error) {
 	labels := map[string]string{}
-	for _, part := range splitList(s) {
+	for _, part := range SplitList(s, ruleSeparators) {
 		k, v, _ := strings.Cut(part, "=")
 		if old, twice := labels[k]; twice && old != v {
 			return nil, Errorf(Invalid, "label %s is given twice, as %q and %q", k, old, v)
@@ -128,16 +128,8 @@ func FormatLabels(labels map[string]string) string {
 	return strings.Join(parts, ",")
 }
 
-// splitList splits s at commas and newlines, and drops empty items.
-func splitList(s string) []string {
-	var all []string
-	for part := range strings.FieldsFuncSeq(s, func(r rune) bool { return r == ',' || r == '\n' || r == '\r' }) {
-		if part = strings.TrimSpace(part); part != "" {
-			all = append(all, part)
-		}
-	}
-	return all
-}
+// ruleSeparators separate the labels, taints and conditions of a rule.
+const ruleSeparators = ",\r\n"
 
 // AppliesTo reports whether the rule is switched on and matches s.
 func (r *Rule) AppliesTo(s *Server, labels map[string]string) bool {
@@ -170,7 +162,7 @@ func (r *Rule) matches(s *Server, selects func(NodeSelector) bool) bool {
 // The selector is stored in Match so that an older release matches no server and does nothing.
 func (r *Rule) parseMatch() (names []string, sel NodeSelector, err error) {
 	var terms []string
-	for _, part := range splitList(r.Match) {
+	for _, part := range SplitList(r.Match, ruleSeparators) {
 		if strings.Contains(part, "=") {
 			terms = append(terms, part)
 		} else {

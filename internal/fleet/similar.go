@@ -17,7 +17,7 @@ func SimilarWords(word string, known []string) []string {
 	var all []near
 	lower := strings.ToLower(word)
 	for _, k := range known {
-		d := editDistance(lower, strings.ToLower(k))
+		d := EditDistance(lower, strings.ToLower(k))
 		switch {
 		case k == word:
 		case d <= max(1, len(word)/3):
@@ -66,8 +66,8 @@ func SimilarServerNames(ref string, servers []Server) []string {
 	return near[:min(len(near), 3)]
 }
 
-// editDistance counts the insertions, deletions, substitutions and adjacent swaps that turn a into b.
-func editDistance(a, b string) int {
+// EditDistance counts the insertions, deletions, substitutions and adjacent swaps that turn a into b.
+func EditDistance(a, b string) int {
 	before, last := []int(nil), make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j

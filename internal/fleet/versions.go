@@ -9,7 +9,7 @@ func (c Cluster) NextTalos() string { return cmp.Or(c.WantedTalos, c.TalosVersio
 // version. Once API servers run the next minor version, it remains the target, because Kubernetes cannot be downgraded.
 func (c Cluster) NextKubernetes() string {
 	next, begun := cmp.Or(c.WantedKubernetes, c.KubernetesVersion), c.KubernetesUpgrade.Version
-	if begun != "" && !sameMinor(begun, c.KubernetesVersion) && !sameMinor(begun, next) {
+	if begun != "" && !SameMinor(begun, c.KubernetesVersion) && !SameMinor(begun, next) {
 		return begun
 	}
 	return next

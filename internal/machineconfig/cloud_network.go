@@ -43,7 +43,7 @@ func CloudNetworkPatches(in Input, rendered []byte, mac, subnet string) (all []f
 			subnets += `, "::/0"`
 		}
 		format := "machine:\n  kubelet:\n    nodeIP:\n      validSubnets: [%s]\n"
-		if IsNewerMinor(cmp.Or(in.Form, in.TalosVersion), "v1.13.0") {
+		if fleet.IsNewerMinor(cmp.Or(in.Form, in.TalosVersion), "v1.13.0") {
 			format = "apiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP:\n  validSubnets: [%s]\n"
 		}
 		all = append(all, fleet.Patch{Name: "kubelet-address", Text: fmt.Sprintf(format, subnets)})

@@ -23,7 +23,7 @@ func etcdArgumentProblems(c config.Provider, talos string) (out []problem) {
 		version = ImageVersion(etcd.ContainerImage)
 	}
 
-	args, minor := etcd.ExtraArgs(), Minor(version)
+	args, minor := etcd.ExtraArgs(), fleet.Minor(version)
 	for _, key := range slices.Sorted(maps.Keys(args)) {
 		flags := kubeNames()["etcd"]
 		if !flags.has("name", minor) || ArgReservedSince("etcd", key, talos) > 0 {

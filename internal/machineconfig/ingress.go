@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
@@ -31,11 +30,12 @@ const (
 
 // IngressMisfit returns why a node cannot have the firewall's rules beside the rest of its config, or "".
 func IngressMisfit(ingress fleet.Ingress, node fleet.NodeNetwork, talosVersion string) string {
-	version, _ := semver.ParseTolerant(talosVersion) // an unknown one counts as old
-	if len(ingress.Rules) == 0 || version.GTE(semver.MustParse(ingressLimitFixedIn[1:])) {
+	version, _ := fleet.ParseVersion(talosVersion) // an unknown one counts as old
+	fixed, _ := fleet.ParseVersion(ingressLimitFixedIn)
+	if len(ingress.Rules) == 0 || !version.Before(fixed) {
 		return ""
 	}
-	if IsNewerMinor("v1.6.0", talosVersion) {
+	if fleet.IsNewerMinor("v1.6.0", talosVersion) {
 		return fmt.Sprintf("Talos %s has no firewall", talosVersion)
 	}
 

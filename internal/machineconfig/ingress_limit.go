@@ -25,7 +25,7 @@ func ruleLimitReason(c config.Provider, talosVersion string) string {
 	if len(ingress.Rules) > 0 {
 		return IngressMisfit(ingress, networkOf(c), talosVersion)
 	}
-	if others <= maxRuleDocuments || !IsOlder(talosVersion, ingressLimitFixedIn) {
+	if others <= maxRuleDocuments || !fleet.IsOlder(talosVersion, ingressLimitFixedIn) {
 		return ""
 	}
 	return fmt.Sprintf("Talos %s can hang in its boot with more than %d rule documents, and patches have more", talosVersion, maxRuleDocuments)

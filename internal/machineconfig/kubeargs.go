@@ -77,10 +77,10 @@ func componentMinor(c config.Provider, component, talos string) int {
 		}
 	}
 	if ref == "" {
-		return Minor(DefaultKubernetesFor(talos))
+		return fleet.Minor(DefaultKubernetesFor(talos))
 	}
-	if version := NormalizeVersion(ImageVersion(ref)); strings.HasPrefix(version, "v1.") {
-		return Minor(version)
+	if version := fleet.NormalizeVersion(ImageVersion(ref)); strings.HasPrefix(version, "v1.") {
+		return fleet.Minor(version)
 	}
 	return 0
 }
@@ -93,13 +93,13 @@ func kubeArgumentProblems(c config.Provider, talos string) []problem {
 // upgradeProblems reports settings that would prevent a component from starting with in.NextKubernetes. It skips components that
 // are pinned to another version than the cluster's.
 func (in *Input) upgradeProblems(c config.Provider) []problem {
-	if in.NextKubernetes == "" || !isKnownMinor(Minor(in.NextKubernetes)) {
+	if in.NextKubernetes == "" || !isKnownMinor(fleet.Minor(in.NextKubernetes)) {
 		return nil
 	}
 	var upgraded []kubeComponent
 	for _, p := range listKubeComponents(c, in.TalosVersion) {
-		if p.minor == Minor(in.KubernetesVersion) || p.minor == Minor(in.Ahead.Version) {
-			p.minor = Minor(in.NextKubernetes)
+		if p.minor == fleet.Minor(in.KubernetesVersion) || p.minor == fleet.Minor(in.Ahead.Version) {
+			p.minor = fleet.Minor(in.NextKubernetes)
 			upgraded = append(upgraded, p)
 		}
 	}

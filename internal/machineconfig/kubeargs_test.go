@@ -96,10 +96,10 @@ func TestAWorkerIgnoresTheArgumentsOfControlPlanes(t *testing.T) {
 func TestTheNamesOfEachSupportedKubernetesAreKnown(t *testing.T) {
 	oldest, _ := KubernetesRange("v1.6.0")
 	_, newest := KubernetesRange(NewestTalos())
-	if !kubeNames()["etcd"].has("name", Minor(EtcdMinorFor(NewestTalos()))) {
+	if !kubeNames()["etcd"].has("name", fleet.Minor(EtcdMinorFor(NewestTalos()))) {
 		t.Errorf("kubenames.txt lacks etcd %s: see docs/how-to-add/talos-version.md", EtcdMinorFor(NewestTalos()))
 	}
-	for minor := Minor(oldest); minor <= Minor(newest); minor++ {
+	for minor := fleet.Minor(oldest); minor <= fleet.Minor(newest); minor++ {
 		if !isKnownMinor(minor) {
 			t.Errorf("kubenames.txt lacks Kubernetes v1.%d: see docs/how-to-add/talos-version.md", minor)
 		}

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/blang/semver/v4"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -94,7 +92,7 @@ func (c *kubeComponent) emulatedMinor(values []string) (int, []problem) {
 		return c.minor, nil
 	}
 	oldest := max(31, c.minor-3)
-	v, err := semver.ParseTolerant(strings.TrimPrefix(strings.ReplaceAll(items[0], " ", ""), "kube="))
+	v, err := fleet.ParseVersion(strings.TrimPrefix(strings.ReplaceAll(items[0], " ", ""), "kube="))
 	if minor := int(v.Minor); err == nil && len(items) == 1 && v.Major == 1 && v.Patch == 0 && oldest <= minor && minor <= c.minor {
 		return minor, nil
 	}

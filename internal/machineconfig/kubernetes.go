@@ -5,7 +5,6 @@ package machineconfig
 import (
 	"strings"
 
-	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 
@@ -45,19 +44,10 @@ func KubernetesImages(machineConfig []byte) (map[string]string, error) {
 func ImageVersion(image string) string {
 	image, _, _ = strings.Cut(image, "@")
 	version, _, _ := strings.Cut(image[strings.LastIndex(image, ":")+1:], "-")
-	if !IsOlder("v0.0.1", version) {
+	if !fleet.IsOlder("v0.0.1", version) {
 		return ""
 	}
 	return version
-}
-
-// Minor returns the minor number of a version (36 for v1.36.3), or 0 if the version is invalid.
-func Minor(version string) int {
-	v, err := semver.ParseTolerant(version)
-	if err != nil {
-		return 0
-	}
-	return int(v.Minor)
 }
 
 // NextKubernetes returns the next step of a Kubernetes upgrade. That is the target itself if it is at most one minor version
@@ -86,7 +76,7 @@ func MinKubernetesForTalos(talosVersion, current string) string {
 		if CheckVersions(talosVersion, version) == nil {
 			return version
 		}
-		if !IsOlder(version, newest) {
+		if !fleet.IsOlder(version, newest) {
 			return ""
 		}
 	}
@@ -94,7 +84,7 @@ func MinKubernetesForTalos(talosVersion, current string) string {
 
 // CheckKubernetesRollback rejects an older minor version once an upgrade has started to move the API servers to a newer one.
 func CheckKubernetesRollback(c fleet.Cluster, version string) error {
-	if started := c.KubernetesUpgrade.Version; IsNewerMinor(started, version) {
+	if started := c.KubernetesUpgrade.Version; fleet.IsNewerMinor(started, version) {
 		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, started).
 			WithHint("go on: %s", fleet.Command("cluster kubernetes", c.Name))
 	}

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
@@ -16,12 +17,12 @@ func IsMinor(version string) bool { return minorVersion.MatchString(strings.Trim
 // only normalized.
 func NewestRelease(version string, releases ...string) string {
 	if !IsMinor(version) {
-		return NormalizeVersion(version)
+		return fleet.NormalizeVersion(version)
 	}
-	newest := ReleaseTag(version)
+	newest := fleet.ReleaseTag(version)
 	prefix := strings.TrimSuffix(newest, "0")
 	for _, r := range releases {
-		if strings.HasPrefix(r, prefix) && IsOlder(newest, r) {
+		if strings.HasPrefix(r, prefix) && fleet.IsOlder(newest, r) {
 			newest = r
 		}
 	}
@@ -32,7 +33,7 @@ func NewestRelease(version string, releases ...string) string {
 // date, so a manager asks the image factory first.
 func TalosRelease(version string, inUse ...string) string {
 	if !IsMinor(version) { // do not load the table
-		return NormalizeVersion(version)
+		return fleet.NormalizeVersion(version)
 	}
 	return NewestRelease(version, append(schema.Releases(), inUse...)...)
 }

@@ -137,7 +137,7 @@ func (r *rendering) prepare(secrets Key) (err error) {
 
 // formVersion returns the Talos version whose documents the config uses. It is never newer than the version that the node runs.
 func (in *Input) formVersion() string {
-	if in.Form == "" || IsNewerMinor(in.Form, in.TalosVersion) {
+	if in.Form == "" || fleet.IsNewerMinor(in.Form, in.TalosVersion) {
 		return in.TalosVersion
 	}
 	return in.Form
@@ -220,7 +220,7 @@ func (u *userPatch) expand() (*expandedPatch, error) {
 		return nil, u.parsed.err
 	}
 	expanded, err := u.parsed.expand(u.variables)
-	if err != nil || u.parsed.static != nil || expanded.ops != nil || !IsNewerMinor(NewestTalos(), u.talosVersion) {
+	if err != nil || u.parsed.static != nil || expanded.ops != nil || !fleet.IsNewerMinor(NewestTalos(), u.talosVersion) {
 		return expanded, err
 	}
 	return expanded, firstFatalFinding(schema.LintNodes(expanded.nodes, u.talosVersion), nil) // the variables' values have not been linted yet

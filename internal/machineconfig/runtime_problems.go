@@ -173,7 +173,7 @@ func CheckFiles(c config.Provider, talosVersion string) error {
 func checkFile(f *v1alpha1.MachineFile, earlier map[string]bool, talos string) (reason, hint fleet.Message) {
 	ops := []string{"create", "append", "overwrite"}
 	inVar := strings.HasPrefix(path.Clean("/"+f.FilePath), "/var/")
-	hasFileDocuments := !IsNewerMinor("v1.14", talos)
+	hasFileDocuments := !fleet.IsNewerMinor("v1.14", talos)
 	switch {
 	case f.FileOp == "":
 		return "it has no op", "write op: create"

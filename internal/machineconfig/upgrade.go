@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -15,7 +14,7 @@ import (
 // NextUpgrade picks from releases the next Talos version on the way from current to target; an empty target means the newest.
 // Siderolabs test upgrades only between consecutive minor versions, and recommend the last release of each.
 func NextUpgrade(current, target string, releases []string) (string, error) {
-	from, err := semver.ParseTolerant(current)
+	from, err := fleet.ParseVersion(current)
 	if err != nil {
 		return "", checkVersionFormats(current, DefaultKubernetes())
 	}
@@ -23,42 +22,34 @@ func NextUpgrade(current, target string, releases []string) (string, error) {
 		if err := CheckTalosVersion(target); err != nil {
 			return "", err
 		}
-		switch wanted, err := semver.ParseTolerant(target); {
+		switch wanted, err := fleet.ParseVersion(target); {
 		case err != nil:
 			return "", err
 		case wanted.Major == from.Major && wanted.Minor <= from.Minor+1:
-			return "v" + wanted.String(), nil // the spelling that nodes report
+			return wanted.String(), nil // the spelling that nodes report
 		}
 	}
 
-	var next semver.Version
+	var next fleet.Version
 	for _, text := range releases {
-		v, err := semver.ParseTolerant(text)
-		if err == nil && len(v.Pre) == 0 && v.Major == from.Major && v.Minor <= from.Minor+1 && v.GTE(from) && v.GT(next) && !IsNewerMinor(text, NewestTalos()) {
+		v, err := fleet.ParseVersion(text)
+		supported := err == nil && v.IsStable() && !fleet.IsNewerMinor(text, NewestTalos())
+		reachable := v.Major == from.Major && v.Minor <= from.Minor+1 && !v.Before(from)
+		if supported && reachable && next.Before(v) {
 			next = v
 		}
 	}
-	if next.EQ(semver.Version{}) {
+	if next.IsZero() {
 		return "", fleet.Errorf(fleet.NotFound, "the image factory lists no release that Talos %s can be upgraded to", current)
 	}
-	return "v" + next.String(), nil
-}
-
-// IsOlder reports whether version a is older than b, including the patch level. It returns false if either is invalid.
-func IsOlder(a, b string) bool {
-	x, err := semver.ParseTolerant(a)
-	if err != nil {
-		return false
-	}
-	y, err := semver.ParseTolerant(b)
-	return err == nil && x.LT(y)
+	return next.String(), nil
 }
 
 // UpgradeMinors returns the minor versions that an upgrade reaches, oldest first, such as "v1.13", "v1.14". For an upgrade
 // within one minor version, it returns that version.
 func UpgradeMinors(from, to string) []string {
-	a, errA := semver.ParseTolerant(from)
-	b, errB := semver.ParseTolerant(to)
+	a, errA := fleet.ParseVersion(from)
+	b, errB := fleet.ParseVersion(to)
 	if errA != nil || errB != nil {
 		return nil
 	}
@@ -139,9 +130,9 @@ func startupProblems(c config.Provider, talos string) []problem {
 // a later minor version. Source: DefaultEtcdVersion in pkg/machinery/constants of each Talos release.
 func EtcdMinorFor(talosVersion string) string {
 	switch {
-	case IsNewerMinor("v1.11.0", talosVersion):
+	case fleet.IsNewerMinor("v1.11.0", talosVersion):
 		return "3.5"
-	case IsNewerMinor("v1.14.0", talosVersion):
+	case fleet.IsNewerMinor("v1.14.0", talosVersion):
 		return "3.6"
 	}
 	return "3.7"

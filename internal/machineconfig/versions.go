@@ -21,21 +21,12 @@ func NewestTalos() string { return gendata.VersionTag }
 // DefaultKubernetes returns the default Kubernetes version of the newest Talos.
 func DefaultKubernetes() string { return "v" + constants.DefaultKubernetesVersion }
 
-// NormalizeVersion returns a full version with a leading v, as nodes and image tags spell it. Other text is only trimmed.
-func NormalizeVersion(version string) string {
-	version = strings.TrimSpace(version)
-	if v, err := semver.Parse(strings.TrimPrefix(version, "v")); err == nil {
-		return "v" + v.String()
-	}
-	return version
-}
-
 // ReleaseTag is like NormalizeVersion, but completes a minor version to its first release: v1.14 becomes v1.14.0.
 func ReleaseTag(version string) string {
 	if v, err := semver.ParseTolerant(version); err == nil && strings.Count(version, ".") < 2 {
 		return "v" + v.String()
 	}
-	return NormalizeVersion(version)
+	return fleet.NormalizeVersion(version)
 }
 
 // CheckVersions rejects a Kubernetes version that the Talos version does not support, according to Siderolabs' compatibility table.
@@ -70,7 +61,7 @@ func CheckUpgradeTarget(talos, nextTalos, kubernetes, nextKubernetes string) err
 	}
 
 	for _, v := range []struct{ name, runs, next string }{{"Talos", talos, nextTalos}, {"Kubernetes", kubernetes, nextKubernetes}} {
-		if IsNewerMinor(v.runs, v.next) {
+		if fleet.IsNewerMinor(v.runs, v.next) {
 			return fleet.Errorf(fleet.Invalid, "%s %s is older than %s, which runs", v.name, v.next, v.runs).WithHint("name that version or a later one: nodes are never taken back")
 		}
 	}
@@ -92,7 +83,7 @@ func CheckForm(form, talos string) error {
 	if err := CheckTalosVersion(form); err != nil {
 		return err
 	}
-	if IsNewerMinor(form, talos) {
+	if fleet.IsNewerMinor(form, talos) {
 		return fleet.Errorf(fleet.Invalid, "Talos %s cannot read machine configs in the form of %s", talos, form).WithHint("upgrade all nodes first")
 	}
 	return nil
@@ -103,7 +94,7 @@ func CheckTalosVersion(version string) error {
 	if err := checkVersionFormats(version, DefaultKubernetes()); err != nil {
 		return err
 	}
-	if IsNewerMinor(version, NewestTalos()) {
+	if fleet.IsNewerMinor(version, NewestTalos()) {
 		return fleet.Errorf(fleet.Invalid, "Talos %s is newer than this program, which knows versions up to %s", version, NewestTalos()).WithHint("install a newer talos-manager")
 	}
 	return nil
@@ -114,7 +105,7 @@ func CheckUpgrade(from, to string) error {
 	if err := errors.Join(CheckTalosVersion(from), CheckTalosVersion(to)); err != nil {
 		return err
 	}
-	if IsNewerMinor(from, to) {
+	if fleet.IsNewerMinor(from, to) {
 		return fleet.Errorf(fleet.Invalid, "Talos %s is older than %s, the version before the upgrade", to, from).WithHint("name the older one first")
 	}
 	return nil
@@ -151,7 +142,7 @@ func MinTalosForKubernetes(talos, kubernetes string) string {
 		return talos
 	}
 	for _, later := range slices.Backward(FormsUpTo(NewestTalos())) {
-		if IsNewerMinor(later, talos) && CheckVersions(later, kubernetes) == nil {
+		if fleet.IsNewerMinor(later, talos) && CheckVersions(later, kubernetes) == nil {
 			return later
 		}
 	}
@@ -164,7 +155,7 @@ func FormsUpTo(talos string) []string {
 	all := []string{talos}
 	for _, line := range slices.Backward(defaultKubernetesVersions) {
 		minor, _, _ := strings.Cut(line, " ")
-		if IsNewerMinor(talos, minor) {
+		if fleet.IsNewerMinor(talos, minor) {
 			all = append(all, minor+".0")
 		}
 	}

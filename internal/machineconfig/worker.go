@@ -105,7 +105,7 @@ func registeredTaints(c config.Provider, talos string) map[string]string {
 		return all
 	}
 
-	if !IsNewerMinor(registersTaintsSince, talos) {
+	if !fleet.IsNewerMinor(registersTaintsSince, talos) {
 		all = configuredTaints(c)
 	}
 	list, _ := kubelet.ExtraConfig()["registerWithTaints"].([]any)

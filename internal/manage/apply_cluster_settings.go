@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -51,7 +52,7 @@ func samePolicy(a, b fleet.Policy) bool {
 }
 
 func (a *applier) stageGates(c fleet.Cluster, docs map[string]client.NewGate) error {
-	stored := keyBy(a.before.gates[c.ID], func(g fleet.Gate) string { return g.Name })
+	stored := lists.KeyBy(a.before.gates[c.ID], func(g fleet.Gate) string { return g.Name })
 	var gates []fleet.Gate
 	for _, name := range slices.Sorted(maps.Keys(docs)) {
 		a.claimPart(c.ID, "gates."+name, false)

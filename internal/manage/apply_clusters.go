@@ -127,7 +127,7 @@ func (a *applier) stageClusterParts(ctx context.Context, c fleet.Cluster, doc fl
 }
 
 func (a *applier) createCluster(ctx context.Context, c fleet.Cluster, doc fleetfile.Cluster) (err error) {
-	c.Endpoint, c.Issuer, c.ConfigForm = doc.Endpoint, doc.Issuer, machineconfig.ReleaseTag(doc.ConfigForm)
+	c.Endpoint, c.Issuer, c.ConfigForm = doc.Endpoint, doc.Issuer, fleet.ReleaseTag(doc.ConfigForm)
 	c.TalosVersion = a.talosVersion(ctx, doc.TalosVersion, a.m.DefaultTalos(ctx), false)
 	c.KubernetesVersion = kubernetesVersion(doc.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion))
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -33,7 +34,7 @@ func (m *Manager) loadGroups(ctx context.Context, st *fleetState) error {
 		return err
 	}
 	orders, err := m.Store.Orders(ctx, store.OrderFilter{Open: true})
-	st.groups, st.orderedByGroup = keyBy(groups, func(g fleet.WorkerGroup) string { return g.ID }), map[string]bool{}
+	st.groups, st.orderedByGroup = lists.KeyBy(groups, func(g fleet.WorkerGroup) string { return g.ID }), map[string]bool{}
 	for _, o := range orders {
 		st.orderedByGroup[o.ServerID] = o.GroupID != ""
 	}
@@ -93,7 +94,7 @@ func (a *applier) withoutReplacedMembers(servers []fleetfile.Server, pools []fle
 		return servers
 	}
 	known := a.after.serverNames()
-	prefixes := keyBy(pools, func(pool fleetfile.WorkerGroup) string { return strings.Replace(pool.Name, "/", "-", 1) })
+	prefixes := lists.KeyBy(pools, func(pool fleetfile.WorkerGroup) string { return strings.Replace(pool.Name, "/", "-", 1) })
 	return slices.DeleteFunc(slices.Clone(servers), func(doc fleetfile.Server) bool {
 		pool, isMember := prefixes[memberPrefix(path.Base(doc.Name))]
 		if !isMember || doc.Address != "" || known.ids[doc.Name] != nil {
@@ -150,7 +151,7 @@ func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fl
 	if doc.Type == "" || doc.Account == "" || len(doc.Locations) == 0 {
 		return r, fleet.Errorf(fleet.Invalid, "a group needs an account, a type and locations")
 	}
-	after, err := parseReplaceAfter(cmp.Or(doc.ReplaceAfter, durationText(defaultReplaceAfter)))
+	after, err := parseReplaceAfter(cmp.Or(doc.ReplaceAfter, fleet.DurationText(defaultReplaceAfter)))
 	if r.ReplaceAfter = replaceAfterText(after); err != nil || old.ID != "" && doc.Count == old.Count {
 		return r, atField("replaceAfter", err)
 	}

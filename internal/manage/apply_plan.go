@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -37,7 +38,7 @@ func (a *applier) planMachineConfigs(ctx context.Context) (err error) {
 	}
 
 	if broken, ok := errors.AsType[*patches.BrokenServersError](p.Refusal); ok {
-		servers := keyBy(slices.Collect(maps.Values(a.after.servers)), fleet.Server.Ref)
+		servers := lists.KeyBy(slices.Collect(maps.Values(a.after.servers)), fleet.Server.Ref)
 		for _, g := range broken.Groups {
 			if a.imported != nil {
 				a.refuseEach(g, servers)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -18,9 +19,9 @@ import (
 func (a *applier) stageRules(ctx context.Context, docs []fleetfile.Rule) {
 	docs = slices.SortedFunc(slices.Values(docs), func(a, b fleetfile.Rule) int { return fleet.CompareNames(a.Name, b.Name) })
 	stageEach(ctx, a, docs, a.stageRule)
-	a.orderRules(keyBy(docs, func(doc fleetfile.Rule) string { return doc.Name }))
+	a.orderRules(lists.KeyBy(docs, func(doc fleetfile.Rule) string { return doc.Name }))
 
-	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
+	stored := lists.KeyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
 	for _, r := range a.after.rules {
 		old, exists := stored[r.ID]
 		a.current = a.sources[r.ID]
@@ -79,7 +80,7 @@ func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, e
 
 // orderRules moves each rule behind those in its field after, and no other. The store orders rules by their creation time.
 func (a *applier) orderRules(docs map[string]fleetfile.Rule) {
-	waiting := keyBy(a.after.rules, func(r fleet.Rule) string { return r.Name })
+	waiting := lists.KeyBy(a.after.rules, func(r fleet.Rule) string { return r.Name })
 	for _, r := range a.after.rules {
 		for _, name := range docs[r.Name].After {
 			if _, known := waiting[name]; !known {
@@ -136,7 +137,7 @@ func rulesConflict(a, b fleet.Rule) bool {
 
 // planRules lists the servers of each new or changed rule, and warns of the rules that change running nodes.
 func (a *applier) planRules() {
-	stored := keyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
+	stored := lists.KeyBy(a.before.rules, func(r fleet.Rule) string { return r.ID })
 	for _, r := range a.after.rules {
 		if a.ruleDiffers(r, stored[r.ID]) {
 			servers := a.serverNames(func(s *fleet.Server) bool { return s.Assignment.Assigned() && r.MayMatch(s) })

@@ -3,7 +3,6 @@ package manage
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -17,8 +16,8 @@ import (
 func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fleetfile.Cluster) (c fleet.Cluster, err error) {
 	policy := a.after.policies[old.ID]
 	var change client.ClusterChange
-	path, form := "", machineconfig.ReleaseTag(doc.ConfigForm)
-	if form != "" && !sameMinor(form, old.ConfigFormVersion()) {
+	path, form := "", fleet.ReleaseTag(doc.ConfigForm)
+	if form != "" && !fleet.SameMinor(form, old.ConfigFormVersion()) {
 		change.ConfigForm, path = &form, "configForm"
 	}
 	if v := kubernetesVersion(doc.KubernetesVersion, old.NextKubernetes()); v != old.NextKubernetes() {
@@ -72,7 +71,7 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 		switch {
 		case slices.ContainsFunc(active, func(o fleet.Operation) bool { return verb.ByKind(o.Kind).Part == v.part }):
 			refusal = fleet.Errorf(fleet.Conflict, "cluster %s is being upgraded to %s", c.Name, v.oldTarget)
-		case machineconfig.IsOlder(v.target, v.runs):
+		case fleet.IsOlder(v.target, v.runs):
 			refusal = fleet.Errorf(fleet.Refused, "cluster %s runs %s already, and files never take nodes back", c.Name, v.runs)
 		default:
 			continue
@@ -85,7 +84,7 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 // talosVersion returns current if it meets the wanted version, which may be a minor version or empty. Otherwise it returns the
 // newest release that does. If least is set, later versions meet it, too.
 func (a *applier) talosVersion(ctx context.Context, wanted, current string, least bool) string {
-	if meetsVersion(current, wanted) || least && machineconfig.IsOlder(wanted, current) {
+	if meetsVersion(current, wanted) || least && fleet.IsOlder(wanted, current) {
 		return current
 	}
 	return a.m.Renderer.TalosRelease(ctx, wanted)
@@ -100,12 +99,6 @@ func kubernetesVersion(wanted, current string) string {
 }
 
 func meetsVersion(version, wanted string) bool {
-	tag := machineconfig.ReleaseTag(wanted)
-	return wanted == "" || version == tag || machineconfig.IsMinor(wanted) && sameMinor(version, tag)
-}
-
-// sameMinor reports whether two full versions differ only after their second dot.
-func sameMinor(a, b string) bool {
-	x, y := strings.SplitN(a, ".", 3), strings.SplitN(b, ".", 3)
-	return len(x) == 3 && len(y) == 3 && slices.Equal(x[:2], y[:2])
+	tag := fleet.ReleaseTag(wanted)
+	return wanted == "" || version == tag || machineconfig.IsMinor(wanted) && fleet.SameMinor(version, tag)
 }

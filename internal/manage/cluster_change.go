@@ -110,7 +110,7 @@ func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref 
 
 func applyClusterChange(records *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
 	if change.KubernetesVersion != nil {
-		if err := checkKubernetesTarget(c, cmp.Or(machineconfig.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
+		if err := checkKubernetesTarget(c, cmp.Or(fleet.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
 			return c, err
 		}
 	}
@@ -127,11 +127,11 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 	}
 	for _, f := range []struct{ to, from *string }{{talos, change.TalosVersion}, {kubernetes, change.KubernetesVersion}} {
 		if f.from != nil {
-			*f.to = machineconfig.ReleaseTag(*f.from)
+			*f.to = fleet.ReleaseTag(*f.from)
 		}
 	}
 	if change.ConfigForm != nil {
-		c.ConfigForm = machineconfig.NormalizeVersion(*change.ConfigForm)
+		c.ConfigForm = fleet.NormalizeVersion(*change.ConfigForm)
 	}
 	if c.WantedTalos == c.TalosVersion {
 		c.WantedTalos = ""

@@ -2,16 +2,14 @@ package manage
 
 import (
 	"cmp"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
@@ -102,7 +100,7 @@ func (x *exporter) documents(include func(id string) bool) fleetfile.Fleet {
 		Schematics:   convertIncluded(x.Schematics, include, x.schematic),
 		Configs:      convertIncluded(x.Configs, include, x.config),
 		Clusters:     convertIncluded(x.Clusters, include, x.cluster),
-		Rules:        convertIncluded(keyBy(x.rules, func(r fleet.Rule) string { return r.ID }), include, x.rule),
+		Rules:        convertIncluded(lists.KeyBy(x.rules, func(r fleet.Rule) string { return r.ID }), include, x.rule),
 		Servers:      convertIncluded(x.servers, include, x.server),
 		WorkerGroups: convertIncluded(x.groups, include, x.group),
 		Notifiers:    convertIncluded(x.notifiers, include, x.notifier),
@@ -199,7 +197,7 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 		Workers:       x.layer(id, fileLayer{fleet.ScopeRole, c.ID, fleet.Worker}),
 		Policy:        x.policy(x.policies[c.ID]), Gates: map[string]client.NewGate{},
 	}
-	if machineconfig.IsNewerMinor(c.NextTalos(), c.ConfigFormVersion()) {
+	if fleet.IsNewerMinor(c.NextTalos(), c.ConfigFormVersion()) {
 		doc.ConfigForm = c.ConfigFormVersion()
 	}
 	if c.DiskPolicy != fleet.CleanOnly {
@@ -218,7 +216,7 @@ func (x *exporter) cluster(c fleet.Cluster) fleetfile.Cluster {
 	if p := x.backups[c.ID]; p.Destination != "" {
 		doc.Backups = &fleetfile.Backups{
 			To: p.Destination, Region: p.Region, KeyID: p.KeyID, Secret: x.secret(id, "backups.secret", p.Secret), Recipient: p.Recipient,
-			Every: durationText(p.Interval), Keep: p.Keep, KeepFor: durationText(p.KeepFor),
+			Every: fleet.DurationText(p.Interval), Keep: p.Keep, KeepFor: fleet.DurationText(p.KeepFor),
 		}
 	}
 	return doc
@@ -229,7 +227,7 @@ func (x *exporter) policy(p fleet.Policy) *client.Policy {
 		return nil
 	}
 	settings := PolicySettings(p)
-	settings.Soak = durationText(p.Soak)
+	settings.Soak = fleet.DurationText(p.Soak)
 	// A deleted cluster stays as its ID, which an apply refuses. Left out, it would let the policy upgrade without a canary.
 	settings.CanaryCluster = cmp.Or(x.Clusters[p.CanaryCluster].Name, p.CanaryCluster)
 	return &settings
@@ -243,31 +241,15 @@ func gateSettings(g fleet.Gate) client.NewGate {
 		settings.Check = string(g.Check)
 	}
 	if g.StableFor != fleet.DefaultGateStableFor {
-		settings.For = durationText(g.StableFor)
+		settings.For = fleet.DurationText(g.StableFor)
 	}
 	if inferred, _ := NewGate(g.Name, settings); inferred.Timeout != g.Timeout {
-		settings.Within = durationText(g.Timeout)
+		settings.Within = fleet.DurationText(g.Timeout)
 	}
 	if g.Status == 200 {
 		settings.Status = 0
 	}
 	return settings
-}
-
-// durationText formats d for fleet.ParseDuration, as people type it: "6h", "30d".
-func durationText(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d == 0:
-		return ""
-	case d%day == 0:
-		return fmt.Sprintf("%dd", d/day)
-	case d%time.Hour == 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	case d%time.Minute == 0:
-		return strings.TrimSuffix(d.String(), "0s")
-	}
-	return d.String()
 }
 
 func (x *exporter) rule(r fleet.Rule) fleetfile.Rule {

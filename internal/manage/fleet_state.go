@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -51,9 +52,9 @@ func (m *Manager) loadState(ctx context.Context) (st *fleetState, err error) {
 	if err != nil {
 		return nil, err
 	}
-	st.accounts = keyBy(accounts, func(a fleet.Account) string { return a.ID })
-	st.servers = keyBy(servers, func(s fleet.Server) string { return s.ID })
-	st.notifiers = keyBy(notifiers, func(n fleet.Notifier) string { return n.ID })
+	st.accounts = lists.KeyBy(accounts, func(a fleet.Account) string { return a.ID })
+	st.servers = lists.KeyBy(servers, func(s fleet.Server) string { return s.ID })
+	st.notifiers = lists.KeyBy(notifiers, func(n fleet.Notifier) string { return n.ID })
 
 	parts, err := m.Store.FileParts(ctx, "")
 	if err != nil {
@@ -91,14 +92,6 @@ func (m *Manager) loadClusterSettings(ctx context.Context, st *fleetState) (err 
 		st.firewalls[f.ClusterID] = f.Settings
 	}
 	return err
-}
-
-func keyBy[T any](all []T, key func(T) string) map[string]T {
-	m := make(map[string]T, len(all))
-	for _, v := range all {
-		m[key(v)] = v
-	}
-	return m
 }
 
 // findIn returns the record of a map that matches.

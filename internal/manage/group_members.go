@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -35,7 +36,7 @@ func LoadGroupMembers(ctx context.Context, s *store.Store, g fleet.WorkerGroup) 
 		return nil, err
 	}
 
-	byID := keyBy(servers, func(s fleet.Server) string { return s.ID })
+	byID := lists.KeyBy(servers, func(s fleet.Server) string { return s.ID })
 	for _, o := range orders {
 		record, isInCluster := byID[o.ServerID]
 		if !o.State.IsOpen() && !isInCluster {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -136,12 +137,12 @@ func parseReplaceAfter(text string) (time.Duration, error) {
 	}
 	d, err := fleet.ParseDuration(text)
 	if err == nil && d < minReplaceAfter {
-		err = fleet.Errorf(fleet.Invalid, "a node that is silent for %s may just be rebooting", text).WithHint("replace it after %s or more, or never", durationText(minReplaceAfter))
+		err = fleet.Errorf(fleet.Invalid, "a node that is silent for %s may just be rebooting", text).WithHint("replace it after %s or more, or never", fleet.DurationText(minReplaceAfter))
 	}
 	return d, err
 }
 
-func replaceAfterText(d time.Duration) string { return cmp.Or(durationText(d), never) }
+func replaceAfterText(d time.Duration) string { return cmp.Or(fleet.DurationText(d), never) }
 
 func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
 	for _, ref := range p.request.Add {
@@ -288,7 +289,7 @@ func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) 
 		return most, atField("type", unknownNameError("server type", g.Type, types))
 	}
 
-	offers := keyBy(catalog.Types[i].Offers, func(o provider.Offer) string { return o.Location })
+	offers := lists.KeyBy(catalog.Types[i].Offers, func(o provider.Offer) string { return o.Location })
 	for _, location := range g.Locations {
 		offer, sold := offers[location]
 		if !sold {

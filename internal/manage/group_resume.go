@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -114,8 +115,8 @@ func (m *Manager) findFormerMembers(ctx context.Context, driver provider.Driver,
 	if err := cmp.Or(serversErr, ordersErr); err != nil {
 		return nil, err
 	}
-	records := keyBy(servers, func(s fleet.Server) string { return s.ProviderID })
-	ordersByID := keyBy(orders, func(o fleet.Order) string { return o.ID })
+	records := lists.KeyBy(servers, func(s fleet.Server) string { return s.ProviderID })
+	ordersByID := lists.KeyBy(orders, func(o fleet.Order) string { return o.ID })
 
 	for _, listed := range listing.Servers {
 		isNamedLikeMember := memberPrefix(listed.Name) == c.Name+"-"+g.Name

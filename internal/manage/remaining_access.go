@@ -103,7 +103,7 @@ func knownKeys(c *fleet.Cluster, holders []store.HeldRights) []client.RemainingA
 		for _, ca := range cas {
 			if h.Until.IsZero() || existedAt(c, ca, h.Until) {
 				entry.Opens = append(entry.Opens, string(ca.API))
-				entry.Until = later(entry.Until, ca.NotAfter)
+				entry.Until = fleet.Latest(entry.Until, ca.NotAfter)
 			}
 		}
 		switch {
@@ -121,11 +121,4 @@ func knownKeys(c *fleet.Cluster, holders []store.HeldRights) []client.RemainingA
 func existedAt(c *fleet.Cluster, ca machineconfig.TrustedCA, t time.Time) bool {
 	rotated := ca.NotBefore.After(c.CreatedAt)
 	return t.After(c.CreatedAt) && (!rotated || t.Truncate(time.Second).After(ca.NotBefore))
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

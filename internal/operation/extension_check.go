@@ -170,7 +170,7 @@ func (r *Runner) checkUnsigned(ctx context.Context, s fleet.Server, boot *talos.
 // checkNoConfigExtensions refuses machine.install.extensions. The installer of Talos before 1.10 appends them to the initramfs with
 // a new extensions.yaml, which replaces ours (talos pkg/imager/extensions). Later installers ignore the field.
 func (r *Runner) checkNoConfigExtensions(ctx context.Context, s fleet.Server, talosVersion string, config []byte, e fleet.Extension) error {
-	if !machineconfig.IsNewerMinor("v1.10.0", talosVersion) {
+	if !fleet.IsNewerMinor("v1.10.0", talosVersion) {
 		return nil
 	}
 	if has, err := machineconfig.HasInstallExtensions(config); err != nil || !has {

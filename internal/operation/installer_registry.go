@@ -22,7 +22,7 @@ import (
 // Such a node gets an own installer from a registry only. Before 1.13 it cannot import an image. Since then, that call pulls the
 // image once more after it has stopped the node's services. Source: talos internal/pkg/install/install.go.
 func UpgradesInOneCall(talosVersion string, configKernelArgs []string) bool {
-	return machineconfig.IsNewerMinor("v1.13.0", talosVersion) || len(configKernelArgs) > 0
+	return fleet.IsNewerMinor("v1.13.0", talosVersion) || len(configKernelArgs) > 0
 }
 
 // registryHost returns the manager's address as the first part of an image name.

@@ -188,7 +188,7 @@ func (r *Runner) RecordTalosVersion(ctx context.Context, clusterID, version stri
 
 	previous, form := cluster, cluster.ConfigFormVersion()
 	cluster.TalosVersion, cluster.ConfigForm = version, ""
-	if machineconfig.IsNewerMinor(version, form) {
+	if fleet.IsNewerMinor(version, form) {
 		cluster.ConfigForm = form
 	}
 	cluster.WantedTalos = stillWantedVersion(cluster.WantedTalos, version)
@@ -200,7 +200,7 @@ func (r *Runner) RecordTalosVersion(ctx context.Context, clusterID, version stri
 
 // stillWantedVersion returns wanted, or "" if the cluster already runs that version or a later minor.
 func stillWantedVersion(wanted, running string) string {
-	if wanted == running || machineconfig.IsNewerMinor(running, wanted) {
+	if wanted == running || fleet.IsNewerMinor(running, wanted) {
 		return ""
 	}
 	return wanted

@@ -38,7 +38,7 @@ func (r *Runner) resolveVersions(ctx context.Context, req Request) (_ any, err e
 func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, accept func(talos string) bool) (string, error) {
 	releases, err := r.Factory.Releases(ctx, c.TalosVersion, upTo)
 	for _, v := range releases { // newest first
-		if machineconfig.IsOlder(c.TalosVersion, v) && accept(v) {
+		if fleet.IsOlder(c.TalosVersion, v) && accept(v) {
 			return v, nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -146,11 +147,7 @@ func queryByID[T any](ctx context.Context, q queryer, columnsOf func(*T) columns
 	if err != nil {
 		return nil, err
 	}
-	m := make(map[string]T, len(all))
-	for _, v := range all {
-		m[id(v)] = v
-	}
-	return m, nil
+	return lists.KeyBy(all, id), nil
 }
 
 // readLayers reads all layers, and the contents that are not cached yet.

@@ -5,13 +5,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // writeEnv writes env.sh with the variables that other tools need to reach this manager and, with Expose, the simulated APIs.
 func (r *runner) writeEnv() error {
 	dir := r.opts.Dir
 	var b strings.Builder
-	set := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, shellQuote(value)) }
+	set := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, fleet.ShellQuote(value)) }
 	b.WriteString("# source this file: . env.sh\n")
 	set("TALOS_MANAGER_URL", r.url)
 	set("TALOS_MANAGER_TOKEN", r.token)
@@ -32,18 +34,16 @@ func (r *runner) writeEnv() error {
 	}
 
 	if self, err := os.Executable(); err == nil && filepath.Base(self) == "talos-manager" { // `go run` installs nothing
-		fmt.Fprintf(&b, "command -v talos-manager >/dev/null || export PATH=\"$PATH\":%s\n", shellQuote(filepath.Dir(self)))
+		fmt.Fprintf(&b, "command -v talos-manager >/dev/null || export PATH=\"$PATH\":%s\n", fleet.ShellQuote(filepath.Dir(self)))
 	}
 	return os.WriteFile(filepath.Join(dir, "env.sh"), []byte(b.String()), 0o600)
 }
-
-func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func (r *runner) formatNextSteps() string {
 	var b strings.Builder
 	env := filepath.Join(r.opts.Dir, "env.sh")
 	if strings.ContainsAny(env, " '\"$\\`&;()<>|*?[]#~!{}") {
-		env = shellQuote(env)
+		env = fleet.ShellQuote(env)
 	}
 	fmt.Fprintf(&b, "Look at it:\n")
 	fmt.Fprintf(&b, "  %s   user admin, password %s\n", r.url, r.password)

@@ -46,7 +46,7 @@ func (f facts) get(name string) string { return cmp.Or(f[name]...) }
 func (s server) run(ctx context.Context, step, id string, stdin io.Reader) (facts, error) {
 	var words []string
 	for _, word := range []string{"sh", "-c", asRoot, "sh", serverScript, "sh", step, id} {
-		words = append(words, shellQuote(word))
+		words = append(words, fleet.ShellQuote(word))
 	}
 	cmd := exec.CommandContext(ctx, "ssh", "-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15", "--", string(s), strings.Join(words, " "))
 	var stdout, stderr bytes.Buffer
@@ -88,5 +88,3 @@ func (s server) explain(err error, stderr string) error {
 	}
 	return fleet.Errorf(fleet.Unavailable, "on %s: %s", s, why)
 }
-
-func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

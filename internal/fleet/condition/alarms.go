@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -53,7 +54,7 @@ func (c *Cause) raise(key string, urgent bool) {
 
 // raiseIfConfirmed raises an alarm if one of its faults is confirmed.
 func (c *Cause) raiseIfConfirmed(key string, faults ...fleet.Fault) {
-	if confirmed := filter(faults, isConfirmed); len(confirmed) > 0 {
+	if confirmed := lists.Filter(faults, isConfirmed); len(confirmed) > 0 {
 		c.raise(key, slices.ContainsFunc(confirmed, isUrgent))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -41,7 +42,7 @@ func (s Snapshot) OffSince() map[string]time.Time {
 	}
 	for id, v := range s.Servers {
 		if v.State == fleet.Unhealthy && v.Power == fleet.PowerOff {
-			since[id] = earlierTime(since[id], v.StateSince)
+			since[id] = fleet.Earliest(since[id], v.StateSince)
 		}
 	}
 	return since
@@ -215,7 +216,7 @@ const maxEffects = 20
 func (d *diagnosis) newCause(kind Kind, group string, began time.Time, serverIDs []string, faults []fleet.Fault) Cause {
 	c := Cause{
 		ID: faultIDPrefix(d.cluster.ID) + group, Kind: kind, Level: Attention, ClusterID: d.cluster.ID, Cluster: d.cluster.Name,
-		ServerIDs: serverIDs, Impact: "works", Began: began, Covers: mapSlice(faults, faultKey),
+		ServerIDs: serverIDs, Impact: "works", Began: began, Covers: lists.Map(faults, faultKey),
 	}
 	for _, f := range faults[:min(len(faults), maxEffects)] {
 		c.Effects = append(c.Effects, Note{describeFault(f), f.Since})
@@ -266,63 +267,14 @@ func listNames(names []string) string {
 	if len(names) > maxNamesShown {
 		return fleet.JoinTruncated(names, maxNamesShown-1)
 	}
-	if last := len(names) - 1; last > 0 {
-		return strings.Join(names[:last], ", ") + " and " + names[last]
-	}
-	return strings.Join(names, "")
-}
-
-// pick returns the singular text if n is 1, and otherwise the plural one.
-func pick(n int, singular, plural string) string {
-	if n == 1 {
-		return singular
-	}
-	return plural
+	return fleet.JoinAnd(names)
 }
 
 // namesHave starts a sentence: "a has" or "a and b have".
-func namesHave(names []string) string { return listNames(names) + pick(len(names), " has", " have") }
+func namesHave(names []string) string {
+	return listNames(names) + fleet.Plural(len(names), " has", " have")
+}
 
 func joinSentences(sentences ...string) string {
 	return strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), " ")
-}
-
-// earlierTime returns the earlier of two times, ignoring a zero one.
-func earlierTime(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// groupBy splits items into groups with the same key, in the order of their first items.
-func groupBy[T any](items []T, key func(T) string) (groups [][]T) {
-	index := map[string]int{}
-	for _, item := range items {
-		k := key(item)
-		i, known := index[k]
-		if !known {
-			i, index[k] = len(groups), len(groups)
-			groups = append(groups, nil)
-		}
-		groups[i] = append(groups[i], item)
-	}
-	return groups
-}
-
-func mapSlice[T, U any](items []T, f func(T) U) []U {
-	out := make([]U, len(items))
-	for i, item := range items {
-		out[i] = f(item)
-	}
-	return out
-}
-
-func filter[T any](items []T, match func(T) bool) (out []T) {
-	for _, item := range items {
-		if match(item) {
-			out = append(out, item)
-		}
-	}
-	return out
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -21,7 +22,7 @@ func (d *diagnosis) faultCauses(isDown bool) (all []Cause) {
 		d.addHealthFaults()
 	}
 	all = d.balancerCauses()
-	for _, faults := range groupBy(d.faults, faultGroup) {
+	for _, faults := range lists.GroupBy(d.faults, faultGroup) {
 		all = append(all, d.withRunningRemedy(d.describeFaults(faults)))
 	}
 	return all
@@ -113,8 +114,8 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 // remediesOfHint returns our own commands from a fault's hint. Without any, it leads to the server, or else keeps the commands of
 // other programs.
 func (d *diagnosis) remediesOfHint(f fleet.Fault) []Remedy {
-	all := mapSlice(f.Hint.Remedies, labelRemedy)
-	if own := filter(all, func(r Remedy) bool { return r.Action != "" }); len(own) > 0 {
+	all := lists.Map(f.Hint.Remedies, labelRemedy)
+	if own := lists.Filter(all, func(r Remedy) bool { return r.Action != "" }); len(own) > 0 {
 		return own
 	}
 	if s, known := d.Servers[f.ServerID]; known {
@@ -126,8 +127,8 @@ func (d *diagnosis) remediesOfHint(f fleet.Fault) []Remedy {
 func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []string) {
 	count := len(nodes)
 	c.Kind, c.Fact, c.Since = KindCordoned, namesHave(nodes)+" been cordoned", faults[0].Since
-	c.Impact = "works, but " + pick(count, "one node is", fmt.Sprint(count, " nodes are")) + " idle"
-	c.Meaning = pick(count, "It takes", "They take") + " no new pods."
+	c.Impact = "works, but " + fleet.Plural(count, "one node is", fmt.Sprint(count, " nodes are")) + " idle"
+	c.Meaning = fleet.Plural(count, "It takes", "They take") + " no new pods."
 	if op := d.Latest[faults[0].ServerID]; op != nil && count == 1 && c.Since.After(op.CreatedAt) && !c.Since.After(op.FinishedAt) {
 		c.Meaning = op.Actor + " cordoned it, and it has taken no new pods since."
 	}
@@ -135,7 +136,7 @@ func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []stri
 		c.Remedies = d.remediesOfHint(faults[0])
 		return
 	}
-	names := mapSlice(c.ServerIDs, func(id string) string { return d.Servers[id].Ref() })
+	names := lists.Map(c.ServerIDs, func(id string) string { return d.Servers[id].Ref() })
 	c.Remedies = []Remedy{newRemedy("Uncordon "+pronoun(len(names)), "", fleet.Command("server uncordon", names[0])).forServers(names)}
 }
 
@@ -169,7 +170,7 @@ func (d *diagnosis) nameFirewall(c *Cause) {
 func (d *diagnosis) describeDisks(c *Cause, faults []fleet.Fault, nodes []string) {
 	fullest := slices.MaxFunc(faults, func(a, b fleet.Fault) int { return a.Detail.Percent - b.Detail.Percent })
 	c.Kind, c.Impact = KindDisk, impactForNow
-	c.Fact = fmt.Sprintf(pick(len(nodes), "The disk of %s is %d %% full", "The disks of %s are up to %d %% full"), listNames(nodes), fullest.Detail.Percent)
+	c.Fact = fmt.Sprintf(fleet.Plural(len(nodes), "The disk of %s is %d %% full", "The disks of %s are up to %d %% full"), listNames(nodes), fullest.Detail.Percent)
 	c.Meaning = "That is its file system " + fullest.Detail.Name + "."
 	if fullest.Detail.Name == "/var" {
 		c.Meaning = "At 90 %, Kubernetes begins to stop pods there."

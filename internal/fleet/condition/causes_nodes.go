@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -49,15 +50,15 @@ func (n downNode) group() string {
 }
 
 func hostnames(nodes []downNode) []string {
-	return mapSlice(nodes, func(n downNode) string { return n.Hostname() })
+	return lists.Map(nodes, func(n downNode) string { return n.Hostname() })
 }
 
 func serverRefs(nodes []downNode) []string {
-	return mapSlice(nodes, func(n downNode) string { return n.Ref() })
+	return lists.Map(nodes, func(n downNode) string { return n.Ref() })
 }
 
 func ofKind(nodes []downNode, kinds ...Kind) []downNode {
-	return filter(nodes, func(n downNode) bool { return slices.Contains(kinds, n.kind) })
+	return lists.Filter(nodes, func(n downNode) bool { return slices.Contains(kinds, n.kind) })
 }
 
 // findDownNodes fills d.down, and takes the symptoms of these nodes from d.faults.
@@ -96,7 +97,7 @@ func (d *diagnosis) examine(s fleet.Server, symptoms []fleet.Fault) downNode {
 		if f.Check == fleet.FaultDiagnostic {
 			continue
 		}
-		n.since, unanswered = earlierTime(n.since, f.Since), unanswered || f.Check == fleet.FaultTalos
+		n.since, unanswered = fleet.Earliest(n.since, f.Since), unanswered || f.Check == fleet.FaultTalos
 		if !unhealthy && (d.isTentative(f) || f.Detail.Code == fleet.Firewalled) {
 			continue
 		}
@@ -159,11 +160,11 @@ func (d *diagnosis) kindDuringOperation(n downNode) Kind {
 
 // downtime returns how long the node has been down during its operation. Waiting for its turn does not count.
 func (d *diagnosis) downtime(n downNode) time.Duration {
-	return d.Now.Sub(laterTime(n.since, attemptStart(n.op)))
+	return d.Now.Sub(fleet.Latest(n.since, attemptStart(n.op)))
 }
 
 // attemptStart returns when an operation was started, or last continued after it had waited for a person.
-func attemptStart(op fleet.Operation) time.Time { return laterTime(op.CreatedAt, op.ResumedAt) }
+func attemptStart(op fleet.Operation) time.Time { return fleet.Latest(op.CreatedAt, op.ResumedAt) }
 
 // isOverdue reports whether a node is late enough for an alert. A plan gives the usual time, which many runs exceed slightly.
 func (d *diagnosis) isOverdue(n downNode) bool {
@@ -177,13 +178,13 @@ func plannedDuration(op fleet.Operation) time.Duration {
 
 // nodeCauses returns a cause for each group of nodes that are down for the same reason.
 func (d *diagnosis) nodeCauses() (all []Cause) {
-	for _, nodes := range groupBy(d.down, downNode.group) {
+	for _, nodes := range lists.GroupBy(d.down, downNode.group) {
 		effects := d.takeEffectsOf(nodes)
 		if nodes[0].kind == kindPlanned {
 			continue
 		}
 		c := d.describeNodes(nodes, effects)
-		c.Code, c.Impact = Degraded, "works, with "+pick(len(nodes), "one node", fmt.Sprint(len(nodes), " nodes"))+" fewer"
+		c.Code, c.Impact = Degraded, "works, with "+fleet.Plural(len(nodes), "one node", fmt.Sprint(len(nodes), " nodes"))+" fewer"
 		endpointFails := d.cluster.Health.Endpoint.Failing() || slices.ContainsFunc(effects, hasCheck(fleet.FaultEndpoint))
 		mayServeAPI := (c.Kind == KindNotReady || c.Kind == KindLate) && !nodes[0].silent
 		switch {
@@ -222,11 +223,11 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	for _, n := range nodes {
 		effects = append(effects, n.symptoms...)
 	}
-	c := d.newCause(first.kind, first.group(), first.since, mapSlice(nodes, func(n downNode) string { return n.ID }), effects)
+	c := d.newCause(first.kind, first.group(), first.since, lists.Map(nodes, func(n downNode) string { return n.ID }), effects)
 	c.Since = first.since
 	for _, n := range nodes {
 		c.Covers = append(c.Covers, nodeKey(n.ID))
-		c.raiseIfConfirmed(nodeKey(n.ID), filter(n.symptoms, isNodeFailure)...)
+		c.raiseIfConfirmed(nodeKey(n.ID), lists.Filter(n.symptoms, isNodeFailure)...)
 		if d.isOverdue(n) {
 			c.raise(fmt.Sprint("late/", n.op.ID, "/", attemptStart(n.op).Unix()), false)
 		}
@@ -237,17 +238,17 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	case KindOff:
 		c.Fact, c.Remedies = namesHave(names)+" been off", []Remedy{switchOn(nodes)}
 		if first.shutDown {
-			c.Meaning = first.op.Actor + " switched " + pick(count, "it", "them") + " off."
+			c.Meaning = first.op.Actor + " switched " + fleet.Plural(count, "it", "them") + " off."
 		}
 	case KindSilent:
 		c.Fact, c.Meaning, c.Remedies = namesHave(names)+" not answered", explainSilence(nodes), silentRemedies(nodes)
 	case KindGone:
 		c.Fact, c.Since = namesHave(names)+" been gone", first.MissingAt
-		c.Meaning = "Hetzner does not list " + pick(count, "it", "them") + " any more."
+		c.Meaning = "Hetzner does not list " + fleet.Plural(count, "it", "them") + " any more."
 		c.Remedies = append([]Remedy{syncAccounts()}, giveUpRemedies(first.Server)...)
 	case KindLost:
-		c.Fact, c.Since = listNames(names)+pick(count, " was", " were")+" given up as lost", time.Time{}
-		c.Meaning = pick(count, "It must not start from its disks again.", "They must not start from their disks again.")
+		c.Fact, c.Since = listNames(names)+fleet.Plural(count, " was", " were")+" given up as lost", time.Time{}
+		c.Meaning = fleet.Plural(count, "It must not start from its disks again.", "They must not start from their disks again.")
 		c.Remedies = append(rescueRemedies(first), giveUpRemedies(first.Server)...)
 	case KindInRescue:
 		c.Fact, c.Meaning = namesHave(names)+" been in the rescue system", first.op.Actor+" started it."
@@ -278,9 +279,9 @@ func explainSilence(nodes []downNode) string {
 	case slices.ContainsFunc(nodes, func(n downNode) bool {
 		return n.Power != fleet.PowerOn || n.State != fleet.Unhealthy || n.Provider == fleet.Manual
 	}):
-		return pick(count, "It is off or hangs, or its network is cut.", "They are off or hang, or their network is cut.")
+		return fleet.Plural(count, "It is off or hangs, or its network is cut.", "They are off or hang, or their network is cut.")
 	}
-	return "Hetzner says that " + pick(count, "it is on. So it hangs, or its network is cut.", "they are on. So they hang, or their network is cut.")
+	return "Hetzner says that " + fleet.Plural(count, "it is on. So it hangs, or its network is cut.", "they are on. So they hang, or their network is cut.")
 }
 
 // describeRecentChange names who applied settings to a node just before it failed, or returns "".
@@ -311,7 +312,7 @@ func describeNotReady(c *Cause, nodes []downNode) {
 
 // describeStoppedNodes describes nodes that a failed operation has left down.
 func (d *diagnosis) describeStoppedNodes(c *Cause, nodes []downNode) {
-	stop := d.stopCause(mapSlice(nodes, func(n downNode) fleet.Operation { return n.op }))
+	stop := d.stopCause(lists.Map(nodes, func(n downNode) fleet.Operation { return n.op }))
 	for _, n := range nodes {
 		d.explained[n.op.ID], d.explained[n.op.ParentID] = true, true
 	}
@@ -337,6 +338,6 @@ func describeRecovery(c Cause, first downNode, names []string, switchesOff bool)
 		return c
 	}
 	c.Fact, c.Since = namesHave(names)+" been starting", attemptStart(op)
-	c.Meaning = fmt.Sprintf("%s started %s. That usually takes %s.", op.Actor, pick(count, "it", "them"), fleet.FormatDuration(plannedDuration(op)))
+	c.Meaning = fmt.Sprintf("%s started %s. That usually takes %s.", op.Actor, fleet.Plural(count, "it", "them"), fleet.FormatDuration(plannedDuration(op)))
 	return c
 }

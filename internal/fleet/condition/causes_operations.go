@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -17,9 +18,9 @@ func (s *Snapshot) operationCauses(explained map[string]bool) (all []Cause) {
 	for _, op := range s.Stopped {
 		explained[op.ParentID] = true
 	}
-	ops := filter(s.Stopped, func(op fleet.Operation) bool { return !explained[op.ID] })
+	ops := lists.Filter(s.Stopped, func(op fleet.Operation) bool { return !explained[op.ID] })
 	slices.Reverse(ops)
-	for _, group := range groupBy(ops, s.stopKey) {
+	for _, group := range lists.GroupBy(ops, s.stopKey) {
 		all = append(all, s.stopCause(group))
 	}
 	return all
@@ -39,7 +40,7 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	if i := slices.IndexFunc(s.Clusters, func(c fleet.Cluster) bool { return c.ID == first.ClusterID }); i >= 0 {
 		c.ClusterID, c.Cluster = first.ClusterID, s.Clusters[i].Name
 	}
-	for _, siblings := range groupBy(ops, func(op fleet.Operation) string { return op.ParentID }) {
+	for _, siblings := range lists.GroupBy(ops, func(op fleet.Operation) string { return op.ParentID }) {
 		if parent, stopped := s.stoppedOperation(siblings[0].ParentID); stopped {
 			c.raiseStop(parent)
 		}
@@ -47,7 +48,7 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	var names []string
 	for _, op := range ops {
 		c.raiseStop(op)
-		c.Began = earlierTime(c.Began, laterTime(op.UpdatedAt, op.FinishedAt))
+		c.Began = fleet.Earliest(c.Began, fleet.Latest(op.UpdatedAt, op.FinishedAt))
 		if server, known := s.Servers[op.ServerID]; known {
 			c.ServerIDs, names = append(c.ServerIDs, server.ID), append(names, server.Name)
 		}
@@ -59,7 +60,7 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	}
 	if first.State == fleet.Asking {
 		c.Kind, c.Code, c.Fact, c.Since, c.Meaning = KindQuestion, Asks, subject+" has been waiting for an answer", c.Began, first.Question.Title
-		c.Remedies = []Remedy{showOperation(first.ID, pick(len(ops), "Answer", "Answer "+pronoun(len(ops))))}
+		c.Remedies = []Remedy{showOperation(first.ID, fleet.Plural(len(ops), "Answer", "Answer "+pronoun(len(ops))))}
 		if verb.AwaitsApproval(first) {
 			c.Impact, c.Fact = "waits for a second person", subject+" has been waiting for a yes"
 			c.Remedies = []Remedy{showOperation(first.ID, "See what is asked")}
@@ -98,14 +99,14 @@ func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 		return []Remedy{showOperation(first.ID, "See where they stopped")}
 	}
 	if len(ops) > 1 {
-		ids := mapSlice(ops, func(op fleet.Operation) string { return op.ID })
+		ids := lists.Map(ops, func(op fleet.Operation) string { return op.ID })
 		return []Remedy{
 			newRemedy("Retry "+pronoun(len(ops)), "", fleet.Command("operation retry", first.ID)).forServers(ids),
 			showOperation(first.ID, "See where they stopped"),
 		}
 	}
 	var repairs, others []Remedy
-	for _, r := range mapSlice(first.Cause.Remedies, labelRemedy) {
+	for _, r := range lists.Map(first.Cause.Remedies, labelRemedy) {
 		v, isOperation := verb.ByCommand(r.Action)
 		switch {
 		case r.Action == "" || r.Target == first.ID || isOperation && s.wouldStartLostServer(v, r):

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -23,7 +24,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 		return Cause{}, false
 	}
 
-	roots := filter(d.down, func(n downNode) bool {
+	roots := lists.Filter(d.down, func(n downNode) bool {
 		return n.isControlPlane() && (n.silent || n.kind != KindNotReady && n.kind != KindService && n.kind != KindStopped)
 	})
 	running, voters := h.CountVoters()
@@ -60,9 +61,9 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 // its own faults confirm it, or an operation that is overdue: the faults that it absorbs may be much older.
 func (d *diagnosis) withOutageAlarms(c Cause, overdue bool) Cause {
 	c.ID, c.Alarms, c.Urgent = faultIDPrefix(d.cluster.ID)+outageGroup, nil, false
-	own := filter(d.allFaults, hasCheck(fleet.FaultAPI))
+	own := lists.Filter(d.allFaults, hasCheck(fleet.FaultAPI))
 	if len(own) == 0 {
-		own = filter(d.allFaults, func(f fleet.Fault) bool {
+		own = lists.Filter(d.allFaults, func(f fleet.Fault) bool {
 			return hasCode(fleet.NoQuorum, fleet.DatabaseFull)(f) || d.cluster.Health.Etcd.Failing() && hasCheck(fleet.FaultEtcd, fleet.FaultDatabase)(f)
 		})
 	}
@@ -158,10 +159,10 @@ func (d *diagnosis) quorumCause(roots []downNode, missing int, effects []fleet.F
 			roots[i].kind = KindRecovering
 		}
 	}
-	returning := filter(roots, d.isReturning)
+	returning := lists.Filter(roots, d.isReturning)
 	endsByItself := len(returning) >= missing
 	if endsByItself { // the other control planes are ordinary causes
-		d.down = append(d.down, filter(roots, func(n downNode) bool { return !d.isReturning(n) })...)
+		d.down = append(d.down, lists.Filter(roots, func(n downNode) bool { return !d.isReturning(n) })...)
 		roots = returning
 	}
 	order := []Kind{KindOff, KindSilent, KindInRescue, KindLate, KindLost, KindGone, KindRecovering}
@@ -184,7 +185,7 @@ func (d *diagnosis) quorumCause(roots []downNode, missing int, effects []fleet.F
 		}
 	}
 	c := d.describeNodes(lead, effects)
-	c.ServerIDs = mapSlice(roots, func(n downNode) string { return n.ID })
+	c.ServerIDs = lists.Map(roots, func(n downNode) string { return n.ID })
 	if endsByItself {
 		return c
 	}
@@ -206,7 +207,7 @@ func describeNeed(missing, down int) string {
 
 // quorumRemedies adapts the remedies for single nodes to a cluster without a quorum, in which no node can be replaced or removed.
 func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int) []Remedy {
-	all := filter(c.Remedies, func(r Remedy) bool { return !r.LosesData })
+	all := lists.Filter(c.Remedies, func(r Remedy) bool { return !r.LosesData })
 	if c.Kind == KindOff && len(lead) == 1 && len(roots) > 1 { // the text names other servers too
 		all[0].Label = "Switch on " + lead[0].Name
 	}
@@ -225,8 +226,8 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 		return r
 	}
 	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverRefs(lost), ","))
-	r.Note = fmt.Sprintf("Only if %s %s gone for good. You see first what is lost.", listNames(hostnames(lost)), pick(len(lost), "is", "are"))
-	survivors := filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
+	r.Note = fmt.Sprintf("Only if %s %s gone for good. You see first what is lost.", listNames(hostnames(lost)), fleet.Plural(len(lost), "is", "are"))
+	survivors := lists.Filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
 	if len(survivors) == 1 {
 		r.Label += " from " + survivors[0].Name
 	}
@@ -239,11 +240,11 @@ func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault)
 	var since time.Time
 	for _, status := range []fleet.HealthStatus{h.API, h.Etcd} {
 		if status.Failing() {
-			since = earlierTime(since, status.Since)
+			since = fleet.Earliest(since, status.Since)
 		}
 	}
-	for _, f := range filter(effects, hasCheck(fleet.FaultAPI)) {
-		since = earlierTime(since, f.Since)
+	for _, f := range lists.Filter(effects, hasCheck(fleet.FaultAPI)) {
+		since = fleet.Earliest(since, f.Since)
 	}
 
 	c := d.newCause(KindNoAPI, outageGroup, since, nil, effects)

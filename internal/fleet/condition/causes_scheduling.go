@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -17,7 +18,7 @@ func (n downNode) awaitsCNI() bool {
 func (d *diagnosis) describeNoCNI(c *Cause, names []string) {
 	c.Kind, c.Fact, c.Since = KindNoCNI, fleet.Capitalize(fleet.NoCNIReason), time.Time{}
 	c.Meaning = "Install your CNI now, with Helm, kubectl or an inline manifest. Until then, " +
-		listNames(names) + pick(len(names), " stays", " stay") + " NotReady."
+		listNames(names) + fleet.Plural(len(names), " stays", " stay") + " NotReady."
 	c.Remedies = []Remedy{newRemedy("Get a kubeconfig", "", fleet.Command("cluster kubeconfig", d.cluster.Name, "--merge"))}
 }
 
@@ -29,7 +30,7 @@ func (d *diagnosis) describeUninitialized(c *Cause, first fleet.Fault, nodes []s
 	c.Meaning = "The taint " + fleet.UninitializedTaint + " keeps pods away. Install a cloud controller, or read its log."
 	c.Remedies = []Remedy{newRemedy("Find its pod", "", fleet.ExternalCommand("kubectl get pods -n kube-system"))}
 
-	servers := mapSlice(c.ServerIDs, func(id string) fleet.Server { return d.Servers[id] })
+	servers := lists.Map(c.ServerIDs, func(id string) fleet.Server { return d.Servers[id] })
 	if slices.ContainsFunc(servers, func(s fleet.Server) bool { return s.InNetwork }) {
 		c.Meaning += " It must know the nodes' Cloud network."
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -60,17 +61,17 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 func (d *diagnosis) newServersCause(kind Kind, servers []fleet.Server, since func(fleet.Server) time.Time) (c Cause, names []string) {
 	var began time.Time
 	for _, s := range servers {
-		began = earlierTime(began, since(s))
+		began = fleet.Earliest(began, since(s))
 	}
-	c = d.newCause(kind, string(kind), began, mapSlice(servers, func(s fleet.Server) string { return s.ID }), nil)
+	c = d.newCause(kind, string(kind), began, lists.Map(servers, func(s fleet.Server) string { return s.ID }), nil)
 	c.Since = began
-	return c, mapSlice(servers, func(s fleet.Server) string { return s.Hostname() })
+	return c, lists.Map(servers, func(s fleet.Server) string { return s.Hostname() })
 }
 
 func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindSettings, servers, func(s fleet.Server) time.Time { return s.DriftedSince })
 	c.Fact = namesHave(names) + " run other settings than the saved ones"
-	c.Meaning = "A change was saved and not applied, or was made on the " + pick(len(names), "node", "nodes") + " directly."
+	c.Meaning = "A change was saved and not applied, or was made on the " + fleet.Plural(len(names), "node", "nodes") + " directly."
 	hasOldKubelet := func(s fleet.Server) bool {
 		return s.KubernetesVersion != "" && s.KubernetesVersion != d.cluster.KubernetesVersion
 	}
@@ -101,7 +102,7 @@ func (d *diagnosis) imageCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindImage, servers, func(fleet.Server) time.Time { return time.Time{} })
 	upgrade := fleet.PendingUpgrade{Cluster: d.cluster.Name, Nodes: servers}
 	c.Fact, c.Meaning = upgrade.Text(), "Only an upgrade changes the image of a node."
-	c.Remedies = []Remedy{newRemedy("Upgrade "+pick(len(names), "it", "them"), "The Talos version stays. "+pick(len(names), "The node reboots.", "The nodes reboot one by one."), upgrade.Command())}
+	c.Remedies = []Remedy{newRemedy("Upgrade "+fleet.Plural(len(names), "it", "them"), "The Talos version stays. "+fleet.Plural(len(names), "The node reboots.", "The nodes reboot one by one."), upgrade.Command())}
 	return c
 }
 
@@ -118,7 +119,7 @@ func (d *diagnosis) pendingRebootCause(servers []fleet.Server) Cause {
 
 func (d *diagnosis) cancelledCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindCancelled, servers, func(fleet.Server) time.Time { return time.Time{} })
-	c.Impact, c.Fact = impactForNow, listNames(names)+pick(len(names), " was", " were")+" cancelled at Hetzner"
+	c.Impact, c.Fact = impactForNow, listNames(names)+fleet.Plural(len(names), " was", " were")+" cancelled at Hetzner"
 	c.Meaning = "Hetzner switches a server off at the end of its contract."
 	first := servers[0]
 	c.Remedies = []Remedy{showServer(first.Ref())}
@@ -133,7 +134,7 @@ func (d *diagnosis) unlistedCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
 	c.ID += "/running"
 	c.Code, c.Impact, c.Fact = Degraded, impactForNow, "Hetzner has not listed "+listNames(names)
-	c.Meaning = pick(len(names), "It still works", "They still work") + ", but cannot be switched or rescued from here."
+	c.Meaning = fleet.Plural(len(names), "It still works", "They still work") + ", but cannot be switched or rescued from here."
 	c.Remedies = []Remedy{syncAccounts()}
 	return c
 }
@@ -142,7 +143,7 @@ func (d *diagnosis) unlistedCause(servers []fleet.Server) Cause {
 func (d *diagnosis) missingCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
 	c.Code, c.Fact = Degraded, namesHave(names)+" been gone"
-	c.Meaning = "Hetzner does not list " + pick(len(names), "it", "them") + " any more."
+	c.Meaning = "Hetzner does not list " + fleet.Plural(len(names), "it", "them") + " any more."
 	c.Remedies = []Remedy{newRemedy("Take "+servers[0].Name+" out of the cluster", "", fleet.UnassignCommand(servers[0].Ref()))}
 	return c
 }

@@ -189,7 +189,7 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	if h.SchedulingWarning != "" {
 		reason = strings.TrimPrefix(reason+". Warning: "+h.SchedulingWarning, ". ")
 	}
-	return Condition{OK, Healthy, "Healthy", reason, laterTime(laterTime(h.API.Since, h.Etcd.Since), groups.lastReady)}
+	return Condition{OK, Healthy, "Healthy", reason, fleet.Latest(fleet.Latest(h.API.Since, h.Etcd.Since), groups.lastReady)}
 }
 
 // describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.
@@ -286,7 +286,7 @@ func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 				groups.imported += 1 + n.Others
 			}
 		case Ready:
-			groups.lastReady = laterTime(groups.lastReady, n.Condition.Since)
+			groups.lastReady = fleet.Latest(groups.lastReady, n.Condition.Since)
 		}
 	}
 

@@ -110,7 +110,7 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 		return Condition{Working, Joining, "Joining", "It runs Talos; its node is not Ready yet", s.StateSince}
 	case fleet.Broken:
 		reason := cmp.Or(cancelled, "Its disk was written, but it is no node yet")
-		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), reason, laterTime(op.FinishedAt, s.StateSince)}
+		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), reason, fleet.Latest(op.FinishedAt, s.StateSince)}
 	}
 
 	switch {
@@ -170,11 +170,4 @@ func describeFailure(op fleet.Operation) string {
 		text = strings.TrimPrefix(text+": "+op.Error, ": ")
 	}
 	return text
-}
-
-func laterTime(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

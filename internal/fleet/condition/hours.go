@@ -42,7 +42,7 @@ func (h *Hours) AddFault(f fleet.Fault, from, now time.Time) {
 		return
 	}
 	until := cmp.Or(f.Until, now)
-	for start := laterTime(f.Since, from).Truncate(time.Hour); start.Before(until); start = start.Add(time.Hour) {
+	for start := fleet.Latest(f.Since, from).Truncate(time.Hour); start.Before(until); start = start.Add(time.Hour) {
 		minutes := fleet.MinutesBetween(start, f.Since, until)
 		markMinutes(h.At(f.ClusterID, start), minutes, isClusterDown)
 		if f.ServerID != "" {

@@ -56,7 +56,7 @@ func pronoun(n int) string {
 	if n > 2 {
 		return fmt.Sprint("all ", n)
 	}
-	return pick(n, "it", "both")
+	return fleet.Plural(n, "it", "both")
 }
 
 // describeDuration returns how long the operation that a command starts usually takes.

@@ -59,7 +59,7 @@ func Of(v any) []Field {
 		}
 		name, _, _ := strings.Cut(tag.Get("json"), ",")
 		all = append(all, Field{
-			Name: name, GoName: f.Name, Doc: tag.Get("doc"), Label: tag.Get("label"), Values: splitList(cmp.Or(tag.Get("enum"), tag.Get("values"))),
+			Name: name, GoName: f.Name, Doc: tag.Get("doc"), Label: tag.Get("label"), Values: fleet.SplitList(cmp.Or(tag.Get("enum"), tag.Get("values")), ","),
 			Kind: kind, Optional: f.Type.Kind() == reflect.Pointer, Tag: tag, value: s.FieldByIndex(f.Index),
 		})
 	}
@@ -80,15 +80,6 @@ func kindOf(t reflect.Type) reflect.Kind {
 		return k
 	}
 	return reflect.Invalid
-}
-
-func splitList(text string) (items []string) {
-	for item := range strings.SplitSeq(text, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
 }
 
 var wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
@@ -163,7 +154,7 @@ func (f Field) SetText(text string) error {
 		}
 		f.Set(n)
 	case reflect.Slice:
-		f.Set(splitList(text))
+		f.Set(fleet.SplitList(text, ","))
 	default:
 		f.Set(text)
 	}

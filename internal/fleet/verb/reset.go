@@ -2,8 +2,9 @@ package verb
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Reset deletes a node's data.
@@ -54,20 +55,11 @@ func (o ResetOptions) AllowsQuorumLoss() bool { return o.LoseQuorum }
 // volume, which only the node knows.
 func (o ResetOptions) LeavesEtcd() bool { return o.DeletesConfig() }
 
-func (o ResetOptions) VolumeNames() []string { return splitList(o.Volumes) }
+func (o ResetOptions) VolumeNames() []string { return fleet.SplitList(o.Volumes, ",") }
 
-func (o ResetOptions) DiskNames() []string { return splitList(o.Disks) }
+func (o ResetOptions) DiskNames() []string { return fleet.SplitList(o.Disks, ",") }
 
 // DeletesConfig reports whether the reset deletes the machine config, so that the server is no longer a node.
 func (o ResetOptions) DeletesConfig() bool {
 	return o.WholeDisk || o.Volumes == "" || slices.Contains(o.VolumeNames(), "STATE")
-}
-
-func splitList(text string) (all []string) {
-	for name := range strings.SplitSeq(text, ",") {
-		if name = strings.TrimSpace(name); name != "" {
-			all = append(all, name)
-		}
-	}
-	return all
 }

@@ -3,14 +3,7 @@ package extension
 import (
 	"fmt"
 	"slices"
-
-	"github.com/blang/semver/v4"
 )
-
-// releaseOf drops the pre-release and build parts of a version.
-func releaseOf(v semver.Version) semver.Version {
-	return semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}
-}
 
 // minTalos returns the oldest Talos version that accepts the extension's paths and services, and the file or field that the
 // version before it rejects. Both are "" if all known versions accept them.

@@ -91,7 +91,7 @@ func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) 
 			continue
 		}
 		if fields[key.Value] != nil {
-			d.addError(key, joinFieldPath(fieldPath, key.Value), "keep one of the two", "it is there twice; Talos refuses the whole file for that")
+			d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), "keep one of the two", "it is there twice; Talos refuses the whole file for that")
 			continue
 		}
 		fields[key.Value] = value
@@ -127,7 +127,7 @@ func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []f
 	for _, f := range known {
 		if f.name == key.Value {
 			if !yamlnode.IsNull(value) {
-				f.check(value, joinFieldPath(fieldPath, f.name))
+				f.check(value, fleet.JoinFieldPath(fieldPath, f.name))
 			}
 			return
 		}
@@ -137,7 +137,7 @@ func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []f
 	if similar := fleet.SimilarWords(key.Value, names); len(similar) > 0 {
 		hint = "write " + similar[0]
 	}
-	d.addError(key, joinFieldPath(fieldPath, key.Value), hint, "there is no such field, so Talos ignores it")
+	d.addError(key, fleet.JoinFieldPath(fieldPath, key.Value), hint, "there is no such field, so Talos ignores it")
 }
 
 // listCheck returns a check that applies check to each item of a list.
@@ -209,9 +209,9 @@ func (d *document) requireField(mapping *yaml.Node, fields map[string]*yaml.Node
 	switch n := fields[name]; {
 	case fields == nil: // not a mapping; already reported
 	case n == nil:
-		d.addError(mapping, joinFieldPath(fieldPath, name), hint, "it is missing")
+		d.addError(mapping, fleet.JoinFieldPath(fieldPath, name), hint, "it is missing")
 	case yamlnode.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
-		d.addError(n, joinFieldPath(fieldPath, name), hint, "there is nothing in it")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, name), hint, "there is nothing in it")
 	}
 }
 
@@ -224,11 +224,4 @@ func describeValue(n *yaml.Node) string {
 		return "a list"
 	}
 	return strconv.Quote(n.Value)
-}
-
-func joinFieldPath(parent, name string) string {
-	if parent == "" {
-		return name
-	}
-	return parent + "." + name
 }

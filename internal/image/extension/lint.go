@@ -117,20 +117,20 @@ func (e *Extension) readManifest(talos *targetVersions) Problems {
 
 	m, d := parseManifest(text)
 	e.Manifest = m
-	inRange, err := fleet.ParseVersionRange(m.Metadata.Compatibility.Talos.Version)
+	supported, err := fleet.ParseVersionRange(m.Metadata.Compatibility.Talos.Version)
 	if m.Metadata.Compatibility.Talos.Version == "" || err != nil {
 		return d.problems
 	}
 
 	problem := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
 	switch v := talos.oldest; {
-	case talos.explicit && !inRange(releaseOf(v)):
-		problem.Text = fmt.Sprintf("%q leaves out Talos v%s", m.Metadata.Compatibility.Talos.Version, v)
+	case talos.explicit && !v.Release().In(supported):
+		problem.Text = fmt.Sprintf("%q leaves out Talos %s", m.Metadata.Compatibility.Talos.Version, v)
 		problem.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
 		d.problems = append(d.problems, problem)
 	case !talos.explicit:
-		talos.oldest = oldestMinorInRange(inRange)
-		if talos.oldest.EQ(semver.Version{}) {
+		talos.oldest = oldestMinorInRange(supported)
+		if talos.oldest.IsZero() {
 			problem.Warning, problem.Text = true, fmt.Sprintf("%q leaves out every Talos from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
 			problem.Hint = `write it like ">= v1.9.0"`
 			d.problems = append(d.problems, problem)
@@ -175,12 +175,12 @@ func (e *Extension) supportedArchitectures() []string {
 
 // runTalosValidation runs the same validation as Talos' imager (pkg/imager/extensions).
 func (e *Extension) runTalosValidation(talos targetVersions) Problems {
-	if talos.explicit && talos.oldest.LT(semver.MustParse("1.10.0")) {
+	if talos.explicit && talos.oldest.Before(fleet.Version{Major: 1, Minor: 10}) {
 		return nil // the library only knows the paths of newer versions
 	}
 	options := []extensions.ValidationOption{extensions.WithValidateContents()}
 	if talos.explicit {
-		options = append(options, extensions.WithValidateConstraints(), extensions.WithTalosVersion(&talos.oldest))
+		options = append(options, extensions.WithValidateConstraints(), extensions.WithTalosVersion((*semver.Version)(&talos.oldest)))
 	}
 	var problems Problems
 	for _, r := range e.roots {

@@ -50,7 +50,7 @@ func (d *document) checkMetadata(n *yaml.Node, fieldPath string) {
 	d.requireField(n, fields, fieldPath, "version", "write version: v1.0.0")
 	for _, name := range []string{"author", "description"} {
 		if fields != nil && (fields[name] == nil || yamlnode.IsNull(fields[name])) {
-			d.addWarning(n, joinFieldPath(fieldPath, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
+			d.addWarning(n, fleet.JoinFieldPath(fieldPath, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
 		}
 	}
 }

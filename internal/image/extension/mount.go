@@ -37,7 +37,7 @@ func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 		return
 	}
 	if dir := yamlnode.Resolve(destination).Value; dir != "" && strings.Trim(dir, "/") == "" {
-		d.addError(destination, joinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
+		d.addError(destination, fleet.JoinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
 	}
 }
 
@@ -102,7 +102,7 @@ func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
 	if n == nil || yamlnode.Resolve(n).Kind != yaml.ScalarNode || yamlnode.Resolve(n).Value == "" {
 		return
 	}
-	n, fieldPath = yamlnode.Resolve(n), joinFieldPath(fieldPath, "source")
+	n, fieldPath = yamlnode.Resolve(n), fleet.JoinFieldPath(fieldPath, "source")
 	if !strings.HasPrefix(n.Value, "/") {
 		d.addError(n, fieldPath, "write a path on the host that begins with a slash; for a tmpfs, /run",
 			"%q is not an absolute path, and Talos makes a folder of it on the host, whatever the type of the mount", n.Value)
@@ -129,10 +129,10 @@ func (d *document) checkBindOption(n *yaml.Node, fields map[string]*yaml.Node, f
 		}
 	}
 	if kind == "bind" && !bound {
-		d.addError(n, joinFieldPath(fieldPath, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
 	}
 	if kind == "" && !bound {
-		d.addError(n, joinFieldPath(fieldPath, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
+		d.addError(n, fleet.JoinFieldPath(fieldPath, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
 	}
 }
 

@@ -10,33 +10,33 @@ import (
 
 // targetVersions are the Talos versions that an extension must work on.
 type targetVersions struct {
-	oldest   semver.Version // zero if unspecified
-	explicit bool           // set by the caller, not derived from the manifest
+	oldest   fleet.Version // zero if unspecified
+	explicit bool          // set by the caller, not derived from the manifest
 }
 
 // describeIfOlder names the oldest target version for a message if it is older than the given version. Otherwise it returns "".
 func (v targetVersions) describeIfOlder(version string) string {
-	if v.oldest.EQ(semver.Version{}) || v.oldest.GTE(semver.MustParse(version)) {
+	if v.oldest.IsZero() || !fleet.IsOlder(v.oldest.String(), version) {
 		return ""
 	}
 	if v.explicit {
-		return fmt.Sprintf("Talos v%s", v.oldest)
+		return fmt.Sprintf("Talos %s", v.oldest)
 	}
-	return fmt.Sprintf("Talos v%s, for which the manifest says it is,", v.oldest)
+	return fmt.Sprintf("Talos %s, for which the manifest says it is,", v.oldest)
 }
 
 // knownMinors returns the first release of each known Talos minor version, oldest first.
-func knownMinors() []semver.Version {
-	var all []semver.Version
+func knownMinors() []fleet.Version {
+	var all []fleet.Version
 	for minor := uint64(6); minor <= 14; minor++ {
-		all = append(all, semver.Version{Major: 1, Minor: minor})
+		all = append(all, fleet.Version{Major: 1, Minor: minor})
 	}
 	return all
 }
 
 // parseTalosVersion parses a version with or without the leading v.
-func parseTalosVersion(text string) (semver.Version, error) {
-	v, err := semver.ParseTolerant(text)
+func parseTalosVersion(text string) (fleet.Version, error) {
+	v, err := fleet.ParseVersion(text)
 	if err != nil {
 		return v, fleet.Errorf(fleet.Invalid, "%q is not a Talos version", text).WithHint("write it like v1.14.1")
 	}
@@ -44,13 +44,13 @@ func parseTalosVersion(text string) (semver.Version, error) {
 }
 
 // oldestMinorInRange returns the oldest known minor version in r, or the zero version.
-func oldestMinorInRange(r semver.Range) semver.Version {
+func oldestMinorInRange(r semver.Range) fleet.Version {
 	for _, v := range knownMinors() {
-		if r(v) {
+		if v.In(r) {
 			return v
 		}
 	}
-	return semver.Version{}
+	return fleet.Version{}
 }
 
 // pathChange is an allowed path that Talos added in version since. oldPath is its name before Talos merged / into /usr, if it

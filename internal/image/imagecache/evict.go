@@ -3,7 +3,6 @@ package imagecache
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -162,16 +161,8 @@ func Clear(dir string) (bytes int64, err error) {
 }
 
 func formatBytes(n int64) string {
-	units := []string{"bytes", "kB", "MB", "GB"}
 	if n < 0 {
 		return "an unknown amount"
 	}
-	x, unit := float64(n), 0
-	for x >= 1000 && unit < len(units)-1 {
-		x, unit = x/1000, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%d bytes", n)
-	}
-	return fmt.Sprintf("%.1f %s", x, units[unit])
+	return fleet.FormatBytes(n)
 }

@@ -36,7 +36,7 @@ func TestTheLeastRecentlyUsedImageIsEvicted(t *testing.T) {
 	if len(o.getRequests()) != before+1 {
 		t.Error("what was unused for longest is still there")
 	}
-	assertError(t, prepareImageOfSize(t, c, o, 4_000_000), fleet.Exhausted, "4.0 MB", "3.5 MB")
+	assertError(t, prepareImageOfSize(t, c, o, 4_000_000), fleet.Exhausted, "4 MB", "3.5 MB")
 }
 
 func prepareImageOfSize(t *testing.T, c *testCache, o *origin, size int) error {
@@ -73,7 +73,7 @@ func TestLackOfSpaceIsReportedBeforeAnythingIsFetched(t *testing.T) {
 	c.assertServes(t, o.URL+"/other.raw", "", o.body) // evicts the first image
 	left = minFreeBytes
 	err := c.Prepare(t.Context(), o.URL+"/third.raw", "")
-	assertError(t, err, fleet.Exhausted, "no space left in "+dir, "third.raw", "1.0 MB")
+	assertError(t, err, fleet.Exhausted, "no space left in "+dir, "third.raw", " 1 MB")
 	resp, body, err := c.get(o.URL+"/third.raw", "")
 	if err != nil || resp.StatusCode != http.StatusInsufficientStorage || !strings.Contains(string(body), "no space left") {
 		t.Errorf("%v %s %s", err, resp.Status, body)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Compare returns the differences between two machine configs. Empty text means no config. If key is set, secrets appear as
@@ -137,10 +139,10 @@ func (l location) child(name string, s *shape) location {
 	if l.path == "" {
 		step = strings.TrimPrefix(step, ".")
 	}
-	field := joinPath(l.field, name)
+	field := fleet.JoinFieldPath(l.field, name)
 	switch {
 	case s != nil && s.mode == modeMap:
-		field = joinPath(l.field, "*")
+		field = fleet.JoinFieldPath(l.field, "*")
 	case s == nil || s.mode == modeFree:
 		field = l.field // the schema does not describe deeper fields
 	}

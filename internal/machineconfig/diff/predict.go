@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/blang/semver/v4"
-
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -116,7 +114,7 @@ func (p *Prediction) add(o Outcome) {
 
 // parseMinor returns 13 for v1.13.9, v1.13 and 1.13.0-alpha.1.
 func parseMinor(version string) (int, error) {
-	v, err := semver.ParseTolerant(version)
+	v, err := fleet.ParseVersion(version)
 	if err != nil || v.Major != 1 {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q: not one of Talos 1", version).WithHint("write it as v1.14.1")
 	}
@@ -139,7 +137,7 @@ func predictChange(d *Diff, doc *Document, c Change, minor int) Outcome {
 		}
 	}
 	if doc.Kind == v1alpha1Kind && doc.Op == Changed && !(appliesWithoutReboot(rebootCheckUnit(c.Field), minor) && !d.parentUnitDiffers(rebootCheckUnit(c.Field), minor)) {
-		o.Effect, o.Services, o.Reason = Reboot, nil, "Talos "+formatMinor(minor)+" applies it with a reboot only"
+		o.Effect, o.Services, o.Reason = Reboot, nil, "Talos "+fleet.FormatMinor(minor)+" applies it with a reboot only"
 	}
 	return o
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
@@ -42,7 +43,7 @@ func TestTheTablesNameFieldsThatExist(t *testing.T) {
 			walk(kind, path+".*", s.elem)
 		}
 		for name, field := range s.fields {
-			walk(kind, joinPath(path, name), field)
+			walk(kind, fleet.JoinFieldPath(path, name), field)
 		}
 	}
 	for kind, s := range shapes() {
@@ -143,7 +144,7 @@ func TestAllThatTheLibraryRedactsIsASecret(t *testing.T) {
 				switch x.Kind {
 				case yaml.MappingNode:
 					if i%2 == 1 {
-						walk(joinPath(path, x.Content[i-1].Value), s.field(x.Content[i-1].Value), x.Content[i], y.Content[i])
+						walk(fleet.JoinFieldPath(path, x.Content[i-1].Value), s.field(x.Content[i-1].Value), x.Content[i], y.Content[i])
 					}
 				case yaml.SequenceNode:
 					walk(path+"[]", s.field(""), x.Content[i], y.Content[i])

@@ -11,6 +11,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/meta"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // compareMode selects how the values of a shape are compared.
@@ -121,7 +123,7 @@ func (s *shape) addStructFields(typ reflect.Type, kind, path string) {
 		if name == "" {
 			name = strings.ToLower(f.Name)
 		}
-		field := newShape(f.Type, kind, joinPath(path, name))
+		field := newShape(f.Type, kind, fleet.JoinFieldPath(path, name))
 		field.secret = field.secret || name == "key" && hasPrivateKeyField(typ)
 		s.addField(name, field)
 	}
@@ -130,13 +132,6 @@ func (s *shape) addStructFields(typ reflect.Type, kind, path string) {
 func (s *shape) addField(name string, field *shape) {
 	s.order = append(s.order, name)
 	s.fields[name] = field
-}
-
-func joinPath(path, name string) string {
-	if path == "" {
-		return name
-	}
-	return path + "." + name
 }
 
 // initCertificate sets up s and returns true if it is a type of the crypto library. These types decode {crt, key} from base64 themselves.
@@ -154,7 +149,7 @@ func (s *shape) initCertificate(kind, path string) bool {
 	}
 	s.mode, s.fields = modeObject, map[string]*shape{}
 	for _, name := range parts {
-		part := newShape(reflect.TypeFor[v1alpha1.Base64Bytes](), kind, joinPath(path, name))
+		part := newShape(reflect.TypeFor[v1alpha1.Base64Bytes](), kind, fleet.JoinFieldPath(path, name))
 		part.secret = part.secret || name == "key"
 		s.addField(name, part)
 	}

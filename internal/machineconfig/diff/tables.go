@@ -1,11 +1,7 @@
 package diff
 
-import "strconv"
-
 // oldestMinor is the oldest Talos 1.x version that the tables cover.
 const oldestMinor = 6
-
-func formatMinor(minor int) string { return "v1." + strconv.Itoa(minor) }
 
 // immediateSince maps the fields of the v1alpha1 document that a node applies without a reboot to the first minor version that does so.
 //

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // differingUnits computes Diff.V1Alpha1Units. If the library cannot decode one of the documents, it returns the units that have
@@ -73,7 +75,7 @@ func differingFields(a, b reflect.Value, path string) []string {
 	var out []string
 	for i := range a.Elem().NumField() {
 		name, _, _ := strings.Cut(a.Elem().Type().Field(i).Tag.Get("yaml"), ",")
-		x, y, fieldPath := a.Elem().Field(i), b.Elem().Field(i), joinPath(path, name)
+		x, y, fieldPath := a.Elem().Field(i), b.Elem().Field(i), fleet.JoinFieldPath(path, name)
 		switch {
 		case fieldPath == "machine" || fieldPath == "machine.features":
 			out = append(out, differingFields(x, y, fieldPath)...)

@@ -20,6 +20,7 @@ import (
 	blockresource "github.com/siderolabs/talos/pkg/machinery/resources/block"
 
 	"github.com/talos-manager/talos-manager/internal/base/tier"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // readAccessors calls all parameterless methods of a document, recursively, and records the results. Talos reads a config
@@ -191,7 +192,7 @@ func findOptionalFields(kind, path string, typ reflect.Type, reach func(doc refl
 		if !f.IsExported() || name == "-" || f.Type.Kind() == reflect.Interface || strings.Contains(options, "inline") && f.Type.Kind() == reflect.Map {
 			continue
 		}
-		at := joinPath(path, name)
+		at := fleet.JoinFieldPath(path, name)
 		if strings.Contains(options, "inline") {
 			at = path
 		} else if name == "" {

@@ -70,7 +70,7 @@ func diffDocument(before, after reflect.Value) (c fieldChanges) {
 func (c *fieldChanges) diffStruct(before, after reflect.Value, path string, ignore ...string) {
 	for _, f := range structFields(after.Type()) {
 		if !slices.Contains(ignore, f.name) {
-			c.diffValue(before.FieldByIndex(f.index), after.FieldByIndex(f.index), joinPath(path, f.name))
+			c.diffValue(before.FieldByIndex(f.index), after.FieldByIndex(f.index), fleet.JoinFieldPath(path, f.name))
 		}
 	}
 }
@@ -127,9 +127,9 @@ func (c *fieldChanges) diffMap(before, after reflect.Value, path string) {
 	for key := range sortedEntries(union) {
 		a, b := before.MapIndex(reflect.ValueOf(key)), after.MapIndex(reflect.ValueOf(key))
 		if hasFields(t) && (!isUnset(orZero(a, t)) || !isUnset(orZero(b, t))) {
-			c.diffStruct(orZero(a, t), orZero(b, t), joinPath(path, key))
+			c.diffStruct(orZero(a, t), orZero(b, t), fleet.JoinFieldPath(path, key))
 		} else {
-			c.add(joinPath(path, key), formatField(a), formatField(b))
+			c.add(fleet.JoinFieldPath(path, key), formatField(a), formatField(b))
 		}
 	}
 }
@@ -149,15 +149,15 @@ func (c *fieldChanges) diffPatches(before, after []Patch, path string) {
 		was, exists := old[patch.Name]
 		switch text := cmp.Or(string(patch.Patch), `""`); {
 		case !exists:
-			c.add(joinPath(path, patch.Name), "", text)
+			c.add(fleet.JoinFieldPath(path, patch.Name), "", text)
 		case !SameYAML(was.Patch, patch.Patch):
-			c.add(joinPath(path, patch.Name), cmp.Or(string(was.Patch), `""`), text)
+			c.add(fleet.JoinFieldPath(path, patch.Name), cmp.Or(string(was.Patch), `""`), text)
 		}
-		c.diffStruct(reflect.ValueOf(was), reflect.ValueOf(patch), joinPath(path, patch.Name), "name", "patch")
+		c.diffStruct(reflect.ValueOf(was), reflect.ValueOf(patch), fleet.JoinFieldPath(path, patch.Name), "name", "patch")
 	}
 	for _, patch := range before {
 		if _, stays := current[patch.Name]; !stays {
-			c.add(joinPath(path, patch.Name), cmp.Or(string(patch.Patch), `""`), "")
+			c.add(fleet.JoinFieldPath(path, patch.Name), cmp.Or(string(patch.Patch), `""`), "")
 		}
 	}
 }

@@ -93,10 +93,3 @@ func isUnset(v reflect.Value) bool {
 	}
 	return v.IsZero()
 }
-
-func joinPath(path, name string) string {
-	if path == "" {
-		return name
-	}
-	return path + "." + name
-}

@@ -144,7 +144,7 @@ func (r *reader) readMapping(n *yaml.Node, v reflect.Value, path string, line in
 				continue
 			}
 			element := reflect.New(v.Type().Elem()).Elem()
-			r.readField(key, value, element, joinPath(path, textOf(key)))
+			r.readField(key, value, element, fleet.JoinFieldPath(path, textOf(key)))
 			v.SetMapIndex(reflect.ValueOf(textOf(key)), element)
 		}
 	}
@@ -168,7 +168,7 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 	for key, value := range yamlnode.Pairs(n) {
 		switch i := slices.IndexFunc(fields, func(f structField) bool { return f.name == key.Value }); {
 		case i >= 0:
-			r.readField(key, value, v.FieldByIndex(fields[i].index), joinPath(path, key.Value))
+			r.readField(key, value, v.FieldByIndex(fields[i].index), fleet.JoinFieldPath(path, key.Value))
 		case slices.Contains(extra, key.Value):
 			r.fieldLines[key.Value] = key.Line
 		default:
@@ -183,7 +183,7 @@ func (r *reader) readStruct(n *yaml.Node, v reflect.Value, path string, line int
 		value, kind := yamlnode.Get(n, f.name), v.FieldByIndex(f.index).Kind()
 		missing := value == nil || (kind == reflect.String || kind == reflect.Int) && yamlnode.IsNull(value)
 		if missing || f.name == "name" && value.Kind == yaml.ScalarNode && value.Value == "" {
-			r.report(line, invalid("%s is missing in %s", joinPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
+			r.report(line, invalid("%s is missing in %s", fleet.JoinFieldPath(path, f.name), r.title).WithHint("%s", describeField(v.Type(), f)))
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (r *reader) reportUnknown(key *yaml.Node, bare bool, path string, fields []
 		r.report(key.Line, errBareWord)
 		return nil
 	}
-	r.report(key.Line, invalid("unknown field %s%s", joinPath(path, showKey(key.Value)), didYouMean(near)).
+	r.report(key.Line, invalid("unknown field %s%s", fleet.JoinFieldPath(path, showKey(key.Value)), didYouMean(near)).
 		WithHint("the fields here are %s", strings.Join(known, ", ")))
 	return near
 }
@@ -219,7 +219,7 @@ func (r *reader) readList(n *yaml.Node, v reflect.Value, path string) {
 		element := reflect.New(v.Type().Elem()).Elem()
 		itemPath := path + "[" + strconv.Itoa(i+1) + "]"
 		if name := yamlnode.Get(item, "name"); name != nil && name.Value != "" && element.Kind() == reflect.Struct {
-			itemPath = joinPath(path, textOf(name))
+			itemPath = fleet.JoinFieldPath(path, textOf(name))
 			if first, ok := lines[itemPath]; ok {
 				r.report(item.Line, invalid("%s is already defined on line %d", itemPath, first).WithHint("remove or rename one of them"))
 			}

@@ -149,9 +149,9 @@ func walkSchema(s *jsonSchema, path string, visit func(path string, field *jsonS
 	}
 	optional := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Properties)), func(name string) bool { return slices.Contains(s.Required, name) })
 	for _, name := range slices.Concat(s.Required, optional) {
-		visit(joinPath(path, name), s.Properties[name], slices.Contains(s.Required, name))
+		visit(fleet.JoinFieldPath(path, name), s.Properties[name], slices.Contains(s.Required, name))
 		if !isSecretSchema(s.Properties[name]) && !isSecretSchema(s.Properties[name].AdditionalProperties) {
-			walkSchema(s.Properties[name], joinPath(path, name), visit)
+			walkSchema(s.Properties[name], fleet.JoinFieldPath(path, name), visit)
 		}
 	}
 }

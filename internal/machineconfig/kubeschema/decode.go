@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 const talosProgram = "Talos"
@@ -76,7 +78,7 @@ func (d decoder) reportWrongType(v value, want, hint string) {
 func (d decoder) mapHint(typ string) string {
 	hint := "write lines of the form key: value below it"
 	if names := loadFieldTable().fieldNames(typ, d.minor); 0 < len(names) && len(names) <= 6 {
-		hint += ", with the keys " + joinWithOr(names)
+		hint += ", with the keys " + fleet.JoinOr(names)
 	}
 	return hint
 }
@@ -110,7 +112,7 @@ func (d decoder) productName() string {
 // releaseName returns the version of the product that uses the types of a Kubernetes minor version.
 func (d decoder) releaseName(minor int) string {
 	if d.program == talosProgram {
-		return "Talos v" + strings.TrimSuffix(firstTalosWith(minor).String(), ".0")
+		return "Talos " + strings.TrimSuffix(firstTalosWith(minor).String(), ".0")
 	}
 	return fmt.Sprintf("Kubernetes v1.%d", minor)
 }
@@ -139,7 +141,7 @@ func (d decoder) unknownFieldHint(owner, name string) string {
 		return "write " + near
 	}
 	if len(names) <= 8 {
-		return "write " + joinWithOr(names)
+		return "write " + fleet.JoinOr(names)
 	}
 	_, kind, _ := cutLastDot(owner)
 	return "leave it out, or look the name up under " + kind + " in the reference of Kubernetes"

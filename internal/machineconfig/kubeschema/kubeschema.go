@@ -11,8 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/config"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Fault is an error or warning in an embedded file.
@@ -27,13 +28,12 @@ const Unknown = "<unknown>"
 
 // Check returns the faults of a config on the Talos version that will run it, sorted by text.
 func Check(c config.Provider, talosVersion string) []Fault {
-	version, err := semver.ParseTolerant(talosVersion)
+	version, err := fleet.ParseVersion(talosVersion)
 	if err != nil || c.Machine() == nil {
 		return nil
 	}
-	version.Pre = nil
 
-	k := &checker{config: c, talos: version}
+	k := &checker{config: c, talos: version.Release()}
 	k.checkKubelet()
 	k.checkCredentialProviders()
 	k.checkStaticPods()
@@ -49,7 +49,7 @@ func Check(c config.Provider, talosVersion string) []Fault {
 
 type checker struct {
 	config config.Provider
-	talos  semver.Version
+	talos  fleet.Version
 	faults []Fault
 }
 
@@ -58,17 +58,17 @@ type checker struct {
 const talosToKubeMinorOffset = 23
 
 // firstTalosWith returns the first Talos release that uses the modules of a Kubernetes minor version.
-func firstTalosWith(minor int) semver.Version {
+func firstTalosWith(minor int) fleet.Version {
 	if minor == 36 { // v1.13.0 shipped with v0.35
-		return semver.Version{Major: 1, Minor: 13, Patch: 1}
+		return fleet.Version{Major: 1, Minor: 13, Patch: 1}
 	}
-	return semver.Version{Major: 1, Minor: uint64(minor - talosToKubeMinorOffset)}
+	return fleet.Version{Major: 1, Minor: uint64(minor - talosToKubeMinorOffset)}
 }
 
 // talosDecoder returns a decoder with the Kubernetes types built into Talos.
 func (ck *checker) talosDecoder(failure string) decoder {
 	minor := int(ck.talos.Minor) + talosToKubeMinorOffset
-	if ck.talos.LT(firstTalosWith(minor)) {
+	if ck.talos.Before(firstTalosWith(minor)) {
 		minor--
 	}
 	return decoder{program: talosProgram, minor: minor, onWrongType: failure}
@@ -82,7 +82,7 @@ func (ck *checker) programDecoder(program, image string, failure string) decoder
 // imageMinor returns the minor version in an image tag, or 0.
 func imageMinor(image string) int {
 	image, _, _ = strings.Cut(image, "@")
-	version, err := semver.ParseTolerant(image[strings.LastIndex(image, ":")+1:])
+	version, err := fleet.ParseVersion(image[strings.LastIndex(image, ":")+1:])
 	if err != nil || version.Major != 1 {
 		return 0
 	}

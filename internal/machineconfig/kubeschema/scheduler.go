@@ -5,14 +5,14 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/blang/semver/v4"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // The rules follow pkg/scheduler/apis/config/validation.
 
 // schedulerPassthroughSince is the first Talos version that passes the scheduler's configuration on unchanged. Older versions
 // re-encode it with their own types and drop unknown fields (controllers/k8s/render_config_static_pods.go).
-var schedulerPassthroughSince = semver.Version{Major: 1, Minor: 13, Patch: 3}
+var schedulerPassthroughSince = fleet.Version{Major: 1, Minor: 13, Patch: 3}
 
 // upstreamSchedulerImage matches the standard kube-scheduler in any registry. A custom scheduler may have more plugins.
 var upstreamSchedulerImage = regexp.MustCompile(`/kube-scheduler:v1\.\d+\.\d+(@|$)`)
@@ -39,7 +39,7 @@ func (ck *checker) checkScheduler() {
 	top := ck.newFile("configuration of kube-scheduler", c.Config(), failure)
 	program := ck.programDecoder("kube-scheduler", c.Image(), failure).strict()
 	reader := program
-	if ck.talos.LT(schedulerPassthroughSince) {
+	if ck.talos.Before(schedulerPassthroughSince) {
 		reader = ck.talosDecoder("")
 	}
 	reader.onWrongType = controlPlaneFailure // every Talos version checks the types

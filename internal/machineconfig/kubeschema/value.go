@@ -153,7 +153,7 @@ func (v value) checkOneOf(allowed ...string) {
 }
 
 func (v value) requireOneOf(allowed ...string) {
-	v.require("set it to " + joinWithOr(allowed))
+	v.require("set it to " + fleet.JoinOr(allowed))
 	v.checkOneOf(allowed...)
 }
 
@@ -217,7 +217,7 @@ func suggestValue(word string, allowed []string) string {
 	if near := closestName(word, allowed); near != "" {
 		return "write " + near
 	}
-	return "write " + joinWithOr(allowed)
+	return "write " + fleet.JoinOr(allowed)
 }
 
 func closestName(word string, names []string) string {
@@ -228,12 +228,4 @@ func closestName(word string, names []string) string {
 		return near[0]
 	}
 	return ""
-}
-
-func joinWithOr(words []string) string {
-	last := len(words) - 1
-	if last == 0 {
-		return words[0]
-	}
-	return strings.Join(words[:last], ", ") + " or " + words[last]
 }

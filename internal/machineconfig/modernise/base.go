@@ -133,12 +133,12 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 	if text := formatValidationErrors(err); text != "" {
 		return nil, fmt.Errorf("%s", text)
 	}
-	return p, machineconfig.CheckFiles(p, formatMinor(b.minor))
+	return p, machineconfig.CheckFiles(p, fleet.FormatMinor(b.minor))
 }
 
 // redactedLoadError explains why a patch does not load. It omits the values that the library quotes, which may be secrets.
 func (b *baseConfig) redactedLoadError(text string, cause error) error {
-	for _, f := range schema.Lint([]byte(text), formatMinor(b.minor)) {
+	for _, f := range schema.Lint([]byte(text), fleet.FormatMinor(b.minor)) {
 		if f.Severity == schema.Error {
 			return fmt.Errorf("line %d: %s", f.Line, f.Message)
 		}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // patchEffect maps each path that differs between two views to its new value. The base configs of two versions differ, so only
@@ -28,7 +30,7 @@ func collectChanges(path string, from, to any, out map[string]any) {
 			}
 		}
 		for _, k := range keys {
-			collectChanges(joinPath(path, k), a[k], b[k], out)
+			collectChanges(fleet.JoinFieldPath(path, k), a[k], b[k], out)
 		}
 		return
 	}
@@ -49,13 +51,6 @@ func collectChanges(path string, from, to any, out map[string]any) {
 	if stringify(from) != stringify(to) {
 		out[path] = to
 	}
-}
-
-func joinPath(path, key string) string {
-	if path == "" {
-		return key
-	}
-	return path + "." + key
 }
 
 // subtract returns the elements of a that are not in b, in order.

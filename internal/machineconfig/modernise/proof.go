@@ -3,7 +3,6 @@ package modernise
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -59,16 +58,16 @@ type Difference struct {
 }
 
 func parseSupportedMinor(version string) (int, error) {
-	c, err := config.ParseContractFromVersion(version)
-	if err != nil {
+	v, ok := fleet.ParseMinor(version)
+	if !ok {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q", version).WithHint("write it as v1.14.1")
 	}
-	newest := newestMinor()
-	if c.Major != 1 || c.Minor < oldestMinor || c.Minor > newest {
+	minor, newest := int(v.Minor), newestMinor()
+	if v.Major != 1 || minor < oldestMinor || minor > newest {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is not supported", version).
 			WithHint("v1.%d to v1.%d are", oldestMinor, newest)
 	}
-	return c.Minor, nil
+	return minor, nil
 }
 
 // formatValidationErrors joins the library's errors into one line. It drops deprecations, because nodes accept those fields and
@@ -148,21 +147,12 @@ func mergeProofs(a, b Proof) Proof {
 		out = b
 	}
 	out.Against = a.Against
-	if minorA, minorB := minorOrZero(a.Against), minorOrZero(b.Against); minorA == 0 || minorB != 0 && minorB < minorA {
+	if minorA, minorB := fleet.Minor(a.Against), fleet.Minor(b.Against); minorA == 0 || minorB != 0 && minorB < minorA {
 		out.Against = b.Against
 	}
 	out.Roles = append(slices.Clone(a.Roles), b.Roles...)
 	out.Differences = append(slices.Clone(a.Differences), b.Differences...)
 	return out
-}
-
-// minorOrZero returns 11 for v1.11, and 0 for "".
-func minorOrZero(version string) int {
-	n, err := strconv.Atoi(strings.TrimPrefix(version, "v1."))
-	if err != nil {
-		return 0
-	}
-	return n
 }
 
 func (p *prover) proveForRole(role fleet.Role) Proof {
@@ -231,7 +221,7 @@ func (p *prover) applyOld(role fleet.Role, minor int, strict bool) (oldBase *bas
 
 // checkNotTooNew rejects documents and fields that are newer than the minor version. The library accepts them, but a node does not.
 func checkNotTooNew(text string, minor int) error {
-	for _, f := range schema.Lint([]byte(text), formatMinor(minor)) {
+	for _, f := range schema.Lint([]byte(text), fleet.FormatMinor(minor)) {
 		if f.Problem == schema.TooNew {
 			return fmt.Errorf("line %d: %s: %s", f.Line, f.Message, f.Hint)
 		}
@@ -245,7 +235,7 @@ func (p *prover) compare(oldBase *baseConfig, before config.Provider, targetBase
 	addSchematicToView(newView, p.res.Schematic)
 	out := Proof{Verdict: Equal, Roles: []fleet.Role{role}}
 	if oldBase.minor != targetBase.minor {
-		out.Verdict, out.Against = EqualOlder, formatMinor(oldBase.minor)
+		out.Verdict, out.Against = EqualOlder, fleet.FormatMinor(oldBase.minor)
 	}
 	out.Differences = compareEffects(patchEffect(oldBase.view, oldView), patchEffect(targetBase.view, newView), oldView, newView)
 	out.Differences = slices.DeleteFunc(out.Differences, func(d Difference) bool {

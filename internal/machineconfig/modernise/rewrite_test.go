@@ -239,7 +239,7 @@ func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
 		o := Options{IncludeDeprecated: random.IntN(2) == 0, Role: []fleet.Role{"", fleet.ControlPlane, fleet.Worker}[random.IntN(3)]}
 		t.Run(fmt.Sprintf("%d on 1.%d", i, minor), func(t *testing.T) {
 			t.Parallel()
-			res := mustRewrite(t, text, formatMinor(minor)+".0", o)
+			res := mustRewrite(t, text, fleet.FormatMinor(minor)+".0", o)
 			if res.Proof.Verdict == Refused && res.Changed {
 				t.Errorf("%+v: refused: %s\n%s\nbecame\n%s---\n%s", o, res.Proof.Problem, text, res.Text, res.ControlPlane)
 			}
@@ -248,7 +248,7 @@ func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
 					t.Errorf("%+v: %s %s: %q -> %q\n%s\nbecame\n%s---\n%s", o, d.Role, d.Path, d.Old, d.New, text, res.Text, res.ControlPlane)
 				}
 			}
-			if again, err := NeedsRewrite(res.Text, formatMinor(minor)+".0", o); err != nil || again {
+			if again, err := NeedsRewrite(res.Text, fleet.FormatMinor(minor)+".0", o); err != nil || again {
 				t.Errorf("it would be rewritten again (%v):\n%s", err, res.Text)
 			}
 		})

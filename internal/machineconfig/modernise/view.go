@@ -382,10 +382,10 @@ func viewProxy(p config.Provider) any {
 func flatten(path string, m map[string]any, out map[string]any) {
 	for k, e := range m {
 		if sub, ok := e.(map[string]any); ok {
-			flatten(joinPath(path, k), sub, out)
+			flatten(fleet.JoinFieldPath(path, k), sub, out)
 			continue
 		}
-		out[joinPath(path, k)] = strings.NewReplacer("[", "", "]", "").Replace(fmt.Sprint(e))
+		out[fleet.JoinFieldPath(path, k)] = strings.NewReplacer("[", "", "]", "").Replace(fmt.Sprint(e))
 	}
 }
 

@@ -59,7 +59,7 @@ func (r Recipe) Apply(version string, params Params) (Result, error) {
 }
 
 func (r Recipe) unsupportedVersionHint(minor int) string {
-	if r.Since != "" && minor < mustMinor(r.Since) {
+	if r.Since != "" && minor < fleet.Minor(r.Since) {
 		return fmt.Sprintf("upgrade Talos to %s first", r.Since)
 	}
 	return "newer Talos versions do it without a patch"

@@ -2,8 +2,6 @@ package recipe
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -18,7 +16,7 @@ type VersionRange struct {
 }
 
 func (r VersionRange) containsMinor(minor int) bool {
-	return (r.Since == "" || minor >= mustMinor(r.Since)) && (r.Until == "" || minor <= mustMinor(r.Until))
+	return (r.Since == "" || minor >= fleet.Minor(r.Since)) && (r.Until == "" || minor <= fleet.Minor(r.Until))
 }
 
 // Contains reports whether a Talos version such as v1.14.1 is in the range. It returns false for an invalid version.
@@ -52,19 +50,10 @@ func (r VersionRange) validate() error {
 	return nil
 }
 
-// mustMinor parses a bound that validate has accepted.
-func mustMinor(bound string) int {
-	minor, _ := parseMinor(bound)
-	return minor
-}
-
 // parseMinor returns 14 for v1.14.1, v1.14 and 1.14.
 func parseMinor(version string) (int, error) {
-	parts := strings.SplitN(strings.TrimPrefix(version, "v"), ".", 3)
-	if len(parts) >= 2 && parts[0] == "1" {
-		if minor, err := strconv.Atoi(parts[1]); err == nil && minor >= oldestMinor {
-			return minor, nil
-		}
+	if v, ok := fleet.ParseMinor(version); ok && v.Major == 1 && int(v.Minor) >= oldestMinor {
+		return int(v.Minor), nil
 	}
 	return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is none that recipes know", version).
 		WithHint("write it as v1.14.1; the first supported is 1.%d", oldestMinor)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -20,7 +19,7 @@ import (
 func (t *Trial) stageClusterChange(ctx context.Context, c fleet.Cluster) error {
 	t.stageClusterRecord(c)
 	previous := t.before.Clusters[c.ID]
-	if previous.TalosVersion != c.TalosVersion || !machineconfig.IsNewerMinor(c.ConfigFormVersion(), previous.ConfigFormVersion()) {
+	if previous.TalosVersion != c.TalosVersion || !fleet.IsNewerMinor(c.ConfigFormVersion(), previous.ConfigFormVersion()) {
 		return nil
 	}
 	layers, err := t.clusterLayers(ctx, c)
@@ -178,7 +177,7 @@ func isSafeRewrite(result *modernise.Result) bool {
 // checkOldFormNotNeeded rejects migrating a patch that another cluster still needs in the old form.
 func (t *Trial) checkOldFormNotNeeded(layer resolvedLayer, p fleet.Patch, servers []fleet.Server, c fleet.Cluster) error {
 	for _, s := range servers {
-		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.IsNewerMinor(c.ConfigFormVersion(), other.ConfigFormVersion()) {
+		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && fleet.IsNewerMinor(c.ConfigFormVersion(), other.ConfigFormVersion()) {
 			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", layer.title, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
 				WithHint("give the servers of one of them a config of their own first")
 		}

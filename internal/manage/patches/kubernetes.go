@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 // RenderWithKubernetes renders the machine config that a server would have with another Kubernetes version. It saves nothing.
@@ -83,7 +82,7 @@ func (snap *snapshot) findBlockersForTarget(ctx context.Context, r *Renderer, s 
 // findBlockers returns no blockers for a server whose config does not render anyway; other checks report that.
 func (snap *snapshot) findBlockers(ctx context.Context, r *Renderer, s fleet.Server, version string) upgradeBlockers {
 	found := upgradeBlockers{server: s.Name, version: version}
-	if c, ok := snap.cluster(s.Assignment.ClusterID); !ok || !machineconfig.IsNewerMinor(version, c.KubernetesVersion) {
+	if c, ok := snap.cluster(s.Assignment.ClusterID); !ok || !fleet.IsNewerMinor(version, c.KubernetesVersion) {
 		return found
 	}
 	cfg, err := snap.collectInput(s)

@@ -69,7 +69,7 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 	if !l.Cluster.BootstrappedAt.IsZero() {
 		upgraded.ConfigForm = l.Cluster.ConfigFormVersion() // an upgrade keeps the form
 	}
-	if machineconfig.IsNewerMinor(l.To, upgraded.ConfigFormVersion()) {
+	if fleet.IsNewerMinor(l.To, upgraded.ConfigFormVersion()) {
 		l.Form = upgraded.ConfigFormVersion()
 	}
 	t.stageClusterRecord(upgraded)

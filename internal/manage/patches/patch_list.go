@@ -128,7 +128,7 @@ func (snap *snapshot) oldestVersions(groups []store.AssignmentGroup, servers []f
 	oldest := map[layerKey]string{}
 	add := func(scope fleet.Scope, owner, version string) {
 		k := layerKey{scope, owner}
-		if current := oldest[k]; owner != "" && (current == "" || machineconfig.IsNewerMinor(current, version)) {
+		if current := oldest[k]; owner != "" && (current == "" || fleet.IsNewerMinor(current, version)) {
 			oldest[k] = version
 		}
 	}

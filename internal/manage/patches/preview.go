@@ -165,12 +165,6 @@ func (snap *snapshot) formVersions(layer resolvedLayer, users []store.Assignment
 		return []string{machineconfig.NewestTalos()}
 	}
 	return slices.SortedFunc(maps.Keys(used), func(a, b string) int {
-		switch {
-		case machineconfig.IsNewerMinor(a, b):
-			return 1
-		case machineconfig.IsNewerMinor(b, a):
-			return -1
-		}
-		return cmp.Compare(a, b)
+		return cmp.Or(fleet.CompareMinors(a, b), cmp.Compare(a, b))
 	})
 }

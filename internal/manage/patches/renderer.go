@@ -362,7 +362,7 @@ func talosVersionFor(c fleet.Cluster, s *fleet.Server) string {
 
 // configFormFor returns the form of a server's machine config. A node may have a newer form than its cluster until the cluster catches up.
 func configFormFor(c fleet.Cluster, s *fleet.Server) string {
-	if s.IsNode() && machineconfig.IsNewerMinor(s.ConfigForm, c.ConfigFormVersion()) {
+	if s.IsNode() && fleet.IsNewerMinor(s.ConfigForm, c.ConfigFormVersion()) {
 		return s.ConfigForm
 	}
 	return c.ConfigFormVersion()

@@ -21,7 +21,7 @@ func baseInput(c *fleet.Cluster) machineconfig.Input {
 func detectConfigForm(c *fleet.Cluster, config []byte) error {
 	c.ConfigForm = ""
 	form, err := extract.DetectForm(config, baseInput(c))
-	if err == nil && machineconfig.IsNewerMinor(c.TalosVersion, form) {
+	if err == nil && fleet.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
 	return err
@@ -60,7 +60,7 @@ func lowerConfigForm(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
 		}
 		earliest := c.ConfigFormVersion()
 		for _, form := range forms {
-			if machineconfig.IsNewerMinor(earliest, form) {
+			if fleet.IsNewerMinor(earliest, form) {
 				earliest = form
 			}
 		}
@@ -80,7 +80,7 @@ func (ad *adoption) detectConfigForms() error {
 	forms, err := lowerConfigForm(&ad.Cluster, nodes)
 	for i, form := range forms {
 		ad.Servers[i].ConfigForm = ""
-		if machineconfig.IsNewerMinor(form, ad.Cluster.ConfigFormVersion()) {
+		if fleet.IsNewerMinor(form, ad.Cluster.ConfigFormVersion()) {
 			ad.Servers[i].ConfigForm = form
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/extract"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -76,7 +75,7 @@ func saveVersions(ctx context.Context, m *manage.Manager, actor string, c, runni
 		return err
 	}
 	err := update(running.ConfigForm)
-	if err != nil && machineconfig.IsNewerMinor(running.ConfigFormVersion(), c.ConfigFormVersion()) && update(c.ConfigFormVersion()) == nil {
+	if err != nil && fleet.IsNewerMinor(running.ConfigFormVersion(), c.ConfigFormVersion()) && update(c.ConfigFormVersion()) == nil {
 		return update(running.ConfigForm)
 	}
 	return err
@@ -142,7 +141,7 @@ func importConfigForms(ctx context.Context, m *manage.Manager, c fleet.Cluster, 
 	}
 	nodes = slices.Clone(nodes)
 	for i, form := range forms {
-		if !machineconfig.IsNewerMinor(form, c.ConfigFormVersion()) {
+		if !fleet.IsNewerMinor(form, c.ConfigFormVersion()) {
 			form = ""
 		}
 		s := &nodes[i].Server

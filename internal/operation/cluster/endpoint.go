@@ -131,7 +131,7 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes being installed may already have it
-	if machineconfig.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
+	if fleet.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
 		issuer = "" // the issuer is always the endpoint
 	}
 	if _, err := run.Get(issuerKey, &issuer); err != nil {

@@ -61,7 +61,7 @@ func (o *Operations) checkRotate(ctx context.Context, req operation.Request) err
 	if c.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("rotate its CAs when it does")
 	}
-	if machineconfig.IsNewerMinor("v1.7.0", c.TalosVersion) {
+	if fleet.IsNewerMinor("v1.7.0", c.TalosVersion) {
 		return fleet.Errorf(fleet.Refused, "Talos %s cannot trust two CAs at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
 	}
 	unfinished, _, err := machineconfig.CARotationState(&c)

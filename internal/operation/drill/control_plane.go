@@ -4,7 +4,6 @@ package drill
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/siderolabs/crypto/x509"
@@ -96,23 +95,12 @@ func defaultEtcdImage(versions Versions) string {
 		{"v1.12", "gcr.io/etcd-development/etcd:v", "3.6.4"},
 		{"v1.14", "registry.k8s.io/etcd:v", "3.6.12"},
 	} {
-		if isOlderMinor(versions.Talos, release.before) {
+		if fleet.Minor(versions.Talos) < fleet.Minor(release.before) {
 			repo, version = release.repo, release.version
 			break
 		}
 	}
 	return repo + cmp.Or(strings.TrimPrefix(versions.Etcd, "v"), version)
-}
-
-// isOlderMinor reports whether a's minor version is older than b's: v1.9.3 is older than v1.11.
-func isOlderMinor(a, b string) bool {
-	minor := func(v string) (major, minor int) {
-		_, _ = fmt.Sscanf(v, "v%d.%d", &major, &minor)
-		return major, minor
-	}
-	aMajor, aMinor := minor(a)
-	bMajor, bMinor := minor(b)
-	return aMajor < bMajor || aMajor == bMajor && aMinor < bMinor
 }
 
 // buildEncryptionConfig returns the EncryptionConfiguration for Secrets. Since Talos 1.14 it is a config document. Earlier

@@ -49,7 +49,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) 
 		return err
 	}
 
-	canTry := !machineconfig.IsNewerMinor("v1.10.0", change.version)
+	canTry := !fleet.IsNewerMinor("v1.10.0", change.version)
 	switch {
 	case bytes.Equal(change.running, change.before) && !change.isStaged:
 	case change.isStaged || canTry && (onTrial || !change.isSourceKnown):

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -109,7 +108,7 @@ func (o *Operations) metaValuesFor(ctx context.Context, s fleet.Server, options 
 	if err != nil {
 		return nil, err
 	}
-	if machineconfig.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know links by their enx… names
+	if fleet.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know links by their enx… names
 		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot take a static network for server %s from META: Talos before v1.9 does not find the network card by its MAC address", c.NextTalos(), c.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
 	}

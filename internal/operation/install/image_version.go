@@ -55,7 +55,7 @@ func (state *installState) checkTalosVersion(s fleet.Server, rendered patches.Se
 }
 
 func checkImageVersion(s fleet.Server, c fleet.Cluster, imageVersion, wanted string) error {
-	if wanted = machineconfig.NormalizeVersion(wanted); imageVersion == "" || imageVersion == wanted {
+	if wanted = fleet.NormalizeVersion(wanted); imageVersion == "" || imageVersion == wanted {
 		return nil
 	}
 	variable := imageEnvVar(s)
@@ -77,8 +77,8 @@ func imageEnvVar(s fleet.Server) string {
 
 func checkInstallerVersion(s fleet.Server, rendered patches.ServerConfig) error {
 	name, _, _ := strings.Cut(rendered.Config.InstallImage, "@")
-	tag := machineconfig.NormalizeVersion(name[strings.LastIndex(name, ":")+1:])
-	wanted := machineconfig.NormalizeVersion(rendered.Input.TalosVersion)
+	tag := fleet.NormalizeVersion(name[strings.LastIndex(name, ":")+1:])
+	wanted := fleet.NormalizeVersion(rendered.Input.TalosVersion)
 	isRelease := strings.Count(tag, ".") >= 2 && machineconfig.CheckTalosVersion(tag) == nil
 	if !isRelease || strings.HasPrefix(tag+"-", wanted+"-") { // users add their own suffixes
 		return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -258,7 +257,7 @@ const installStateKey = "plan"
 
 // isPlannedVersion reports whether tag is the Talos version being installed. Older releases stored the version as the user typed it.
 func (state *installState) isPlannedVersion(tag string) bool {
-	return machineconfig.NormalizeVersion(state.TalosVersion) == tag
+	return fleet.NormalizeVersion(state.TalosVersion) == tag
 }
 
 func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) error {

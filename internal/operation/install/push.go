@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
@@ -154,7 +153,7 @@ func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow
 	}
 	if version.Tag == "" { // only Talos before 1.10 hides its version in maintenance mode
 		version.Tag = "older than v1.10"
-		if machineconfig.IsNewerMinor("v1.10.0", state.TalosVersion) {
+		if fleet.IsNewerMinor("v1.10.0", state.TalosVersion) {
 			version.Tag = state.TalosVersion
 		}
 	}

@@ -131,15 +131,15 @@ func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed st
 	wanted, why := rendered.Input.TalosVersion, ""
 	switch {
 	case installed == "": // only Talos before 1.10 hides its version in maintenance mode
-		if !machineconfig.IsNewerMinor(wanted, "v1.10.0") {
+		if !fleet.IsNewerMinor(wanted, "v1.10.0") {
 			return nil
 		}
 		installed, why = "older than v1.10", "Talos is upgraded minor by minor"
-	case machineconfig.IsNewerMinor(installed, wanted):
+	case fleet.IsNewerMinor(installed, wanted):
 		why = "nodes are never taken back to an older minor"
 	case machineconfig.RuleLimitReason(rendered.YAML, installed) != "" && machineconfig.RuleLimitReason(rendered.YAML, wanted) == "":
 		why = "it would hang in its boot with so many firewall rules"
-	case !machineconfig.IsNewerMinor(wanted, installed):
+	case !fleet.IsNewerMinor(wanted, installed):
 		return nil
 	case len(machineconfig.UpgradeMinors(installed, wanted)) > 1:
 		why = "Talos is upgraded minor by minor"
@@ -182,7 +182,7 @@ func (o *Operations) chooseInstaller(ctx context.Context, s fleet.Server, state 
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).
 			WithHint("give the cluster a schematic with them: %s", fleet.Command("cluster update", cfg.Cluster.Name, "--schematic", fleet.NamePlaceholder))
 	}
-	spec.Base = withSecureBoot(o.Factory.InstallerImage(schematic, machineconfig.NormalizeVersion(state.TalosVersion), cmp.Or(b.Platform, "metal")), b)
+	spec.Base = withSecureBoot(o.Factory.InstallerImage(schematic, fleet.NormalizeVersion(state.TalosVersion), cmp.Or(b.Platform, "metal")), b)
 	return spec, nil
 }
 

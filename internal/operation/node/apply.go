@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -187,7 +188,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	state.SentAt, state.Summary, state.Services, state.DeferredSettings = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
 	state.MayDisrupt = plan.mode == talos.ApplyNow && plan.Prediction.MayDisruptNow()
 	if state.Reboots || plan.mode == talos.ApplyNow {
-		state.Components = union(state.Components, plan.components)
+		state.Components = lists.Union(state.Components, plan.components)
 		state.Manifests = state.Manifests || plan.changesManifests()
 	}
 	if err := run.Set(ctx, applyKey, state); err != nil {

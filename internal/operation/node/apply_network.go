@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -40,7 +39,7 @@ func (plan *applyPlan) changesNetwork() bool {
 // needsNetworkTrial reports whether the node must try the config before keeping it. Talos before 1.10 does not report the config
 // that it boots with.
 func (plan *applyPlan) needsNetworkTrial() bool {
-	return plan.changesNetwork() && plan.mode == talos.ApplyNow && !machineconfig.IsNewerMinor("v1.10.0", plan.Prediction.TalosVersion)
+	return plan.changesNetwork() && plan.mode == talos.ApplyNow && !fleet.IsNewerMinor("v1.10.0", plan.Prediction.TalosVersion)
 }
 
 // networkNote describes how a network change is safeguarded, or returns "" if the network does not change.

@@ -150,7 +150,7 @@ func (plan *applyPlan) leavesRebootPending() bool {
 func (plan *applyPlan) summary() string {
 	switch {
 	case plan.mode == talos.ApplyStaged && !plan.reboots:
-		return fmt.Sprintf("%s: not in effect before the next reboot.", formatChangeCount(len(plan.Prediction.Outcomes)))
+		return fmt.Sprintf("%s: not in effect before the next reboot.", fleet.FormatCount(len(plan.Prediction.Outcomes), "change"))
 	case plan.runsWanted && plan.reboots:
 		return "The node had this config already."
 	case plan.runsWanted:
@@ -159,13 +159,6 @@ func (plan *applyPlan) summary() string {
 		return strings.Replace(plan.Prediction.DescribeTiming(plan.reboots), "In effect:", "Taken by Talos:", 1)
 	}
 	return plan.Prediction.DescribeTiming(plan.reboots)
-}
-
-func formatChangeCount(n int) string {
-	if n == 1 {
-		return "1 change"
-	}
-	return fmt.Sprintf("%d changes", n)
 }
 
 // noopMessage describes a node that already has the config.

@@ -220,5 +220,5 @@ func describeDiskChange(group ...diff.EncryptionChange) string {
 	case c.RecreateReason != "":
 		return fmt.Sprintf("%s %s deleted, and recreated with the keys %s", subject, is, c.NewKeys)
 	}
-	return fmt.Sprintf("%s %s the keys %s, with at least %s", subject, gets, c.NewKeys, formatRebootCount(c.KeyChanges))
+	return fmt.Sprintf("%s %s the keys %s, with at least %s", subject, gets, c.NewKeys, fleet.FormatCount(c.KeyChanges, "reboot"))
 }

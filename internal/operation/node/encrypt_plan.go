@@ -139,13 +139,6 @@ func (plan *encryptPlan) describe() string {
 	return strings.Join(text, " ")
 }
 
-func formatRebootCount(n int) string {
-	if n == 1 {
-		return "1 reboot"
-	}
-	return fmt.Sprintf("%d reboots", n)
-}
-
 // checkEncryptPlan refuses disks that the node could not open, and the deletion of the last copy of etcd.
 func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request, plan encryptPlan) error {
 	s := req.Server

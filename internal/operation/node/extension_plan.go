@@ -88,7 +88,7 @@ func (o *Operations) collectPostponed() (spec rollout.Spec, postponed func() []s
 	return spec, func() []string {
 		slices.Sort(found)
 		if more := len(found) - 1; more > 0 {
-			return []string{found[0], fmt.Sprintf("That holds for %s more.", rollout.FormatNodeCount(more))}
+			return []string{found[0], fmt.Sprintf("That holds for %s more.", fleet.FormatCount(more, "node"))}
 		}
 		return found
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -173,7 +174,7 @@ func (o *Operations) recordComponentVersion(ctx context.Context, c fleet.Cluster
 		return nil
 	}
 	upgrade = upgrade.Retarget(u.To)
-	upgrade.Components = union(upgrade.Components, []string{component})
+	upgrade.Components = lists.Union(upgrade.Components, []string{component})
 	return o.Store.SetKubernetesVersions(ctx, c, c.KubernetesVersion, u.To, upgrade)
 }
 

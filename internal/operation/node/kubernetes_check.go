@@ -34,7 +34,7 @@ func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err e
 	u.From = c.KubernetesVersion
 	requested := req.Options.(verb.KubernetesOptions).To
 	if u.To = cmp.Or(requested, c.NextKubernetes()); requested+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
-		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); machineconfig.IsOlder(u.From, next) {
+		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); fleet.IsOlder(u.From, next) {
 			u.To = next
 		}
 	}
@@ -106,7 +106,7 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 // checkTalosNotBehind refuses a node that needs its cluster's Talos to run a Kubernetes version, e.g. after a rollback.
 func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubernetes string) error {
 	err := machineconfig.CheckVersions(running, kubernetes)
-	if err == nil || running == "" || !machineconfig.IsOlder(running, c.NextTalos()) || machineconfig.CheckVersions(c.NextTalos(), kubernetes) != nil {
+	if err == nil || running == "" || !fleet.IsOlder(running, c.NextTalos()) || machineconfig.CheckVersions(c.NextTalos(), kubernetes) != nil {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,17 +30,6 @@ func changedComponents(running, wanted []byte) (components []string, err error) 
 		}
 	}
 	return components, err
-}
-
-// union returns the elements of a, followed by the elements of b that are not in a.
-func union(a, b []string) []string {
-	all := slices.Clone(a)
-	for _, element := range b {
-		if !slices.Contains(all, element) {
-			all = append(all, element)
-		}
-	}
-	return all
 }
 
 // storedApplyState returns the progress of a stopped apply.

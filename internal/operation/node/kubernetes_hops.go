@@ -70,7 +70,7 @@ func targetKubernetes(req operation.Request) string {
 		return ""
 	case verb.Newest:
 		current := cmp.Or(req.Cluster.KubernetesUpgrade.Version, req.Cluster.KubernetesVersion)
-		if to := machineconfig.DefaultKubernetesFor(req.Cluster.NextTalos()); machineconfig.IsOlder(current, to) {
+		if to := machineconfig.DefaultKubernetesFor(req.Cluster.NextTalos()); fleet.IsOlder(current, to) {
 			return to
 		}
 		return current
@@ -89,7 +89,7 @@ func nextHopRequest(req operation.Request, to string) operation.Request {
 // checkKubernetesTarget refuses a Kubernetes target that the cluster's future Talos does not support.
 func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Request, talosVersion string) error {
 	to := targetKubernetes(req)
-	if machineconfig.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
+	if fleet.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
 		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
 	}
 	if err := machineconfig.CheckVersions(talosVersion, to); err != nil {
@@ -160,7 +160,7 @@ func (o *Operations) describeKubernetesAfterTalos(ctx context.Context, req opera
 
 func (o *Operations) describeLaterHops(from, to string) string {
 	var versions []string
-	for version := from; machineconfig.IsOlder(version, to); {
+	for version := from; fleet.IsOlder(version, to); {
 		version = machineconfig.NextKubernetes(version, to)
 		versions = append(versions, version)
 	}

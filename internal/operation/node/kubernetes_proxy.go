@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -42,7 +41,7 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil || left == 0 {
 		return err
 	}
-	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.FormatNodeCount(left)), o.Paced(proxyPollInterval)).WithTimeout(o.Paced(proxyRolloutTimeout)).
+	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, fleet.FormatCount(left, "node")), o.Paced(proxyPollInterval)).WithTimeout(o.Paced(proxyRolloutTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("see why: %s. When it is healthy: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
@@ -66,7 +65,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 	if manifests != "" {
 		text = append(text, manifests)
 	}
-	if machineconfig.IsNewerMinor(u.To, u.From) {
+	if fleet.IsNewerMinor(u.To, u.From) {
 		text = append(text, "It cannot go back to the previous minor.")
 	}
 	q.Text = strings.Join(text, " ")
@@ -119,7 +118,7 @@ func (o *Operations) describeManifestSync(ctx context.Context, req operation.Req
 
 // kubernetesTitle returns the question's title for an upgrade or a downgrade.
 func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
-	if machineconfig.IsOlder(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
+	if fleet.IsOlder(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
 		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
 	}
 	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)
@@ -133,7 +132,7 @@ func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.R
 		return "", err
 	}
 	defer k.Close()
-	uses, err := k.FindRemovedAPIUses(ctx, machineconfig.Minor(u.From), machineconfig.Minor(u.To), kube.Removals())
+	uses, err := k.FindRemovedAPIUses(ctx, fleet.Minor(u.From), fleet.Minor(u.To), kube.Removals())
 	if err != nil || len(uses) == 0 {
 		return "", err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -60,7 +59,7 @@ func (o *Operations) checkHopStillWanted(ctx context.Context, op fleet.Operation
 // later one is wanted.
 func checkIsKubernetesTarget(c fleet.Cluster, version string) error {
 	next := c.NextKubernetes()
-	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.IsOlder(version, next)
+	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && fleet.IsOlder(version, next)
 	if next == version || finishing {
 		return nil
 	}

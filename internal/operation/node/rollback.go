@@ -217,7 +217,7 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", req.Cluster.Name))
 	}
 	etcdMinor := machineconfig.EtcdMinorFor(versions.To)
-	if !machineconfig.IsOlder(etcdMinor+".0", status.StorageVersion) {
+	if !fleet.IsOlder(etcdMinor+".0", status.StorageVersion) {
 		return nil
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.StorageVersion, "3."), ".")

@@ -172,7 +172,7 @@ func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
 func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (rollout.Change, error) {
-	if req.Options.(verb.UpgradeOptions).To != verb.Current && machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
+	if req.Options.(verb.UpgradeOptions).To != verb.Current && fleet.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
 		return rollout.Change{UpToDate: true}, nil
 	}
 	u, err := o.planUpgrade(ctx, req)

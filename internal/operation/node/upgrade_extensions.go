@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/image/installer"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -57,7 +56,7 @@ func (o *Operations) checkExtensionsFitTarget(ctx context.Context, req operation
 		return err
 	}
 	for _, s := range servers {
-		if machineconfig.IsOlder(req.Cluster.WantedTalos, s.TalosVersion) { // it is left alone
+		if fleet.IsOlder(req.Cluster.WantedTalos, s.TalosVersion) { // it is left alone
 			continue
 		}
 		if err := o.CheckExtensionVersions(ctx, s, req.Cluster.WantedTalos, fleet.ExtensionsOf(s, uses)); err != nil {

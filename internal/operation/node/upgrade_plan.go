@@ -146,7 +146,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 	options := req.Options.(verb.UpgradeOptions)
 	_, tag := machineconfig.SplitImageVersion(options.Image)
 	if options.To == verb.Current {
-		if u.To = u.From; tag != "" && machineconfig.NormalizeVersion(tag) != machineconfig.NormalizeVersion(u.From) {
+		if u.To = u.From; tag != "" && fleet.NormalizeVersion(tag) != fleet.NormalizeVersion(u.From) {
 			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --to, or name an image of that version")
 		}
 		return nil
@@ -162,7 +162,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 		}
 	}
 	to := cmp.Or(requested, req.Cluster.WantedTalos)
-	if machineconfig.IsOlder(req.Cluster.WantedTalos, u.From) && requested == "" {
+	if fleet.IsOlder(req.Cluster.WantedTalos, u.From) && requested == "" {
 		to = ""
 	}
 
@@ -174,7 +174,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 	switch {
 	case err != nil:
 		return err
-	case machineconfig.IsOlder(next, u.From):
+	case fleet.IsOlder(next, u.From):
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, which is newer than %s", req.Server.Name, u.From, next).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", req.Server.Ref()))
 	case requested != "" && next != requested:

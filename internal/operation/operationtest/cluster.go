@@ -134,7 +134,7 @@ func (l *Lab) bootCluster(t *testing.T, versions client.ClusterChange, names []s
 	if err != nil {
 		t.Fatal(err)
 	}
-	if machineconfig.IsOlder(c.TalosVersion, "v1.8.0") { // it cannot report its disks, which BootNodes needs
+	if fleet.IsOlder(c.TalosVersion, "v1.8.0") { // it cannot report its disks, which BootNodes needs
 		l.InstallNodes(t, names...)
 	} else {
 		l.BootNodes(t, names...)

@@ -237,7 +237,7 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 	status.Talos = inputs.newest
 	target, readyAt := "all nodes", now
 	if p.CanaryCluster != "" {
-		if machineconfig.IsOlder(inputs.canaryCluster.TalosVersion, inputs.newest) {
+		if fleet.IsOlder(inputs.canaryCluster.TalosVersion, inputs.newest) {
 			status.Summary = fmt.Sprintf("Waits until cluster %s runs Talos %s.", inputs.canaryCluster.Name, inputs.newest)
 			return status
 		}

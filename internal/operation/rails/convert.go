@@ -165,7 +165,7 @@ func (c *converter) convertClusters() {
 		if row.VSwitchID != 0 && doc.VSwitch == "" {
 			c.note("cluster %s gets no vSwitch: the vSwitch's account is not imported", row.Name)
 		}
-		if hasNodes && machineconfig.IsNewerMinor(doc.TalosVersion, defaultForm) {
+		if hasNodes && fleet.IsNewerMinor(doc.TalosVersion, defaultForm) {
 			doc.ConfigForm = defaultForm
 		}
 		c.Clusters = append(c.Clusters, doc)
@@ -175,8 +175,8 @@ func (c *converter) convertClusters() {
 // kubernetesVersion guesses the version of a cluster until its nodes tell: the newest in their configs that Talos supports, or "".
 func (c *converter) kubernetesVersion(clusterID int64) (newest string) {
 	for _, n := range c.nodes {
-		v := machineconfig.ReleaseTag(n.config.KubernetesVersion)
-		if n.ClusterID == clusterID && machineconfig.CheckVersions(c.settings.Version, v) == nil && (newest == "" || machineconfig.IsOlder(newest, v)) {
+		v := fleet.ReleaseTag(n.config.KubernetesVersion)
+		if n.ClusterID == clusterID && machineconfig.CheckVersions(c.settings.Version, v) == nil && (newest == "" || fleet.IsOlder(newest, v)) {
 			newest = v
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/blang/semver/v4"
-
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -182,9 +180,7 @@ func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, server
 // hasStaleTalosVersion reports whether a Node names an older Talos than our record, and Talos does not confirm it. Restoring an
 // etcd snapshot brings back old kubelet reports.
 func (r *Reconciler) hasStaleTalosVersion(ctx context.Context, s fleet.Server, n kube.Node) bool {
-	reported, err := semver.ParseTolerant(n.TalosVersion)
-	recorded, recordedErr := semver.ParseTolerant(s.TalosVersion)
-	if err != nil || recordedErr != nil || reported.GTE(recorded) {
+	if !fleet.IsOlder(n.TalosVersion, s.TalosVersion) {
 		return false
 	}
 	if !n.Ready {

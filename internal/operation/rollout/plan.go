@@ -158,7 +158,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 		return fleet.Question{}, err
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf(titleFormat, FormatNodeCount(len(planned))), Answers: []string{req.Cluster.Name}}
+	q := fleet.Question{Title: fmt.Sprintf(titleFormat, fleet.FormatCount(len(planned), "node")), Answers: []string{req.Cluster.Name}}
 	text := []string{q.Title}
 	groups := groupBySummary(planned)
 	for _, group := range groups {
@@ -199,14 +199,6 @@ func ServerNames(planned []PlannedNode) (names []string) {
 		names = append(names, p.Request.Server.Name)
 	}
 	return names
-}
-
-// FormatNodeCount returns "1 node" or "n nodes".
-func FormatNodeCount(n int) string {
-	if n == 1 {
-		return "1 node"
-	}
-	return fmt.Sprintf("%d nodes", n)
 }
 
 // nodeGroup is a set of nodes that get the same change.

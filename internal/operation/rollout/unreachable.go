@@ -83,7 +83,7 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 	}
 
 	q := fleet.Question{
-		Title: "Continue without " + FormatNodeCount(len(missing)) + "?", Detail: "In the confirmed plan, but unreachable now: " + names + ".",
+		Title: "Continue without " + fleet.FormatCount(len(missing), "node") + "?", Detail: "In the confirmed plan, but unreachable now: " + names + ".",
 		Answers: []string{answerRetry, answerSkip, answerStop},
 		Choices: []fleet.QuestionChoice{
 			{Answer: answerRetry, Label: "Retry", Meaning: "The rollout continues when all nodes are reachable."},

@@ -38,7 +38,7 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 		if p.Nodes == 0 || sc.state.Window.NodesStarted < p.Nodes {
 			return true, nil
 		}
-		why = ": this one has had " + FormatNodeCount(sc.state.Window.NodesStarted)
+		why = ": this one has had " + fleet.FormatCount(sc.state.Window.NodesStarted, "node")
 		if window, found = p.NextWindow(window.To); !found {
 			sc.waitingFor, sc.pollInterval = "somebody to resume it: there is no other maintenance window", sc.c.ops.Paced(pausedPollInterval)
 			return false, nil

@@ -4,17 +4,17 @@ import (
 	"context"
 	"slices"
 
-	"github.com/blang/semver/v4"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Releases lists the stable versions that the factory builds, newest first. It includes every patch release of the minor
 // versions between from and upTo, inclusive.
 func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, error) {
-	first, err := semver.ParseTolerant(from)
+	first, err := fleet.ParseVersion(from)
 	if err != nil {
 		return nil, checkVersion(from)
 	}
-	last, err := semver.ParseTolerant(upTo)
+	last, err := fleet.ParseVersion(upTo)
 	if err != nil {
 		return nil, checkVersion(upTo)
 	}
@@ -23,22 +23,19 @@ func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	var found []semver.Version
+	var found []fleet.Version
 	for _, text := range versions {
-		v, err := semver.ParseTolerant(text)
-		if err == nil && len(v.Pre) == 0 && !truncateToMinor(v).LT(truncateToMinor(first)) && !truncateToMinor(v).GT(truncateToMinor(last)) {
+		v, err := fleet.ParseVersion(text)
+		inRange := !v.Before(first.FirstOfMinor()) && !last.FirstOfMinor().Before(v.FirstOfMinor())
+		if err == nil && v.IsStable() && inRange {
 			found = append(found, v)
 		}
 	}
 
-	slices.SortFunc(found, func(a, b semver.Version) int { return b.Compare(a) })
+	slices.SortFunc(found, func(a, b fleet.Version) int { return b.Compare(a) })
 	var out []string
 	for _, v := range found {
-		out = append(out, "v"+v.String())
+		out = append(out, v.String())
 	}
 	return out, nil
-}
-
-func truncateToMinor(v semver.Version) semver.Version {
-	return semver.Version{Major: v.Major, Minor: v.Minor}
 }

@@ -186,28 +186,18 @@ func DescribeUnready(nodes []Node, expected ...string) string {
 	}
 	var parts []string
 	if len(missing) > 0 {
-		parts = append(parts, plural(len(missing), "node", "nodes")+" "+joinNames(missing)+" to join Kubernetes")
+		parts = append(parts, fleet.Plural(len(missing), "node", "nodes")+" "+joinNames(missing)+" to join Kubernetes")
 	}
 	if len(unready) > 0 {
-		parts = append(parts, plural(len(unready), "node", "nodes")+" "+joinNames(unready)+" to become Ready")
+		parts = append(parts, fleet.Plural(len(unready), "node", "nodes")+" "+joinNames(unready)+" to become Ready")
 	}
 	return strings.Join(parts, "; ")
-}
-
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
 }
 
 // joinNames joins names: "a", "a and b", "a, b, c, d and 3 more".
 func joinNames(names []string) string {
 	if len(names) > maxListedNodes+1 {
-		names = append(names[:maxListedNodes:maxListedNodes], fmt.Sprintf("%d more", len(names)-maxListedNodes))
+		return fleet.JoinTruncated(names, maxListedNodes)
 	}
-	if len(names) == 1 {
-		return names[0]
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+	return fleet.JoinAnd(names)
 }

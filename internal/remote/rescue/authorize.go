@@ -5,12 +5,14 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/ssh"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // AuthorizeKey lets another key log in as root until the next boot.
 func (s *Session) AuthorizeKey(ctx context.Context, key ssh.PublicKey) error {
 	line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
-	_, err := s.run(ctx, "umask 077; mkdir -p /root/.ssh && echo "+shellQuote(line)+" >> /root/.ssh/authorized_keys", nil)
+	_, err := s.run(ctx, "umask 077; mkdir -p /root/.ssh && echo "+fleet.ShellQuote(line)+" >> /root/.ssh/authorized_keys", nil)
 	return err
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/netip"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // ClientAddress returns the manager's address as the machine sees it, behind any NAT. It is invalid if sshd does not report it.
@@ -21,6 +23,6 @@ func (s *Session) IsForbidden(ctx context.Context, url string, onlyIPv4 bool) (b
 	if onlyIPv4 {
 		command += "-4 "
 	}
-	status, err := s.run(ctx, command+shellQuote(url)+" || true", nil)
+	status, err := s.run(ctx, command+fleet.ShellQuote(url)+" || true", nil)
 	return strings.TrimSpace(status) == "403", err
 }

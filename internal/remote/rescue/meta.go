@@ -155,7 +155,7 @@ type partition struct {
 }
 
 func (s *Session) readPartitionTable(ctx context.Context, d fleet.Disk) ([]partition, error) {
-	out, err := s.run(ctx, "sfdisk -J "+shellQuote("/dev/"+d.Name), nil)
+	out, err := s.run(ctx, "sfdisk -J "+fleet.ShellQuote("/dev/"+d.Name), nil)
 	if err != nil {
 		return nil, fmt.Errorf("partition table of %s: %w", d.ID(), err)
 	}

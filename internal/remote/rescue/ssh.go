@@ -202,8 +202,6 @@ func (e *ExitError) Error() string {
 	return fmt.Sprintf("server %s: %s (exit status %d)", e.Server, e.Stderr, e.Code)
 }
 
-func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
-
 // runScript runs an embedded script and returns its output.
 func (s *Session) runScript(ctx context.Context, name string, args ...string) (string, error) {
 	text, err := Scripts.ReadFile("scripts/" + name)
@@ -212,14 +210,14 @@ func (s *Session) runScript(ctx context.Context, name string, args ...string) (s
 	}
 	command := "bash -s --"
 	for _, a := range args {
-		command += " " + shellQuote(a)
+		command += " " + fleet.ShellQuote(a)
 	}
 	return s.run(ctx, command, bytes.NewReader(text))
 }
 
 // writeFile writes a file in workDir that only root can read.
 func (s *Session) writeFile(ctx context.Context, name string, data []byte) error {
-	_, err := s.run(ctx, "umask 077; mkdir -p "+workDir+" && cat > "+shellQuote(workDir+"/"+name), bytes.NewReader(data))
+	_, err := s.run(ctx, "umask 077; mkdir -p "+workDir+" && cat > "+fleet.ShellQuote(workDir+"/"+name), bytes.NewReader(data))
 	return err
 }
 

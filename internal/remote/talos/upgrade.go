@@ -166,9 +166,7 @@ func (n *Node) Upgrade(ctx context.Context, image string, force, powerCycle bool
 
 // wipesEphemeralByDefault reports whether an upgrade deletes EPHEMERAL unless asked to preserve it, as before Talos 1.8.
 func wipesEphemeralByDefault(version string) bool {
-	var minor int
-	_, err := fmt.Sscanf(version, "v1.%d.", &minor)
-	return err == nil && minor < 8
+	return fleet.IsNewerMinor("v1.8", version)
 }
 
 // RebootCold is like Reboot, but goes through the firmware and the boot loader, which Talos normally skips.

@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -28,8 +29,8 @@ func (a *api) acceptHandler(dryRun bool) func(context.Context, *acceptInput) (*b
 			return nil, err
 		}
 		return respond(client.Accepted{
-			Server: client.Ref{ID: result.Server.ID, Name: result.Server.Name}, Patches: convertSlice(result.Patches, toPatch), Settings: append([]string{}, result.Accepted...), Left: result.Skipped,
-			Layers: convertSlice(result.Layers, func(l manage.AcceptedLayer) client.AcceptedLayer {
+			Server: client.Ref{ID: result.Server.ID, Name: result.Server.Name}, Patches: lists.Map(result.Patches, toPatch), Settings: append([]string{}, result.Accepted...), Left: result.Skipped,
+			Layers: lists.Map(result.Layers, func(l manage.AcceptedLayer) client.AcceptedLayer {
 				return client.AcceptedLayer{LayerRef: client.LayerRef{Scope: string(l.Scope), Owner: l.Owner, Role: string(l.Role)}, Nodes: l.Nodes}
 			}),
 		}, nil)

@@ -3,9 +3,6 @@ package api
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -25,26 +22,9 @@ func (a *api) backupRoutes(h huma.API) {
 	})
 }
 
-// formatDuration formats d the way users write it, such as "30d" or "6h".
-func formatDuration(d time.Duration) string {
-	switch {
-	case d == 0:
-		return ""
-	case d%(24*time.Hour) == 0:
-		return strconv.Itoa(int(d/(24*time.Hour))) + "d"
-	}
-	text := d.String()
-	for _, zeroSuffix := range []string{"m0s", "h0m"} { // match the preceding unit too, so that "30m" stays intact
-		if strings.HasSuffix(text, zeroSuffix) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
-}
-
 func (a *api) toBackupPlan(p fleet.BackupPlan) client.BackupPlan { // omits the secret
 	return client.BackupPlan{
-		To: p.Destination, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: formatDuration(p.Interval), Keep: p.Keep, KeepFor: formatDuration(p.KeepFor),
+		To: p.Destination, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: fleet.DurationText(p.Interval), Keep: p.Keep, KeepFor: fleet.DurationText(p.KeepFor),
 		Warning: a.Manager.BackupWarning(p),
 	}
 }

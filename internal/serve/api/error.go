@@ -14,6 +14,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/image/extension"
@@ -48,7 +49,7 @@ func newErrorResponse(err error) *errorResponse {
 		resp.Body.Problems = toExtensionProblems(lint.Problems)
 	}
 	if problems, ok := errors.AsType[fleetfile.Problems](err); ok {
-		resp.Body.Refusals = convertSlice(problems, toFileProblem)
+		resp.Body.Refusals = lists.Map(problems, toFileProblem)
 	}
 	if kind == fleet.Unauthorized {
 		resp.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)

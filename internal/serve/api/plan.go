@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -49,7 +50,7 @@ func fromLayerRef(l client.LayerRef) patches.LayerRef {
 
 func toPlan(p patches.Plan) client.Plan {
 	out := client.Plan{
-		Groups: []client.PlanGroup{}, Unchanged: convertSlice(p.Unchanged, toPlanServer), Broken: convertSlice(p.Broken, toBrokenServers), Silent: convertSlice(p.Unreachable, toBrokenServers),
+		Groups: []client.PlanGroup{}, Unchanged: lists.Map(p.Unchanged, toPlanServer), Broken: lists.Map(p.Broken, toBrokenServers), Silent: lists.Map(p.Unreachable, toBrokenServers),
 		Warnings: convertSliceOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(), Upgrades: convertSliceOrNil(p.Upgrades, toPendingUpgrade),
 	}
 	if p.Refusal != nil {
@@ -59,7 +60,7 @@ func toPlan(p patches.Plan) client.Plan {
 		}
 	}
 	for _, g := range p.Groups {
-		out.Groups = append(out.Groups, client.PlanGroup{Servers: convertSlice(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
+		out.Groups = append(out.Groups, client.PlanGroup{Servers: lists.Map(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
 	}
 	return out
 }
@@ -69,7 +70,7 @@ func toPlanServer(s patches.PlanServer) client.PlanServer {
 }
 
 func toPendingUpgrade(u fleet.PendingUpgrade) client.PendingUpgrade {
-	return client.PendingUpgrade{Servers: convertSlice(u.Nodes, toServerRef), Text: u.Text(), Command: u.Command().Command}
+	return client.PendingUpgrade{Servers: lists.Map(u.Nodes, toServerRef), Text: u.Text(), Command: u.Command().Command}
 }
 
 func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
@@ -79,8 +80,8 @@ func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
 func convertSlice[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
 
 func toConfigDiff(d *diff.Diff, prediction *diff.Prediction) client.ConfigDiff {
-	out := client.ConfigDiff{Text: diff.Format(d, prediction), Documents: convertSlice(d.Documents, func(doc diff.Document) client.DocumentDiff {
-		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convertSlice(doc.Changes, toConfigChange)}
+	out := client.ConfigDiff{Text: diff.Format(d, prediction), Documents: lists.Map(d.Documents, func(doc diff.Document) client.DocumentDiff {
+		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: lists.Map(doc.Changes, toConfigChange)}
 	})}
 	if prediction != nil {
 		out.Verdict = &client.Verdict{
@@ -127,7 +128,7 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 	text, lines, err := e.Redacted()
 	return respond(client.ExplainedConfig{
 		YAML: string(redact.Config(e.YAML, text, config.Input.Variables)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertSliceOrNil(warnings, toBrokenServers),
-		Removed: convertSlice(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
+		Removed: lists.Map(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
 	}, err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
@@ -41,9 +42,9 @@ func toVersionSpan(s recipe.VersionRange) client.VersionSpan {
 func toRecipe(r recipe.Recipe) client.Recipe {
 	return client.Recipe{
 		Name: r.Name, Title: r.Title, Group: r.Group, Description: r.Description, Traps: r.Traps, Example: r.Example, VersionSpan: toVersionSpan(r.VersionRange),
-		Roles:      convertSlice(r.Roles, func(role fleet.Role) string { return string(role) }),
-		Parameters: convertSlice(r.Parameters, toRecipeParameter),
-		Conflicts: convertSlice(r.Conflicts, func(c recipe.Conflict) client.RecipeConflict {
+		Roles:      lists.Map(r.Roles, func(role fleet.Role) string { return string(role) }),
+		Parameters: lists.Map(r.Parameters, toRecipeParameter),
+		Conflicts: lists.Map(r.Conflicts, func(c recipe.Conflict) client.RecipeConflict {
 			return client.RecipeConflict{With: c.With, Why: c.Why, VersionSpan: toVersionSpan(c.VersionRange)}
 		}),
 	}
@@ -53,7 +54,7 @@ func toRecipeParameter(p recipe.Parameter) client.RecipeParameter {
 	return client.RecipeParameter{
 		Name: p.Name, Type: string(p.Type), Of: string(p.ElementType), Help: p.Help, Default: p.Default, Required: p.Required, Secret: p.Secret,
 		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.PatternHint, Key: p.KeyPattern, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.VersionRange),
-		Values: convertSlice(p.Values, func(v recipe.EnumValue) client.RecipeValue {
+		Values: lists.Map(p.Values, func(v recipe.EnumValue) client.RecipeValue {
 			return client.RecipeValue{Value: v.Value, Help: v.Help, VersionSpan: toVersionSpan(v.VersionRange)}
 		}),
 	}
@@ -80,7 +81,7 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 	}
 	plan := toPlan(result.Plan)
 	out := client.RecipeResult{
-		Recipe: result.Recipe, TalosVersion: result.TalosVersion, Patches: convertSlice(result.Patches, toPatch), Removed: result.Removed,
+		Recipe: result.Recipe, TalosVersion: result.TalosVersion, Patches: lists.Map(result.Patches, toPatch), Removed: result.Removed,
 		Extensions: result.SchematicParts.Extensions, KernelArgs: result.SchematicParts.KernelArgs, Schematics: result.Schematics, Schematic: schematicRef(result.Schematic),
 		Notes: result.Notes, Plan: &plan, Saved: result.Saved,
 	}
@@ -108,7 +109,7 @@ func (a *api) previewRecipe(name string, use client.RecipeUse) (*body[client.Rec
 	result, err := r.Apply(version, use.Parameters)
 	return respond(client.RecipeResult{
 		Recipe: r.Name, TalosVersion: version, Extensions: result.Schematic.Extensions, KernelArgs: result.Schematic.KernelArgs, Notes: result.Notes,
-		Patches: convertSlice(result.Patches, func(p recipe.Patch) client.Patch {
+		Patches: lists.Map(result.Patches, func(p recipe.Patch) client.Patch {
 			return client.Patch{Name: p.Name, Role: string(p.Role), Text: p.Redacted}
 		}),
 	}, err)

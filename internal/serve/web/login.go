@@ -140,7 +140,7 @@ func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error)
 func setLoginProblem(w http.ResponseWriter, r *http.Request, err error) {
 	n, status := page.ErrorNotice(err), httpd.StatusForKind(fleet.KindOf(err))
 	oneLine := strings.NewReplacer("\n", " ").Replace
-	page.SetFlash(w, r, fmt.Sprintf("%d\n%s\n%s\n%.64s", status, oneLine(n.Text), oneLine(page.Capitalize(n.Hint)), r.PostFormValue("username")))
+	page.SetFlash(w, r, fmt.Sprintf("%d\n%s\n%s\n%.64s", status, oneLine(n.Text), oneLine(fleet.Capitalize(n.Hint)), r.PostFormValue("username")))
 }
 
 // logout ends the session.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
@@ -82,8 +81,8 @@ func openNodeList(path string, o Options, tool, stem, endpointKey string) (*node
 
 func (l *nodeList) readCluster(endpointKey string) {
 	l.cluster.Name, l.cluster.Endpoint = clusterName(l.root.get("clusterName")), plain(l.root.get(endpointKey))
-	l.cluster.TalosVersion = machineconfig.NormalizeVersion(plain(l.root.get("talosVersion")))
-	l.cluster.KubernetesVersion = machineconfig.NormalizeVersion(plain(l.root.get("kubernetesVersion")))
+	l.cluster.TalosVersion = fleet.NormalizeVersion(plain(l.root.get("talosVersion")))
+	l.cluster.KubernetesVersion = fleet.NormalizeVersion(plain(l.root.get("kubernetesVersion")))
 	l.setBundle(&l.cluster, "")
 }
 

@@ -10,7 +10,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/fleetfile"
 )
 
@@ -103,8 +102,8 @@ func (t *omniTemplate) load() error {
 func (t *omniTemplate) convertCluster() {
 	c, name := &t.cluster, readOmniHeader(t.root)
 	c.Name = clusterName(t.root.find("name"))
-	c.TalosVersion = machineconfig.NormalizeVersion(t.root.get("talos").get("version").text())
-	c.KubernetesVersion = machineconfig.NormalizeVersion(t.root.get("kubernetes").get("version").text())
+	c.TalosVersion = fleet.NormalizeVersion(t.root.get("talos").get("version").text())
+	c.KubernetesVersion = fleet.NormalizeVersion(t.root.get("kubernetes").get("version").text())
 	c.Schematic = t.schematic(c.Name, t.root)
 	t.patches = t.readPatches(t.root, omniClusterWeight, "cluster-"+name)
 	addPatches(&c.Layer, t.patches...)

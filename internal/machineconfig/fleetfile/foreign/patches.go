@@ -117,7 +117,7 @@ func configForm(c *fleetfile.Cluster) string {
 
 // fitConfigForm gives a cluster the form of Talos 1.13 if a newer one refuses p. Neither talhelper nor Omni names the form.
 func fitConfigForm(c *fleetfile.Cluster, p patch) {
-	if !machineconfig.IsNewerMinor(configForm(c), "v1.13") {
+	if !fleet.IsNewerMinor(configForm(c), "v1.13") {
 		return
 	}
 	if old, _ := modernise.NeedsRewrite(p.text, configForm(c), modernise.Options{}); old {

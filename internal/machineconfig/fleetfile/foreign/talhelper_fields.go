@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
@@ -120,7 +119,7 @@ func documents(kind string, list *node) (text string) {
 func (t *talhelper) labels(s source, m *member) map[string]any {
 	const noBalancer = "node.kubernetes.io/exclude-from-external-load-balancers"
 	labels := map[string]any{}
-	if s.key == "nodeLabels" && m.Role == string(fleet.ControlPlane) && machineconfig.IsNewerMinor(configForm(&t.cluster), "v1.7") {
+	if s.key == "nodeLabels" && m.Role == string(fleet.ControlPlane) && fleet.IsNewerMinor(configForm(&t.cluster), "v1.7") {
 		labels[noBalancer] = map[string]string{"$patch": "delete"} // talhelper replaces Talos' labels
 	}
 	for _, field := range s.children {

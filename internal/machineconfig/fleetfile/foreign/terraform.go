@@ -116,7 +116,7 @@ func (s *state) setTalosVersion(c *fleetfile.Cluster, members []*stateNode) {
 		c.TalosVersion = form
 		members[0].config.skip("the running Talos version: no installer image names it. Check talosVersion: %s; if you raise it, add configForm: %[1]s", form)
 	}
-	if machineconfig.IsNewerMinor(c.TalosVersion, form) {
+	if fleet.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
 }

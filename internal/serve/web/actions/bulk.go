@@ -129,7 +129,7 @@ func (s *Site) loadBulkView(r *http.Request, b bulkAction, ids []string) (view p
 	}
 
 	d.Plan.setBulkRows(rows)
-	d.Form.Button = fmt.Sprintf(b.button, page.FormatCount(len(d.Plan.EligibleIDs), b.noun))
+	d.Form.Button = fmt.Sprintf(b.button, fleet.FormatCount(len(d.Plan.EligibleIDs), b.noun))
 	if len(d.Plan.EligibleIDs) == 0 {
 		d.Form.Button, d.Form.Disabled = b.title, true
 	}
@@ -209,7 +209,7 @@ func (row *planRow) addDryRun(result operation.DryRunResult) {
 func (p *plan) setBulkRows(rows []planRow) {
 	p.Rows, p.EligibleIDs = rows[:min(len(rows), maxBulkRows)], eligibleIDs(rows)
 	if more := len(rows) - len(p.Rows); more > 0 {
-		p.Notes = []string{"And " + page.FormatCount(more, "server") + " more."}
+		p.Notes = []string{"And " + fleet.FormatCount(more, "server") + " more."}
 	}
 }
 
@@ -252,7 +252,7 @@ func (s *Site) startBulk(w http.ResponseWriter, r *http.Request, b bulkAction) e
 	if ops = slices.DeleteFunc(ops, func(op fleet.Operation) bool { return op.ID == "" }); len(ops) > 0 {
 		return s.RedirectToRun(w, r, ops...)
 	}
-	return s.RedirectDone(w, r, "/servers", b.donePrefix+page.FormatCount(len(ids), "server"))
+	return s.RedirectDone(w, r, "/servers", b.donePrefix+fleet.FormatCount(len(ids), "server"))
 }
 
 func (s *Site) validateBulk(r *http.Request, b bulkAction, ids []string) error {

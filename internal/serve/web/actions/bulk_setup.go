@@ -84,7 +84,7 @@ func (s *Site) loadAssignInputs(r *http.Request) ([]input, error) {
 	schematics, err := s.SchematicOptions(r.Context(), keep, inherit)
 
 	list := func(name, hint string, options []page.Option) input {
-		return input{Kind: selectInput, Field: page.Field{Form: bulkForm, Name: name, Label: page.Capitalize(name), Hint: hint, Value: keepValue, Options: options}}
+		return input{Kind: selectInput, Field: page.Field{Form: bulkForm, Name: name, Label: fleet.Capitalize(name), Hint: hint, Value: keepValue, Options: options}}
 	}
 	return []input{
 		list("cluster", "", append(clusters, page.Option{Value: records.Unassigned, Name: "None: take them out"})),

@@ -230,7 +230,7 @@ func (s *Site) controlPlaneChoices(ctx context.Context, c fleet.Cluster, source 
 		all = []page.Choice{{Name: "All members"}}
 	}
 	for _, v := range planes {
-		choice := page.Choice{Value: v.Ref(), Name: v.Name, Meaning: strings.TrimSpace(describeNodeName(&v) + " " + page.Capitalize(v.StateReason))}
+		choice := page.Choice{Value: v.Ref(), Name: v.Name, Meaning: strings.TrimSpace(describeNodeName(&v) + " " + fleet.Capitalize(v.StateReason))}
 		if source == verb.EtcdMembers && len(fleet.MatchServers(planes, v.Hostname())) == 1 {
 			choice.Value = v.Hostname()
 		}
@@ -262,7 +262,7 @@ func isSystemDisk(server fleet.Server, d fleet.Disk) bool {
 }
 
 func describeDisk(d fleet.Disk) string {
-	text := page.FormatDiskSize(d.SizeBytes) + ", " + cmp.Or(d.Model, "unknown model")
+	text := fleet.FormatBytes(d.SizeBytes) + ", " + cmp.Or(d.Model, "unknown model")
 	if d.Serial != "" {
 		text += ", serial number " + d.Serial
 	}

@@ -224,14 +224,14 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 }
 
 func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
-	row = planRow{Name: page.FormatCount(g.count, "control plane"), Detail: "One at a time. The leader of etcd goes last."}
+	row = planRow{Name: fleet.FormatCount(g.count, "control plane"), Detail: "One at a time. The leader of etcd goes last."}
 	if g.first.Assignment.Role != fleet.ControlPlane {
 		site := "an unknown place"
 		if g.first.Location != "" {
 			site = records.SiteOf(g.first.Location)
 		}
-		row.Name = page.FormatCount(g.count, "worker") + " in " + site
-		row.Detail = page.FormatCount(f.parallel, "worker") + " at a time."
+		row.Name = fleet.FormatCount(g.count, "worker") + " in " + site
+		row.Detail = fleet.FormatCount(f.parallel, "worker") + " at a time."
 	}
 	if !g.ticked {
 		row.Skipped = "they are not ticked"
@@ -252,7 +252,7 @@ func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
 	row.Lines = append(changes.lines(maxChanges, "changes"), pods.lines(maxPodPreviews, "pods")...)
 	row.Abridged = len(changes.texts) > maxChanges
 	if len(skipped) > 0 {
-		row.Detail += " Left out: " + page.JoinTruncated(skipped, maxNames) + "."
+		row.Detail += " Left out: " + fleet.JoinTruncated(skipped, maxNames) + "."
 	}
 	return row, g.count - len(skipped)
 }

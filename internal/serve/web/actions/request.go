@@ -152,7 +152,7 @@ func (req request) missingChoice() error {
 // losses returns what is lost for good, in sentences. If there is any, the person must type the target's name.
 func (req request) losses() (all []string) {
 	if req.Wipes {
-		all = append(all, page.Capitalize(req.Loses))
+		all = append(all, fleet.Capitalize(req.Loses))
 	}
 	for _, o := range req.chosenOptions() {
 		if o.Loses != "" {

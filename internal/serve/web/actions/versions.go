@@ -41,13 +41,13 @@ func (s *Site) extensionsOf(ctx context.Context, req request) ([]fleet.Extension
 func talosChoices(req request, releases []string, extensions []fleet.Extension) []page.Choice {
 	running, target := req.runningTalos(), req.cluster.NextTalos()
 	var possible, blocked []page.Choice
-	if machineconfig.IsOlder(running, target) {
+	if fleet.IsOlder(running, target) {
 		possible = append(possible, page.Choice{Value: target, Name: target, Meaning: "The target version of " + req.cluster.Name})
 	}
 
 	for i, release := range releases {
-		isLatestOfMinor := i == 0 || machineconfig.IsNewerMinor(releases[i-1], release)
-		if !isLatestOfMinor || release == target || !machineconfig.IsOlder(running, release) {
+		isLatestOfMinor := i == 0 || fleet.IsNewerMinor(releases[i-1], release)
+		if !isLatestOfMinor || release == target || !fleet.IsOlder(running, release) {
 			continue
 		}
 		choice := page.Choice{Value: release, Name: release}
@@ -62,7 +62,7 @@ func talosChoices(req request, releases []string, extensions []fleet.Extension) 
 			continue
 		case i == 0:
 			choice.Meaning = "The newest"
-		case !machineconfig.IsNewerMinor(release, running):
+		case !fleet.IsNewerMinor(release, running):
 			choice.Meaning = "Fixes only, the same minor version as now"
 		}
 		possible = append(possible, choice)
@@ -88,7 +88,7 @@ func kubernetesChoices(c fleet.Cluster) (all []page.Choice) {
 		{Value: machineconfig.DefaultKubernetesFor(c.TalosVersion), Meaning: "Comes with Talos " + c.TalosVersion},
 		{Value: machineconfig.DefaultKubernetes(), Meaning: "The newest"},
 	} {
-		if !machineconfig.IsOlder(c.KubernetesVersion, offer.Value) {
+		if !fleet.IsOlder(c.KubernetesVersion, offer.Value) {
 			continue
 		}
 		if next := machineconfig.NextKubernetes(c.KubernetesVersion, offer.Value); next != offer.Value {

@@ -79,7 +79,7 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 
 // inFrame gives a view the title of the request's verb, and the breadcrumb of its target.
 func (req request) inFrame(view page.View) page.View {
-	section := page.Crumb{Name: page.Capitalize(string(req.Target())) + "s", Href: "/" + string(req.Target()) + "s"}
+	section := page.Crumb{Name: fleet.Capitalize(string(req.Target())) + "s", Href: "/" + string(req.Target()) + "s"}
 	view.Title, view.Section, view.Crumbs = req.Label(), section.Href, []page.Crumb{section, {Name: req.targetName(), Href: req.targetURL()}}
 	return view
 }
@@ -128,7 +128,7 @@ func describeForm(req request, d actionData) page.ActionForm {
 		LosesData: len(req.losses()) > 0, Small: len(d.Main) == 0 && req.Target() == verb.Server, Disabled: d.Plan.Problem != nil,
 	}
 	if d.Plan.Changing > 0 {
-		f.Button = fmt.Sprintf(req.Page.Button, page.FormatCount(d.Plan.Changing, "node"))
+		f.Button = fmt.Sprintf(req.Page.Button, fleet.FormatCount(d.Plan.Changing, "node"))
 	}
 	if req.IsRollout() {
 		f.Hint = "You can pause after each node."

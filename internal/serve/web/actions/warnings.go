@@ -127,7 +127,7 @@ func (t *nodeTexts) lines(limit int, noun string) (all []string) {
 	omitted := map[string]bool{}
 	for i, text := range t.texts {
 		if i < limit {
-			all = append(all, page.JoinTruncated(t.names[text], maxNames)+": "+text)
+			all = append(all, fleet.JoinTruncated(t.names[text], maxNames)+": "+text)
 			continue
 		}
 		for _, name := range t.names[text] {
@@ -135,7 +135,7 @@ func (t *nodeTexts) lines(limit int, noun string) (all []string) {
 		}
 	}
 	if len(omitted) > 0 {
-		all = append(all, fmt.Sprintf("Not shown: the %s of %s.", noun, page.FormatCount(len(omitted), "node")))
+		all = append(all, fmt.Sprintf("Not shown: the %s of %s.", noun, fleet.FormatCount(len(omitted), "node")))
 	}
 	return all
 }

@@ -102,7 +102,7 @@ func groupMemberStatus(m client.GroupMember) page.Status {
 		client.MemberReady: page.Ok, client.MemberOrdered: page.Working, client.MemberJoining: page.Working, client.MemberLeaving: page.Working,
 		client.MemberNotReady: page.Attention, client.MemberFailed: page.Broken,
 	}
-	return page.Status{Tone: tones[m.State], Label: page.Capitalize(m.State)}
+	return page.Status{Tone: tones[m.State], Label: fleet.Capitalize(m.State)}
 }
 
 func describeReplacement(g client.WorkerGroup) string {

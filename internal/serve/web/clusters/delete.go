@@ -31,7 +31,7 @@ func (s *Site) LoadDeletePage(r *http.Request) (page.View, error) {
 		Summary: "The manager forgets the cluster. If its nodes still run anywhere, you can no longer log in to them.", LosesData: true, Small: true,
 	}
 	if servers > 0 {
-		form.Refusal = fmt.Sprintf("%s still has %s. Take %s out of the cluster first, or choose “Destroy all servers” in its actions.", c.Name, page.FormatCount(servers, "server"), page.Plural(servers, "it", "them"))
+		form.Refusal = fmt.Sprintf("%s still has %s. Take %s out of the cluster first, or choose “Destroy all servers” in its actions.", c.Name, fleet.FormatCount(servers, "server"), fleet.Plural(servers, "it", "them"))
 	}
 	command := page.Command{Label: "Delete it and its secrets", CLI: "cluster delete " + c.Name, API: "DELETE /api/v1/clusters/" + c.Name}
 	return actionView(c, form, deletePage(form, c.Name, losses), command), nil
@@ -60,7 +60,7 @@ func (s *Site) loadLosses(ctx context.Context, c fleet.Cluster) ([]string, error
 		}
 	}
 	if ownRules > 0 {
-		losses = append(losses, page.FormatCount(ownRules, "rule")+" for labels and taints")
+		losses = append(losses, fleet.FormatCount(ownRules, "rule")+" for labels and taints")
 	}
 	return losses, err
 }

@@ -94,7 +94,7 @@ func (s *Site) loadFirewallRefusal(ctx context.Context, clusterID string, proble
 		err = s.Firewalls.CheckPlan(ctx, plan)
 	}
 	if fleet.KindOf(err) != fleet.Refused {
-		return page.Notice{Tone: page.Broken, Text: page.Capitalize(problem.Text), Hint: problem.Hint}
+		return page.Notice{Tone: page.Broken, Text: fleet.Capitalize(problem.Text), Hint: problem.Hint}
 	}
 	return page.ErrorNotice(err)
 }
@@ -104,11 +104,11 @@ func firewallStatus(report client.Firewall) page.Status {
 	case client.FirewallOff:
 		return page.Status{Label: "Off", Detail: "The manager closes no port. Unless you filter them yourself, etcd, the kubelets and Talos’ API answer everybody, protected only by certificates."}
 	case client.FirewallUpdating:
-		return page.Status{Tone: page.Working, Label: page.Capitalize(report.Summary)}
+		return page.Status{Tone: page.Working, Label: fleet.Capitalize(report.Summary)}
 	case client.FirewallPending:
-		return page.Status{Tone: page.Attention, Label: page.Capitalize(report.Summary), Detail: "Each node gets its rules as soon as it answers."}
+		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "Each node gets its rules as soon as it answers."}
 	case client.FirewallStopped:
-		return page.Status{Tone: page.Attention, Label: page.Capitalize(report.Summary), Detail: "Some nodes may have other rules than this page shows."}
+		return page.Status{Tone: page.Attention, Label: fleet.Capitalize(report.Summary), Detail: "Some nodes may have other rules than this page shows."}
 	case client.FirewallRefused:
 		return page.Status{Tone: page.Broken, Label: "On, but the settings are refused", Detail: "The nodes keep the rules that they have."}
 	}

@@ -25,7 +25,7 @@ func (s *Site) CheckFirewall(w http.ResponseWriter, r *http.Request) error {
 func checkStatus(check client.FirewallCheck) page.Status {
 	switch {
 	case len(check.Faults) > 0:
-		return page.Status{Tone: page.Broken, Label: page.FormatCount(len(check.Faults), "fault")}
+		return page.Status{Tone: page.Broken, Label: fleet.FormatCount(len(check.Faults), "fault")}
 	case !check.On:
 		return page.Status{Label: "No fault, but the firewall is off"}
 	}

@@ -60,20 +60,11 @@ func applyFlags(fields, flags url.Values) {
 
 // editPorts returns the lines of own ports without the named ones, and with the added ones. These replace lines of the same name.
 func editPorts(text string, add, remove []string) string {
-	add = nonEmptyLines(strings.Join(add, "\n"))
-	kept := slices.DeleteFunc(nonEmptyLines(text), func(line string) bool {
+	add = fleet.SplitList(strings.Join(add, "\n"), "\n")
+	kept := slices.DeleteFunc(fleet.SplitList(text, "\n"), func(line string) bool {
 		return slices.Contains(remove, firewall.PortName(line)) || hasPortNamed(add, firewall.PortName(line))
 	})
 	return strings.Join(append(kept, add...), "\n")
-}
-
-func nonEmptyLines(text string) (lines []string) {
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
-			lines = append(lines, line)
-		}
-	}
-	return lines
 }
 
 func hasPortNamed(lines []string, name string) bool {
@@ -97,7 +88,9 @@ func portOffers(ports string, warnings []client.FirewallWarning) []portOffer {
 			all = append(all, portOffer{"Open " + strings.Join(w.Ports, " and "), w.Text, w.Ports})
 		}
 	}
-	return slices.DeleteFunc(all, func(o portOffer) bool { return hasPortNamed(nonEmptyLines(ports), firewall.PortName(o.Ports[0])) })
+	return slices.DeleteFunc(all, func(o portOffer) bool {
+		return hasPortNamed(fleet.SplitList(ports, "\n"), firewall.PortName(o.Ports[0]))
+	})
 }
 
 // LoadFirewallFormPage loads the form that switches a firewall on or changes it, or the preview of that form.

@@ -112,9 +112,9 @@ func describeState(row records.ClusterRow) string {
 	}
 
 	ready, all := row.ReadyControlPlanes+row.ReadyWorkers, row.Size()
-	text := fmt.Sprintf("%d of %d nodes %s ready", ready, all, page.Plural(ready, "is", "are"))
+	text := fmt.Sprintf("%d of %d nodes %s ready", ready, all, fleet.Plural(ready, "is", "are"))
 	if ready == all {
-		text = page.Plural(all, "Its node is ready", fmt.Sprintf("All %d nodes are ready", all))
+		text = fleet.Plural(all, "Its node is ready", fmt.Sprintf("All %d nodes are ready", all))
 	}
 	running, voters := row.Health.CountVoters()
 	switch spare := running - (voters/2 + 1); {

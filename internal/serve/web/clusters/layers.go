@@ -74,7 +74,7 @@ func (s *Site) loadDrafts(ctx context.Context, c fleet.Cluster, config string) (
 }
 
 func newDraftRow(draft patches.Draft) draftRow {
-	row := draftRow{Title: page.Capitalize(draft.Title), Note: "It has no effect until you publish it", Href: page.LayerURL(draft.LayerRef, "", nil)}
+	row := draftRow{Title: fleet.Capitalize(draft.Title), Note: "It has no effect until you publish it", Href: page.LayerURL(draft.LayerRef, "", nil)}
 	if draft.Stale {
 		row.Note = "Its base changed: save it again before you publish it"
 	}

@@ -66,7 +66,7 @@ func countAnswers(answers health.ClusterReport) string {
 			answered++
 		}
 	}
-	text := fmt.Sprintf("%d of %s answered", answered, page.FormatCount(len(answers.Nodes), "node"))
+	text := fmt.Sprintf("%d of %s answered", answered, fleet.FormatCount(len(answers.Nodes), "node"))
 	if answers.Kubernetes.Problem == "" {
 		return text + ", and so did Kubernetes " + answers.Kubernetes.Version
 	}

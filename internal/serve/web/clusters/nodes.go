@@ -102,7 +102,7 @@ func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars [
 
 	for _, site := range slices.SortedFunc(maps.Keys(bySite), fleet.CompareNames) {
 		states := countStates(bySite[site])
-		title := site + ", " + page.FormatCount(states.Total(), "node")
+		title := site + ", " + fleet.FormatCount(states.Total(), "node")
 		if total > page.MaxSquares {
 			bars = append(bars, siteBar{Title: title, States: states})
 			continue

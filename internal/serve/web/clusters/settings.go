@@ -157,7 +157,7 @@ func (s *Site) previewChange(ctx context.Context, d settingsData) *changePreview
 	plan, err := s.planChange(ctx, d.Cluster.ID, d.Proposed)
 	if err != nil {
 		problem := page.ErrorNotice(err)
-		problem.Hint = page.Capitalize(problem.Hint)
+		problem.Hint = fleet.Capitalize(problem.Hint)
 		return &changePreview{Problem: problem}
 	}
 	return &changePreview{Plan: plan}

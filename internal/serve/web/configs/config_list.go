@@ -89,7 +89,7 @@ func layerKindLabel(ref patches.LayerRef) string {
 	case fleet.ScopeCluster:
 		return "Cluster"
 	case fleet.ScopeRole:
-		return page.Capitalize(rolePlural(ref.Role))
+		return fleet.Capitalize(rolePlural(ref.Role))
 	case fleet.ScopeServer:
 		return "Server"
 	}
@@ -108,7 +108,7 @@ func (row configRow) summary() string {
 		all = append(all, strconv.Itoa(row.DisabledPatches)+" switched off")
 	}
 	if row.Variables > 0 {
-		all = append(all, page.FormatCount(row.Variables, "variable"))
+		all = append(all, fleet.FormatCount(row.Variables, "variable"))
 	}
 	return strings.Join(all, ", ")
 }

@@ -65,7 +65,7 @@ func patchExcerpt(text string) string {
 	const maxLines = 6
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if len(lines) > maxLines {
-		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + page.FormatCount(len(lines)-maxLines+1, "line") + " more"
+		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + fleet.FormatCount(len(lines)-maxLines+1, "line") + " more"
 	}
 	return strings.Join(lines, "\n")
 }

@@ -98,9 +98,9 @@ func layerHeader(h layerInfo) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var5 string
-			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(o.Name))
+			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.Capitalize(o.Name))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_patches.templ`, Line: 22, Col: 64}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_patches.templ`, Line: 22, Col: 65}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var5))
 			if templ_7745c5c3_Err != nil {
@@ -280,7 +280,7 @@ func describeUsage(h layerInfo) string {
 	if h.ServerCount == 0 {
 		return "No server uses it yet."
 	}
-	text := "Used by " + page.FormatCount(h.ServerCount, "server")
+	text := "Used by " + fleet.FormatCount(h.ServerCount, "server")
 	for i, c := range h.Clusters {
 		text += []string{" of ", ", "}[min(i, 1)] + c.Name
 	}

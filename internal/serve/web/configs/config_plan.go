@@ -181,9 +181,9 @@ func (d configPlanData) describeNodeResponses() string {
 		unreachable += len(g.Servers)
 	}
 	if unreachable == 0 {
-		return page.FormatCount(d.nodeCount(), "node") + " answered."
+		return fleet.FormatCount(d.nodeCount(), "node") + " answered."
 	}
-	return strconv.Itoa(d.nodeCount()-unreachable) + " of " + page.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
+	return strconv.Itoa(d.nodeCount()-unreachable) + " of " + fleet.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
 }
 
 // changedCount counts the servers whose configs change.
@@ -212,22 +212,22 @@ func (d configPlanData) summary() string {
 	case n == 0:
 		return "The machine config of no server changes."
 	case d.rebootCount() > 0:
-		return "The machine configs of " + page.FormatCount(n, "server") + " change; " + page.FormatCount(d.rebootCount(), "node") + " will reboot when you apply it."
+		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; " + fleet.FormatCount(d.rebootCount(), "node") + " will reboot when you apply it."
 	default:
-		return "The machine configs of " + page.FormatCount(n, "server") + " change; no node will reboot when you apply it."
+		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; no node will reboot when you apply it."
 	}
 }
 
 func (d configPlanData) submitLabel() string {
 	switch {
 	case d.Change.action == "publish":
-		return "Publish the draft for " + page.FormatCount(d.changedCount(), "server")
+		return "Publish the draft for " + fleet.FormatCount(d.changedCount(), "server")
 	case d.Change.draft:
 		return "Save the draft"
 	case d.changedCount() == 0:
 		return "Save"
 	}
-	return "Save for " + page.FormatCount(d.changedCount(), "server")
+	return "Save for " + fleet.FormatCount(d.changedCount(), "server")
 }
 
 func (d configPlanData) previewServerName() string {

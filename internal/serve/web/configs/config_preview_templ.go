@@ -235,9 +235,9 @@ func previewBody(d configPreviewData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var8 string
-				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(len(d.Preview.Removed), "value") + " removed by patches")
+				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(len(d.Preview.Removed), "value") + " removed by patches")
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_preview.templ`, Line: 51, Col: 89}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_preview.templ`, Line: 51, Col: 90}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var8))
 				if templ_7745c5c3_Err != nil {

@@ -652,9 +652,9 @@ func configServerField(h layerInfo, server string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var27 string
-			templ_7745c5c3_Var27, templ_7745c5c3_Err = templ.JoinStringErrs("The name of one of " + page.FormatCount(h.ServerCount, "server"))
+			templ_7745c5c3_Var27, templ_7745c5c3_Err = templ.JoinStringErrs("The name of one of " + fleet.FormatCount(h.ServerCount, "server"))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_variables.templ`, Line: 152, Col: 110}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_variables.templ`, Line: 152, Col: 111}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var27))
 			if templ_7745c5c3_Err != nil {

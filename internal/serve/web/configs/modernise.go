@@ -290,7 +290,7 @@ func proofStatus(rewrite *rewriteResult) page.Status {
 	case modernise.EqualOlder:
 		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "The new one does on " + rewrite.Version + " what the old one did on Talos " + p.Against + "."}
 	case modernise.Differs:
-		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new one does something else in " + page.FormatCount(len(p.Differences), "place") + ": see below."}
+		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new one does something else in " + fleet.FormatCount(len(p.Differences), "place") + ": see below."}
 	case modernise.Unproven:
 		return page.Status{Tone: page.Attention, Label: "Not proven", Detail: "No Talos version accepts the old one, so they cannot be compared: " + p.Problem}
 	}

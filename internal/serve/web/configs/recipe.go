@@ -143,7 +143,7 @@ func recipeHeading(group string) string {
 	if group == "gpu" {
 		return "GPUs"
 	}
-	return page.Capitalize(group)
+	return fleet.Capitalize(group)
 }
 
 // describeRoles names the roles that a recipe is for, or returns "" for all.
@@ -152,7 +152,7 @@ func describeRoles(v recipe.Recipe) string {
 	for _, role := range v.Roles {
 		all = append(all, strings.ToLower(page.RoleTitle(role))+"s")
 	}
-	return page.Capitalize(strings.Join(all, " and "))
+	return fleet.Capitalize(strings.Join(all, " and "))
 }
 
 func firstSentence(text string) string {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -68,7 +69,7 @@ func parameterLabel(name string) string {
 			words[i] = known
 		}
 	}
-	return page.Capitalize(strings.Join(words, " "))
+	return fleet.Capitalize(strings.Join(words, " "))
 }
 
 func parameterHint(p recipe.Parameter) string {
@@ -135,7 +136,7 @@ func setFieldProblems(fields []recipeField, problems []recipe.Problem) {
 	for _, p := range problems {
 		for i := range fields {
 			if fields[i].Name == recipeFieldPrefix+p.Parameter {
-				fields[i].Problem = strings.TrimSuffix(page.Capitalize(p.Text), ".")
+				fields[i].Problem = strings.TrimSuffix(fleet.Capitalize(p.Text), ".")
 				if p.Hint != "" {
 					fields[i].Problem += ": " + p.Hint
 				}

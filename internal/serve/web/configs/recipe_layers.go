@@ -51,7 +51,7 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 		known = known || o.Value == chosen
 	}
 	if l, err := fleet.ParseLayerRef(chosen); err == nil && !known {
-		out = append(out, page.Option{Value: chosen, Name: page.Capitalize(records.DescribeLayer(l))})
+		out = append(out, page.Option{Value: chosen, Name: fleet.Capitalize(records.DescribeLayer(l))})
 	}
 	return append(out, page.Option{Value: serverLayerOption, Name: "One server, by its name…"}), nil
 }

@@ -1,11 +1,11 @@
 package configs
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -29,19 +29,13 @@ func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([
 	}
 
 	slices.SortStableFunc(versions, func(a, b string) int {
-		switch {
-		case machineconfig.IsNewerMinor(a, b):
-			return -1
-		case machineconfig.IsNewerMinor(b, a):
-			return 1
-		}
-		return strings.Compare(b, a)
+		return cmp.Or(fleet.CompareMinors(b, a), cmp.Compare(b, a))
 	})
 	out := slices.Clone(first)
 	for _, v := range versions {
 		name := v
 		if names := used[v]; names != nil {
-			name += ", of " + page.JoinTruncated(names, 2)
+			name += ", of " + fleet.JoinTruncated(names, 2)
 		}
 		out = append(out, page.Option{Value: v, Name: name})
 	}
@@ -53,12 +47,8 @@ func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([
 func talosMinors() []string {
 	newest := machineconfig.NewestTalos()
 	out := []string{newest}
-	var major, minor int
-	if _, err := fmt.Sscanf(newest, "v%d.%d", &major, &minor); err != nil {
-		return out
-	}
-	for minor--; ; minor-- {
-		version := fmt.Sprintf("v%d.%d.0", major, minor)
+	for minor := fleet.Minor(newest) - 1; ; minor-- {
+		version := fleet.FormatMinor(minor) + ".0"
 		if minor < 0 || machineconfig.CheckTalosVersion(version) != nil {
 			return out
 		}

@@ -212,7 +212,7 @@ func parseRuleDraft(q url.Values, servers []fleet.Server) ruleDraft {
 	d.Servers = matchServers(fleet.Rule{Match: d.Match, ClusterID: d.Cluster}, servers)
 	v, err := d.toRule()
 	if err != nil {
-		d.Problem = page.Capitalize(err.Error())
+		d.Problem = fleet.Capitalize(err.Error())
 		return d
 	}
 	d.Effect = strings.Join(append(labelLines(v.Labels), taintLines(v.Taints)...), ", ")
@@ -288,7 +288,7 @@ func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.RedirectDone(w, r, "/rules", "Created the rule “"+v.Name+"”. It matches "+page.FormatCount(len(matchServers(v, servers).Names), "server"))
+	return s.RedirectDone(w, r, "/rules", "Created the rule “"+v.Name+"”. It matches "+fleet.FormatCount(len(matchServers(v, servers).Names), "server"))
 }
 
 // UpdateRule saves a rule, which keeps its position in the order.

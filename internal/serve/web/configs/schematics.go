@@ -79,7 +79,7 @@ func schematicsSheet(rows []schematicRow) page.Sheet {
 	out := page.Sheet{Name: "schematics", Columns: []string{"name", "factory id", "extensions", "kernel arguments", "overlay", "clusters", "servers", "created"}}
 	for _, v := range rows {
 		out.Rows = append(out.Rows, []string{
-			v.Name, v.FactoryID, strings.Join(v.Extensions, " "), strings.Join(v.KernelArgs, " "), v.Overlay, strings.Join(v.Clusters, " "), page.FormatCount(v.Servers, "server"), page.FormatTimestamp(v.Created),
+			v.Name, v.FactoryID, strings.Join(v.Extensions, " "), strings.Join(v.KernelArgs, " "), v.Overlay, strings.Join(v.Clusters, " "), fleet.FormatCount(v.Servers, "server"), page.FormatTimestamp(v.Created),
 		})
 	}
 	return out
@@ -100,10 +100,10 @@ func shortExtensions(names []string) []string {
 func (v schematicRow) describeUsage() string {
 	var parts []string
 	if len(v.Clusters) > 0 {
-		parts = append(parts, page.JoinTruncated(v.Clusters, 3))
+		parts = append(parts, fleet.JoinTruncated(v.Clusters, 3))
 	}
 	if v.Servers > 0 {
-		parts = append(parts, page.FormatCount(v.Servers, "server"))
+		parts = append(parts, fleet.FormatCount(v.Servers, "server"))
 	}
 	return strings.Join(parts, ", ")
 }

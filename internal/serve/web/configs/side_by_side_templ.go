@@ -11,7 +11,7 @@ import templruntime "github.com/a-h/templ/runtime"
 import (
 	"strconv"
 
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func sideBySideDiff(lines []diffRow) templ.Component {
@@ -46,9 +46,9 @@ func sideBySideDiff(lines []diffRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var2 string
-				templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs("… " + page.FormatCount(l.Skipped, "line") + " the same")
+				templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs("… " + fleet.FormatCount(l.Skipped, "line") + " the same")
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/side_by_side.templ`, Line: 18, Col: 105}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/side_by_side.templ`, Line: 18, Col: 106}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var2))
 				if templ_7745c5c3_Err != nil {

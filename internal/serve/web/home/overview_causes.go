@@ -78,7 +78,7 @@ func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cau
 		}
 		causes = append(causes, condition.Cause{
 			ID: string(kind.filter.Problem), Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},
-			Fact: fmt.Sprintf(page.Plural(count, kind.one, kind.several), describeServers(names, count)),
+			Fact: fmt.Sprintf(fleet.Plural(count, kind.one, kind.several), describeServers(names, count)),
 		})
 	}
 	return causes, nil
@@ -101,7 +101,7 @@ func (s *Site) listServerNames(ctx context.Context, filter store.ServerFilter) (
 // describeServers names a few servers, or counts many.
 func describeServers(names []string, count int) string {
 	if count > maxNamedServers {
-		return page.FormatCount(count, "server")
+		return fleet.FormatCount(count, "server")
 	}
 	return strings.Join(names, " and ")
 }

@@ -107,7 +107,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 		sum.Health = ""
 	}
 	if reason := status.Freshness(c.ID).StaleReason; reason != "" {
-		sum.Health, sum.isStale = page.Capitalize(reason), true
+		sum.Health, sum.isStale = fleet.Capitalize(reason), true
 	}
 	return sum
 }
@@ -119,7 +119,7 @@ func (sum *clusterSummary) applyCauses(causes []condition.Cause) {
 		return
 	}
 	if sum.Status.Tone == page.Ok {
-		sum.Status.Label, sum.Since = page.Capitalize(causes[i].Impact), time.Time{}
+		sum.Status.Label, sum.Since = fleet.Capitalize(causes[i].Impact), time.Time{}
 	}
 	sum.Status.Tone = causes[i].Level
 }

@@ -97,7 +97,7 @@ func configCause(g patches.BrokenGroup) condition.Cause {
 	return condition.Cause{
 		ID: "config " + first, Level: page.Attention,
 		Fact:     "No machine config can be made for " + describeServers(g.Servers, len(g.Servers)),
-		Meaning:  "The reason: " + g.Reason + ". " + page.Capitalize(advice) + ".",
+		Meaning:  "The reason: " + g.Reason + ". " + fleet.Capitalize(advice) + ".",
 		Remedies: []condition.Remedy{{Remedy: fleet.Command("server show", first), Label: "Open " + first}},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -31,11 +32,11 @@ func newHeading(causes []condition.Cause, clusters []clusterSummary, checked tim
 	switch {
 	case len(clusters) == 0:
 	case stale > 0: // checks may still run, but their results are not what the page shows
-		h.Summary, h.Checked = "The state of "+page.FormatCount(stale, "cluster")+" is stale.", time.Time{}
+		h.Summary, h.Checked = "The state of "+fleet.FormatCount(stale, "cluster")+" is stale.", time.Time{}
 	case healthy == 0 || healthy == len(clusters):
-		h.Summary = page.FormatCount(len(clusters), "cluster") + ", " + page.FormatCount(countServers(clusters), "server") + "."
+		h.Summary = fleet.FormatCount(len(clusters), "cluster") + ", " + fleet.FormatCount(countServers(clusters), "server") + "."
 	default:
-		h.Summary = fmt.Sprintf("%d of %d clusters %s healthy.", healthy, len(clusters), page.Plural(healthy, "is", "are"))
+		h.Summary = fmt.Sprintf("%d of %d clusters %s healthy.", healthy, len(clusters), fleet.Plural(healthy, "is", "are"))
 	}
 	return h
 }
@@ -64,13 +65,13 @@ func headingTitle(causes []condition.Cause, clusters, healthy, stale int) string
 	case len(needy) > 1:
 		return fmt.Sprintf("%d of %d clusters need you", len(needy), clusters)
 	case len(waiting) > 0:
-		return page.FormatCount(len(waiting), "problem") + page.Plural(len(waiting), " needs you", " need you")
+		return fleet.FormatCount(len(waiting), "problem") + fleet.Plural(len(waiting), " needs you", " need you")
 	case stale > 0:
 		return "Health is unknown"
 	case len(affected) == 1:
 		return affected[0] + " is recovering"
 	case len(affected) > 1:
-		return page.FormatCount(len(affected), "cluster") + " are recovering"
+		return fleet.FormatCount(len(affected), "cluster") + " are recovering"
 	case clusters == 0:
 		return "Overview"
 	case healthy < clusters:

@@ -8,7 +8,7 @@ package home
 import "github.com/a-h/templ"
 import templruntime "github.com/a-h/templ/runtime"
 
-import "github.com/talos-manager/talos-manager/internal/serve/web/page"
+import "github.com/talos-manager/talos-manager/internal/fleet"
 
 // noRolePage replaces the overview for a person who may see nothing yet.
 func noRolePage(name string, administrators []string) templ.Component {
@@ -55,9 +55,9 @@ func noRolePage(name string, administrators []string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var3 string
-			templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(page.JoinTruncated(administrators, maxAdministrators))
+			templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.JoinTruncated(administrators, maxAdministrators))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `home/overview_no_role.templ`, Line: 11, Col: 91}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `home/overview_no_role.templ`, Line: 11, Col: 92}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 			if templ_7745c5c3_Err != nil {

@@ -44,7 +44,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 		group.Hits = append(group.Hits, hit{Icon: "server", Title: row.Name, Detail: detail, Href: "/servers/" + row.ID, Status: row.Status})
 	}
 	if total > len(found) {
-		group.More = page.Option{Value: records.ServerFilter{Search: text, Missing: true, Page: 1}.URL(), Name: "All " + page.FormatCount(total, "server") + " like this"}
+		group.More = page.Option{Value: records.ServerFilter{Search: text, Missing: true, Page: 1}.URL(), Name: "All " + fleet.FormatCount(total, "server") + " like this"}
 	}
 	if found[0].Matches(text) {
 		d.Groups = slices.Insert(d.Groups, 0, group)
@@ -147,7 +147,7 @@ func (s *Site) findRelatedOperations(ctx context.Context, text string, servers [
 func (s *Site) operationHits(ctx context.Context, ops []fleet.Operation) (hits []hit, err error) {
 	rows, err := s.ops.OperationRows(ctx, ops, page.Names{})
 	for _, row := range rows {
-		hits = append(hits, hit{Icon: "operation", Title: row.Title(), Detail: page.Capitalize(row.Status.Detail), Href: "/operations/" + row.ID, Status: row.Status})
+		hits = append(hits, hit{Icon: "operation", Title: row.Title(), Detail: fleet.Capitalize(row.Status.Detail), Href: "/operations/" + row.ID, Status: row.Status})
 	}
 	return hits, err
 }

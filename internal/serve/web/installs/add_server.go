@@ -73,9 +73,9 @@ func (s *Site) probeAndRedirect(w http.ResponseWriter, r *http.Request, v fleet.
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAddServerPage, err)
 	}
-	text := prefix + page.Capitalize(page.PatternRedactor.String(found.Text))
+	text := prefix + fleet.Capitalize(page.PatternRedactor.String(found.Text))
 	if found.Found == install.FoundRescue || found.Found == install.FoundMaintenance {
-		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+page.FormatCount(len(found.Facts.Disks), "disk")+" known now")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+fleet.FormatCount(len(found.Facts.Disks), "disk")+" known now")
 	}
 	if found.Hint != "" {
 		text += ": " + found.Hint

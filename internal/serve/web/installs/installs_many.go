@@ -63,7 +63,7 @@ func groupSquares(cards []installCard) []page.SquareGroup {
 	phases := install.Phases()
 	titles := []string{"Need you"}
 	for _, phase := range phases {
-		titles = append(titles, page.Capitalize(phase))
+		titles = append(titles, fleet.Capitalize(phase))
 	}
 
 	titles = append(titles, "Wait for their turn", "Done")

@@ -68,7 +68,7 @@ func newDiskOption(c install.DiskChoice, all []fleet.Disk) diskOption {
 		i := slices.IndexFunc(all, func(d fleet.Disk) bool { return slices.Contains([]string{d.Serial, d.WWID, d.Name}, loss.Disk) })
 		for _, line := range loss.Lines {
 			if all[i].Name == c.Disk.Name {
-				o.Contents = append(o.Contents, page.Capitalize(line))
+				o.Contents = append(o.Contents, fleet.Capitalize(line))
 			} else {
 				o.SideEffects = append(o.SideEffects, "On "+all[i].Name+": "+line)
 			}

@@ -68,7 +68,7 @@ func (g diskGroup) title() string {
 	if len(g.Members) == 1 {
 		return g.first().Server.Name
 	}
-	return page.FormatCount(len(g.Members), "server")
+	return fleet.FormatCount(len(g.Members), "server")
 }
 
 func (g diskGroup) fieldName() string { return diskFieldPrefix + g.first().Server.ID }
@@ -110,7 +110,7 @@ func (g diskGroup) isOutdated() bool {
 }
 
 func (g diskGroup) readButtonLabel() string {
-	whose := page.Plural(len(g.Members), "its", "their")
+	whose := fleet.Plural(len(g.Members), "its", "their")
 	if g.first().Server.Provider == fleet.Manual {
 		return "Read " + whose + " disks"
 	}

@@ -176,7 +176,7 @@ func (s *Site) loadPlan(ctx context.Context, d *planData) (err error) {
 }
 
 func (d planData) title() string {
-	title := "Install Talos on " + page.FormatCount(len(d.Servers), "server")
+	title := "Install Talos on " + fleet.FormatCount(len(d.Servers), "server")
 	if d.Cluster != "" {
 		title += " of " + d.Cluster
 	}
@@ -193,7 +193,7 @@ func (d planData) summary() string {
 			planes++
 		}
 	}
-	roles := page.FormatCount(planes, "control plane") + " and " + page.FormatCount(len(d.Servers)-planes, "worker")
+	roles := fleet.FormatCount(planes, "control plane") + " and " + fleet.FormatCount(len(d.Servers)-planes, "worker")
 	return roles + ". Talos goes on the ticked disk of each. A disk with data is never ticked for you."
 }
 
@@ -221,7 +221,7 @@ func (d planData) refusedIDs() (ids []string) {
 func (d planData) blocker() string {
 	switch n := d.countWithoutDisk(); {
 	case n > 0:
-		return "Waiting for the disks of " + page.FormatCount(n, "server")
+		return "Waiting for the disks of " + fleet.FormatCount(n, "server")
 	case d.Planning:
 		return "Making the plan…"
 	case len(d.refusedIDs()) == len(d.Servers):
@@ -232,7 +232,7 @@ func (d planData) blocker() string {
 
 // confirmationWord returns what a person must type before data is deleted.
 func (d planData) confirmationWord() string {
-	return cmp.Or(d.Cluster, page.FormatCount(len(d.Servers), "server"))
+	return cmp.Or(d.Cluster, fleet.FormatCount(len(d.Servers), "server"))
 }
 
 // mayDeleteData reports whether the viewer may install over data on all servers of the plan.

@@ -89,7 +89,7 @@ func stepOptions(lines []fleet.LogLine) []page.Option {
 	for _, l := range lines {
 		if !seen[l.Step] {
 			seen[l.Step] = true
-			all = append(all, page.Option{Value: l.Step, Name: page.Capitalize(l.Step)})
+			all = append(all, page.Option{Value: l.Step, Name: fleet.Capitalize(l.Step)})
 		}
 	}
 	return all
@@ -98,9 +98,9 @@ func stepOptions(lines []fleet.LogLine) []page.Option {
 // formatLineCount formats how many lines are shown. Keep it in sync with log.js.
 func formatLineCount(shown, all int) string {
 	if shown == all {
-		return page.FormatCount(all, "line")
+		return fleet.FormatCount(all, "line")
 	}
-	return fmt.Sprintf("%d of %s", shown, page.FormatCount(all, "line"))
+	return fmt.Sprintf("%d of %s", shown, fleet.FormatCount(all, "line"))
 }
 
 // formatElapsed formats the time since the first line. Keep it in sync with log.js.

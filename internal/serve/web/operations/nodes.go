@@ -35,7 +35,7 @@ func (n runNode) text() string {
 	case n.Status.Detail == "":
 		return n.Status.Label
 	case n.Status.Tone == page.Working:
-		return page.Capitalize(n.Status.Detail)
+		return fleet.Capitalize(n.Status.Detail)
 	}
 	return n.Status.Label + ": " + n.Status.Detail
 }
@@ -123,7 +123,7 @@ func countDone(nodes []runNode) (done int) {
 // describeProgress returns "1 of 5 nodes is done."
 func describeProgress(nodes []runNode, noun string) string {
 	done := countDone(nodes)
-	return fmt.Sprintf("%d of %s %s done.", done, page.FormatCount(len(nodes), noun), page.Plural(done, "is", "are"))
+	return fmt.Sprintf("%d of %s %s done.", done, fleet.FormatCount(len(nodes), noun), fleet.Plural(done, "is", "are"))
 }
 
 // finalStatus returns "5 of 5 done" in the tone of the worst node, and says what became of the nodes that are not simply done.
@@ -140,7 +140,7 @@ func finalStatus(nodes []runNode) page.Status {
 				names = append(names, n.Name)
 			}
 		}
-		status.Detail += " " + share.Label + ": " + page.JoinTruncated(names, 3) + "."
+		status.Detail += " " + share.Label + ": " + fleet.JoinTruncated(names, 3) + "."
 	}
 	return status
 }

@@ -86,6 +86,6 @@ func (s *Site) showOrders(ctx context.Context, op fleet.Operation, d *operationD
 	if d.Heading.Status.Tone == page.Working {
 		d.Heading.Status.Detail = describeProgress(nodes, "server")
 	}
-	d.Nodes, err = s.loadNodeList(ctx, page.FormatCount(len(nodes), "server"), nodes)
+	d.Nodes, err = s.loadNodeList(ctx, fleet.FormatCount(len(nodes), "server"), nodes)
 	return err
 }

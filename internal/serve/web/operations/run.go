@@ -32,7 +32,7 @@ func (s *Site) LoadRunPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	list, err := s.loadNodeList(ctx, page.FormatCount(len(nodes), "server"), nodes)
+	list, err := s.loadNodeList(ctx, fleet.FormatCount(len(nodes), "server"), nodes)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -105,12 +105,12 @@ func (s *Site) summarizeRun(ctx context.Context, ops []fleet.Operation) (h headi
 	subject := rows[0]
 	switch {
 	case commonScope(ops).Kind == "" || subject.Server == "":
-		h.Title = page.FormatCount(len(ops), "operation")
+		h.Title = fleet.FormatCount(len(ops), "operation")
 		return h, nodes, nil
 	case len(nodes) == 2:
 		subject.Server = nodes[0].Name + " and " + nodes[1].Name
 	case len(nodes) > 2:
-		subject.Server = page.FormatCount(len(nodes), "server")
+		subject.Server = fleet.FormatCount(len(nodes), "server")
 	}
 	h.Title, err = s.LoadOperationTitle(ctx, subject.ID, subject.Kind, subject.Server, subject.Cluster)
 	return h, nodes, err

@@ -98,7 +98,7 @@ func summarizeRestarts(all []operation.Restart) string {
 	for _, r := range all {
 		cost += r.Cost
 	}
-	text := page.FormatCount(len(all), "restart")
+	text := fleet.FormatCount(len(all), "restart")
 	if cost == 0 {
 		return text + "; they do not count against a limit"
 	}
@@ -109,7 +109,7 @@ func formatRestartCost(r operation.Restart) string {
 	if r.Cost == 0 {
 		return "costs nothing"
 	}
-	return "costs " + page.FormatCount(r.Cost, "reset")
+	return "costs " + fleet.FormatCount(r.Cost, "reset")
 }
 
 func stepsSheet(op fleet.Operation) page.Sheet {

@@ -128,7 +128,7 @@ func (c *catalog) addTypes(types []client.ServerType) {
 }
 
 func newTypeRow(t client.ServerType) typeRow {
-	row := typeRow{Name: t.Name, Size: fmt.Sprintf("%s, %g GB memory, %d GB disk", page.FormatCount(t.Cores, "core"), t.MemoryGB, t.DiskGB)}
+	row := typeRow{Name: t.Name, Size: fmt.Sprintf("%s, %g GB memory, %d GB disk", fleet.FormatCount(t.Cores, "core"), t.MemoryGB, t.DiskGB)}
 	for _, offer := range t.Offers {
 		price := fleet.Price(offer.Monthly)
 		i := slices.IndexFunc(row.Prices, func(line priceLine) bool { return line.Price == price })

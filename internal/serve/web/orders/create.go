@@ -191,10 +191,10 @@ func (s *Site) loadQuotePage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, page.RejectedFormError{Load: s.LoadCreatePage, Err: err}
 	}
-	servers := page.FormatCount(len(q.Servers), "server")
+	servers := fleet.FormatCount(len(q.Servers), "server")
 	form := page.ActionForm{
 		Name: createForm, Title: "Order " + servers + " for " + q.Cluster, Post: page.CreateServersPath, Back: editURL(r, page.CreateServersPath),
-		Summary: fmt.Sprintf("At today’s prices, the project %s pays %s a month until you destroy %s.", q.Account, fleet.Price(q.Monthly), page.Plural(len(q.Servers), "the server", "the servers")),
+		Summary: fmt.Sprintf("At today’s prices, the project %s pays %s a month until you destroy %s.", q.Account, fleet.Price(q.Monthly), fleet.Plural(len(q.Servers), "the server", "the servers")),
 		Button:  fmt.Sprintf("Order %s for %s a month", servers, formatNet(q.Monthly)), Hint: "Net, at today’s prices. Hetzner bills by the hour.",
 	}
 	if q.NewCluster {
@@ -208,7 +208,7 @@ func describeReplaced(orders []client.Order) string {
 	for _, o := range orders {
 		names = append(names, fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location))
 	}
-	return "This drops " + page.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
+	return "This drops " + fleet.FormatCount(len(orders), "unfilled order") + ": " + fleet.JoinTruncated(names, 5) + "."
 }
 
 // formatNet returns "107.97 EUR". parseNet is its inverse.

@@ -232,11 +232,11 @@ func groupButton(plan client.WorkerGroupPlan) string {
 	case change.End:
 		return "End the group"
 	case len(change.Remove) > 0 && change.Monthly != "":
-		return fmt.Sprintf("Remove %s, and pay up to %s a month", page.FormatCount(len(change.Remove), "worker"), change.Monthly)
+		return fmt.Sprintf("Remove %s, and pay up to %s a month", fleet.FormatCount(len(change.Remove), "worker"), change.Monthly)
 	case len(change.Remove) > 0:
-		return "Remove " + page.FormatCount(len(change.Remove), "worker")
+		return "Remove " + fleet.FormatCount(len(change.Remove), "worker")
 	case change.Monthly != "" && change.Count != nil:
-		return fmt.Sprintf("Keep %s for up to %s a month", page.FormatCount(*change.Count, "worker"), change.Monthly)
+		return fmt.Sprintf("Keep %s for up to %s a month", fleet.FormatCount(*change.Count, "worker"), change.Monthly)
 	}
 	return "Save the group"
 }

@@ -41,7 +41,7 @@ func (a AdoptResult) Heading() string {
 	case a.DryRun:
 		return "Not taken over yet"
 	case len(a.Nodes) == 0:
-		return fmt.Sprintf("None of %s runs as a node of this cluster", FormatCount(a.UnreachableCount, "server"))
+		return fmt.Sprintf("None of %s runs as a node of this cluster", fleet.FormatCount(a.UnreachableCount, "server"))
 	}
-	return "Taken over: " + FormatCount(adopted, "node")
+	return "Taken over: " + fleet.FormatCount(adopted, "node")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -45,13 +46,13 @@ func newBadge(causes []condition.Cause, activity Activity) Badge {
 	case len(down) == 1:
 		return Badge{Tone: Broken, Text: down[0].Name + " is down", Href: "/clusters/" + down[0].Value, TitleMark: "✕ "}
 	case len(down) > 1:
-		return Badge{Tone: Broken, Text: FormatCount(len(down), "cluster") + " are down", Href: "/", TitleMark: "✕ "}
+		return Badge{Tone: Broken, Text: fleet.FormatCount(len(down), "cluster") + " are down", Href: "/", TitleMark: "✕ "}
 	case activity.Asking > 0:
-		return Badge{Tone: Attention, Text: FormatCount(activity.Asking, "question"), Href: activeURL, TitleMark: "! "}
+		return Badge{Tone: Attention, Text: fleet.FormatCount(activity.Asking, "question"), Href: activeURL, TitleMark: "! "}
 	case noEndpoint >= 0:
 		return Badge{Tone: Broken, Text: "Endpoint down", Href: "/clusters/" + causes[noEndpoint].ClusterID, TitleMark: "✕ "}
 	case activity.Active > 0:
-		return Badge{Tone: Working, Text: FormatCount(activity.Active, "operation") + " running", Href: activeURL, TitleMark: "↻ "}
+		return Badge{Tone: Working, Text: fleet.FormatCount(activity.Active, "operation") + " running", Href: activeURL, TitleMark: "↻ "}
 	}
 	return Badge{Text: "Nothing running", Href: activeURL}
 }

@@ -1611,7 +1611,7 @@ func FieldError(id string) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = TextWithCode(Capitalize(n.Hint)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = TextWithCode(fleet.Capitalize(n.Hint)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

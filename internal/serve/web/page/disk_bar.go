@@ -55,14 +55,14 @@ func DiskSegments(f fleet.Facts, d fleet.Disk) []Segment {
 	case len(d.Partitions) == 0:
 		all = append(all, wholeDiskSegment(f, d))
 	case rest > d.SizeBytes/100:
-		all = append(all, Segment{Kind: segmentFree, Label: "free", SizeLabel: FormatDiskSize(rest), Bytes: rest})
+		all = append(all, Segment{Kind: segmentFree, Label: "free", SizeLabel: fleet.FormatBytes(rest), Bytes: rest})
 	}
 	layOutSegments(all)
 	return all
 }
 
 func wholeDiskSegment(f fleet.Facts, d fleet.Disk) Segment {
-	s := Segment{Kind: segmentData, Label: DescribeContents(d), SizeLabel: FormatDiskSize(d.SizeBytes), Bytes: d.SizeBytes}
+	s := Segment{Kind: segmentData, Label: DescribeContents(d), SizeLabel: fleet.FormatBytes(d.SizeBytes), Bytes: d.SizeBytes}
 	switch arrays := f.ArraysOn(d); {
 	case len(arrays) > 0:
 		s.Kind, s.Label = segmentMember, FormatArrays(arrays)
@@ -75,7 +75,7 @@ func wholeDiskSegment(f fleet.Facts, d fleet.Disk) Segment {
 }
 
 func partitionSegment(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
-	s := Segment{Kind: segmentOther, Label: cmp.Or(p.Label, p.FSLabel, p.MountedAt, p.FSType, strconv.Itoa(p.Number)), SizeLabel: FormatDiskSize(p.SizeBytes), Bytes: p.SizeBytes}
+	s := Segment{Kind: segmentOther, Label: cmp.Or(p.Label, p.FSLabel, p.MountedAt, p.FSType, strconv.Itoa(p.Number)), SizeLabel: fleet.FormatBytes(p.SizeBytes), Bytes: p.SizeBytes}
 	arrays := ArraysOnDevice(f, p.Name)
 	switch {
 	case d.Talos != nil && slices.Contains(d.Talos.Partitions, p.Label):

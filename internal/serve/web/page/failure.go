@@ -25,7 +25,7 @@ func NewFailure(r *http.Request, err error) Failure {
 		f.Advice += " It is the line of " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
 	}
 	if kind == fleet.Forbidden {
-		f.Notice.Hint = Capitalize(f.Notice.Hint)
+		f.Notice.Hint = fleet.Capitalize(f.Notice.Hint)
 	}
 	switch {
 	case len(f.Notice.Choices) > 0:

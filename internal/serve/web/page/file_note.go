@@ -53,7 +53,7 @@ func (parts FileParts) ListNote(ownerID, list string) FileNote {
 		pronoun = "it"
 	}
 	return FileNote(fmt.Sprintf("From %s, line %d: %s. The next apply of the files undoes a change to %s%s.",
-		first.File, first.Line, JoinTruncated(names, maxFileNoteNames), pronoun, exception))
+		first.File, first.Line, fleet.JoinTruncated(names, maxFileNoteNames), pronoun, exception))
 }
 
 // secretException qualifies the note of a part that can hold a secret: an apply keeps a value that no Secrets document has.

@@ -194,17 +194,8 @@ func (m *memo) describe(ctx context.Context, result verdict) string {
 		}
 		text := "This needs the role " + role + "."
 		if people, err := m.site.Store.PeopleWith(ctx, need.Level, need.ClusterID); err == nil && len(people) > 0 {
-			text += " Ask " + joinAlternatives(people[:min(len(people), maxPeopleToAsk)]) + "."
+			text += " Ask " + fleet.JoinOr(people[:min(len(people), maxPeopleToAsk)]) + "."
 		}
 		return text
 	})
-}
-
-// joinAlternatives returns "a, b or c". names must not be empty.
-func joinAlternatives(names []string) string {
-	last := len(names) - 1
-	if last == 0 {
-		return names[0]
-	}
-	return strings.Join(names[:last], ", ") + " or " + names[last]
 }

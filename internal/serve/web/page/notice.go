@@ -34,7 +34,7 @@ var PatternRedactor = &diff.Redactor{}
 func ErrorNotice(err error) Notice {
 	err = PatternRedactor.Error(err)
 	advice := fleet.AdviceOf(err)
-	return Notice{Tone: Broken, Text: Capitalize(err.Error()), Hint: advice.Text, OverrideField: fleet.SuggestedFieldOf(err), Remedies: advice.Remedies, Locations: fleet.LocationsOf(err)}
+	return Notice{Tone: Broken, Text: fleet.Capitalize(err.Error()), Hint: advice.Text, OverrideField: fleet.SuggestedFieldOf(err), Remedies: advice.Remedies, Locations: fleet.LocationsOf(err)}
 }
 
 type (
@@ -116,7 +116,7 @@ func SummarizeRejections(problems []error, donePrefix string, done int) error {
 	}
 	text := strings.Join(words, "; ")
 	if done > 0 {
-		text = donePrefix + FormatCount(done, "server") + "; " + FormatCount(len(problems), "server") + " refused: " + text
+		text = donePrefix + fleet.FormatCount(done, "server") + "; " + fleet.FormatCount(len(problems), "server") + " refused: " + text
 	}
 	return fleet.Errorf(fleet.KindOf(problems[0]), "%s", text).WithHint("%s", fleet.AdviceOf(problems[0]))
 }

@@ -221,7 +221,7 @@ type HintPiece struct{ Text, Command string }
 
 // SplitHint splits the hint of a stopped operation for display. It replaces each command that has a button with the button's label.
 func SplitHint(op fleet.Operation) (all []HintPiece) {
-	rest := Capitalize(op.Hint)
+	rest := fleet.Capitalize(op.Hint)
 	for _, remedy := range op.Cause.Remedies {
 		before, after, found := strings.Cut(rest, remedy.Command)
 		if !found {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
@@ -28,7 +29,7 @@ func (r RequestForm) fields() []field.Field {
 
 func (r RequestForm) input(f field.Field) Field {
 	input := Field{
-		Form: r.Form, Name: f.FormName(), Label: Capitalize(f.Label), Value: f.Text(), Hint: Capitalize(f.Doc) + ".",
+		Form: r.Form, Name: f.FormName(), Label: fleet.Capitalize(f.Label), Value: f.Text(), Hint: fleet.Capitalize(f.Doc) + ".",
 		Placeholder: f.Tag.Get("placeholder"), Options: r.Options[f.Name],
 	}
 	if f.Kind == reflect.Slice {

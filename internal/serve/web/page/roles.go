@@ -26,7 +26,7 @@ func (f RoleForm) roleField(ctx context.Context) Field {
 	}
 	for _, role := range rights.Roles() {
 		if f.mayGive(ctx, rights.Level{Role: role}) {
-			input.Options = append(input.Options, Option{Value: string(role), Name: Capitalize(string(role))})
+			input.Options = append(input.Options, Option{Value: string(role), Name: fleet.Capitalize(string(role))})
 		}
 	}
 	return input

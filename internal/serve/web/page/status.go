@@ -152,7 +152,7 @@ func FormatMemorySize(n int64) string { return formatBytes(n, 1024, "B", "KiB", 
 func FormatProgress(op fleet.Operation) string {
 	formatAmount := func(n int64) string {
 		if op.Unit == "bytes" {
-			return FormatDiskSize(n)
+			return fleet.FormatBytes(n)
 		}
 		return strings.TrimSpace(fmt.Sprintf("%d %s", n, op.Unit))
 	}
@@ -173,12 +173,4 @@ func FormatCount(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// Plural returns one if n is 1, and several otherwise.
-func Plural(n int, one, several string) string {
-	if n == 1 {
-		return one
-	}
-	return several
 }

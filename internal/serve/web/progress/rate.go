@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 const (
@@ -111,7 +110,7 @@ func (r rate) format(op fleet.Operation) string {
 	}
 	var text []string
 	if op.Unit == "bytes" {
-		text = append(text, page.FormatDiskSize(int64(r.perSecond))+"/s")
+		text = append(text, fleet.FormatBytes(int64(r.perSecond))+"/s")
 	}
 	if op.Total > op.Done {
 		text = append(text, formatEstimate(time.Duration(float64(op.Total-op.Done)/r.perSecond*float64(time.Second)))+" left")

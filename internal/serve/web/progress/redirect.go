@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -43,7 +44,7 @@ func (s *Site) RespondToBulk(w http.ResponseWriter, r *http.Request, all []opera
 	}
 	switch {
 	case err == nil && len(problems) == 0:
-		return s.ReturnToRun(w, r, donePrefix+page.FormatCount(len(done), "server"), done...)
+		return s.ReturnToRun(w, r, donePrefix+fleet.FormatCount(len(done), "server"), done...)
 	case err == nil:
 		err = page.SummarizeRejections(problems, donePrefix, len(done))
 	}

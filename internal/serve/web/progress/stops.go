@@ -135,13 +135,13 @@ func (d StopData) IsGroup() bool { return len(d.Rows) > 1 }
 // Title summarizes what a group of operations asks or where it stopped.
 func (d StopData) Title() string {
 	if !d.NamesServers {
-		return d.titleFor(page.FormatCount(len(d.Rows), "server"))
+		return d.titleFor(fleet.FormatCount(len(d.Rows), "server"))
 	}
 	names := make([]string, len(d.Rows))
 	for i, row := range d.Rows {
 		names[i] = row.Name
 	}
-	return d.titleFor(page.JoinTruncated(names, 2))
+	return d.titleFor(fleet.JoinTruncated(names, 2))
 }
 
 func (d StopData) titleFor(servers string) string {
@@ -168,7 +168,7 @@ func describeSharedAnswer(q fleet.Question) string {
 	switch q.BulkAnswer() {
 	case fleet.AnswerSmallest:
 		d := q.SmallestDisk()
-		return page.JoinNonEmpty(d.Disk.Name, page.FormatDiskSize(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
+		return page.JoinNonEmpty(d.Disk.Name, fleet.FormatBytes(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
 	case fleet.AnswerHide:
 		var all []string
 		for _, d := range q.Disks {

@@ -28,7 +28,7 @@ func NewAdoptResult(adoption adopt.Result) page.AdoptResult {
 	for _, n := range adoption.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {
-			row.Problem, row.Hint = page.Capitalize(n.Err.Error()), fleet.HintOf(n.Err)
+			row.Problem, row.Hint = fleet.Capitalize(n.Err.Error()), fleet.HintOf(n.Err)
 		}
 		out.Nodes = append(out.Nodes, row)
 	}

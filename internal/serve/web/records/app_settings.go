@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 // AppSettings is the program's configuration for display. It holds the locations of secrets, never their values.
@@ -56,7 +55,7 @@ func (a AppSettings) ImageSettings() []Setting {
 	if a.ViaManager {
 		how = "Servers get images from the manager, which downloads each once"
 	}
-	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", page.FormatDiskSize(a.ImageBytes), "IMAGE_CACHE_SIZE"})
+	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", fleet.FormatBytes(a.ImageBytes), "IMAGE_CACHE_SIZE"})
 }
 
 // NetworkSettings lists the listener, the polling intervals and the provider URLs.

@@ -30,7 +30,7 @@ func DescribeBackupPlan(p fleet.BackupPlan) string {
 	case p.KeepFor > 0:
 		kept = "Each stays for " + fleet.FormatDuration(p.KeepFor) + "."
 	case p.Keep > 0:
-		kept = "The manager keeps " + page.FormatCount(p.Keep, "backup") + "."
+		kept = "The manager keeps " + fleet.FormatCount(p.Keep, "backup") + "."
 	}
 	return fmt.Sprintf("A backup is made %s, and saved %s. %s", when, where, kept)
 }
@@ -38,7 +38,7 @@ func DescribeBackupPlan(p fleet.BackupPlan) string {
 // DescribeRestoredCopy returns a sentence about a restore test that passed.
 func DescribeRestoredCopy(d fleet.Drill) string {
 	return fmt.Sprintf("A copy with %s and %s started, and its %s could be decrypted.",
-		page.FormatCount(d.Nodes, "node"), page.FormatCount(d.Namespaces, "namespace"), page.FormatCount(d.Secrets, "Secret"))
+		fleet.FormatCount(d.Nodes, "node"), fleet.FormatCount(d.Namespaces, "namespace"), fleet.FormatCount(d.Secrets, "Secret"))
 }
 
 // BackupAction returns the action that backs up c, or the zero Action if the viewer may not.

@@ -49,7 +49,7 @@ func (s *Site) ForEachServer(r *http.Request, refs []string, do func(fleet.Serve
 
 	combined := fleet.Errorf(fleet.KindOf(problems[0]), "%s", strings.ReplaceAll(errors.Join(problems...).Error(), "\n", "; ")).WithHint("%s", fleet.AdviceOf(problems[0]))
 	if len(out.Done) > 0 {
-		combined.Text = strconv.Itoa(len(out.Done)) + " of " + page.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + combined.Text
+		combined.Text = strconv.Itoa(len(out.Done)) + " of " + fleet.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + combined.Text
 	}
 	out.Err = combined
 	return out

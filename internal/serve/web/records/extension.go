@@ -151,7 +151,7 @@ func newExtensionRow(e fleet.Extension, servers []fleet.Server) extensionRow {
 		}
 	}
 
-	status := page.Status{Tone: page.Ok, Label: fmt.Sprintf("On %d of %s", running, page.FormatCount(nodes, "node"))}
+	status := page.Status{Tone: page.Ok, Label: fmt.Sprintf("On %d of %s", running, fleet.FormatCount(nodes, "node"))}
 	switch {
 	case nodes == 0:
 		status = page.Status{Label: "On no node yet"}

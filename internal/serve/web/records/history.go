@@ -105,7 +105,7 @@ func (s *Site) loadEventEntries(ctx context.Context, f HistoryFilter) (entries [
 	for _, row := range rows {
 		entry := HistoryEntry{At: row.At, Actor: row.Actor, Text: row.Text, Href: row.FilterURL}
 		if row.Name == "" || !strings.HasPrefix(row.Text, row.Name) {
-			entry.Text = page.Capitalize(row.Text)
+			entry.Text = fleet.Capitalize(row.Text)
 		}
 		entries = append(entries, entry)
 	}

@@ -66,7 +66,7 @@ func describeOmittedGroups(groups []planGroup) string {
 	for _, g := range groups[MaxPlanGroups:] {
 		names = append(names, planServerNames(g.Servers)...)
 	}
-	return fmt.Sprintf("%s in %d more groups change in other ways: %s", page.FormatCount(len(names), "more server"), len(groups)-MaxPlanGroups, page.JoinTruncated(names, MaxPlanNames))
+	return fmt.Sprintf("%s in %d more groups change in other ways: %s", fleet.FormatCount(len(names), "more server"), len(groups)-MaxPlanGroups, fleet.JoinTruncated(names, MaxPlanNames))
 }
 
 func commaUnlessLast(i, n int) string {
@@ -139,17 +139,17 @@ func AlreadyBrokenNotice(b patches.BrokenGroup) page.Notice {
 
 // BrokenNotice reports servers whose machine config cannot be generated, with the location of the cause.
 func BrokenNotice(prefix string, b patches.BrokenGroup) page.Notice {
-	return page.Notice{Tone: page.Broken, Text: prefix + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, MaxPlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Remedies, Locations: b.Locations}
+	return page.Notice{Tone: page.Broken, Text: prefix + fleet.FormatCount(len(b.Servers), "server") + ": " + fleet.JoinTruncated(b.Servers, MaxPlanNames) + ". " + fleet.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Remedies, Locations: b.Locations}
 }
 
 func warningNotice(w patches.BrokenGroup) page.Notice {
-	text := page.Capitalize(w.Reason)
+	text := fleet.Capitalize(w.Reason)
 	if len(w.Servers) > 0 {
-		text = "Warning for " + page.JoinTruncated(w.Servers, MaxPlanNames) + ". " + text
+		text = "Warning for " + fleet.JoinTruncated(w.Servers, MaxPlanNames) + ". " + text
 	}
 	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Remedies: w.Remedies, Locations: w.Locations}
 }
 
 func configWarningNotice(w error) page.Notice {
-	return page.Notice{Tone: page.Attention, Text: page.Capitalize(w.Error()), Hint: fleet.HintOf(w), Locations: fleet.LocationsOf(w)}
+	return page.Notice{Tone: page.Attention, Text: fleet.Capitalize(w.Error()), Hint: fleet.HintOf(w), Locations: fleet.LocationsOf(w)}
 }

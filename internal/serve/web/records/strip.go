@@ -9,7 +9,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 const (
@@ -149,8 +148,8 @@ func (st Strip) countChanges() (n int) {
 
 // summary describes the strip for screen readers.
 func (st Strip) summary() string {
-	return fmt.Sprintf("Last %d days: %s, %s, %s", stripDays, page.FormatCount(len(st.Outages), "outage"),
-		page.FormatCount(len(st.Upgrades), "upgrade"), page.FormatCount(st.countChanges(), "change"))
+	return fmt.Sprintf("Last %d days: %s, %s, %s", stripDays, fleet.FormatCount(len(st.Outages), "outage"),
+		fleet.FormatCount(len(st.Upgrades), "upgrade"), fleet.FormatCount(st.countChanges(), "change"))
 }
 
 // changeBarHeight returns the height in pixels of a day's bar of changes.

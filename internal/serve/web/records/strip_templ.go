@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/serve/web/page"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // SmallStrip renders a strip's outages and upgrades, for a list of clusters.
@@ -449,9 +449,9 @@ func stripCard(d stripCardData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var25 string
-			templ_7745c5c3_Var25, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(n, "change"))
+			templ_7745c5c3_Var25, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(n, "change"))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/strip.templ`, Line: 54, Col: 94}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/strip.templ`, Line: 54, Col: 95}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var25))
 			if templ_7745c5c3_Err != nil {

@@ -25,7 +25,7 @@ func describeUnapplied(nodes []fleet.Server) string {
 	if len(nodes) == 1 {
 		phrase = " does not run the saved settings yet: "
 	}
-	return page.FormatCount(len(nodes), "node") + phrase + page.JoinTruncated(names, MaxPlanNames) + "."
+	return fleet.FormatCount(len(nodes), "node") + phrase + fleet.JoinTruncated(names, MaxPlanNames) + "."
 }
 
 // applyButton returns the link that applies the saved settings to these nodes, up to maxApplyNodes.
@@ -35,7 +35,7 @@ func applyButton(nodes []fleet.Server) page.Option {
 	for i, s := range included {
 		ids[i] = s.ID
 	}
-	text := "Apply to " + page.FormatCount(len(included), "node") + "…"
+	text := "Apply to " + fleet.FormatCount(len(included), "node") + "…"
 	if len(included) < len(nodes) {
 		text = strings.Replace(text, "to ", "to the first ", 1)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -41,14 +40,14 @@ func (s *Site) ClusterVersions(ctx context.Context, c fleet.Cluster) (talos, kub
 func talosOffer(c fleet.Cluster, releases []string) Version {
 	offer := Version{Running: c.TalosVersion}
 	for _, release := range releases {
-		if !machineconfig.IsOlder(c.TalosVersion, release) {
+		if !fleet.IsOlder(c.TalosVersion, release) {
 			break
 		}
 		if machineconfig.CheckVersions(release, c.KubernetesVersion) == nil {
 			return Version{Running: c.TalosVersion, Newer: release}
 		}
 		if needed := machineconfig.MinKubernetesForTalos(release, c.KubernetesVersion); needed != "" {
-			offer.Newer, offer.Blocker = release, minorOf(release)+" needs Kubernetes "+minorOf(needed)
+			offer.Newer, offer.Blocker = release, fleet.TrimPatch(release)+" needs Kubernetes "+fleet.TrimPatch(needed)
 		}
 	}
 	return offer
@@ -58,22 +57,16 @@ func talosOffer(c fleet.Cluster, releases []string) Version {
 func kubernetesOffer(c fleet.Cluster) Version {
 	offer := Version{Running: c.KubernetesVersion}
 	targets := []string{c.NextKubernetes(), machineconfig.DefaultKubernetesFor(c.TalosVersion), machineconfig.DefaultKubernetes()}
-	i := slices.IndexFunc(targets, func(target string) bool { return machineconfig.IsOlder(c.KubernetesVersion, target) })
+	i := slices.IndexFunc(targets, func(target string) bool { return fleet.IsOlder(c.KubernetesVersion, target) })
 	if i < 0 {
 		return offer
 	}
 
 	offer.Newer = machineconfig.NextKubernetes(c.KubernetesVersion, targets[i])
 	if needed := machineconfig.MinTalosForKubernetes(c.TalosVersion, offer.Newer); needed != c.TalosVersion {
-		offer.Blocker = minorOf(offer.Newer) + " needs Talos " + minorOf(needed)
+		offer.Blocker = fleet.TrimPatch(offer.Newer) + " needs Talos " + fleet.TrimPatch(needed)
 	}
 	return offer
-}
-
-// minorOf returns "v1.14" for "v1.14.1".
-func minorOf(version string) string {
-	parts := strings.Split(version, ".")
-	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
 // upgradeVerb returns the operation that upgrades a part of a cluster: "Talos" or "Kubernetes".

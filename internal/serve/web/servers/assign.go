@@ -124,7 +124,7 @@ func ephemeralOptions(s fleet.Server) []page.Option {
 	all := []page.Option{{Value: "", Name: "On the install disk"}}
 	for _, d := range s.Facts.Disks {
 		if d.WWID != "" {
-			all = append(all, page.Option{Value: "wwid:" + d.WWID, Name: fmt.Sprintf("%s, %s, %s (%s)", d.Name, page.FormatDiskSize(d.SizeBytes), d.Model, d.WWID)})
+			all = append(all, page.Option{Value: "wwid:" + d.WWID, Name: fmt.Sprintf("%s, %s, %s (%s)", d.Name, fleet.FormatBytes(d.SizeBytes), d.Model, d.WWID)})
 		}
 	}
 	for _, a := range s.Facts.Arrays {
@@ -198,7 +198,7 @@ func (s *Site) redirectAssignedNode(w http.ResponseWriter, r *http.Request, v fl
 	}
 	text := "Saved the assignment of " + v.Name + ". The node has not changed"
 	if note != "" {
-		text += ". " + page.Capitalize(note)
+		text += ". " + fleet.Capitalize(note)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID+"/config", text)
 }

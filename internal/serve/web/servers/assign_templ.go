@@ -169,7 +169,7 @@ func installDiskChoice(f assignForm) templ.Component {
 					}
 					return nil
 				})
-				templ_7745c5c3_Err = diskOption(f, disk.ID(), page.JoinNonEmpty(disk.Name, page.FormatDiskSize(disk.SizeBytes), disk.Model)).Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = diskOption(f, disk.ID(), page.JoinNonEmpty(disk.Name, fleet.FormatBytes(disk.SizeBytes), disk.Model)).Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

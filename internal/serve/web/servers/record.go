@@ -84,7 +84,7 @@ func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.actionLoader(describeProbe), err)
 	}
-	text, server := page.Capitalize(p.Text), "/servers/"+r.PathValue("ref")
+	text, server := fleet.Capitalize(p.Text), "/servers/"+r.PathValue("ref")
 	if p.HostKey != "" {
 		text += "; its host key is " + p.HostKey
 	}

@@ -92,7 +92,7 @@ func diskSortKey(v diskView) int {
 func arrayStatus(a fleet.Array) page.Status {
 	switch {
 	case a.Missing > 0:
-		return page.Status{Tone: page.Attention, Label: page.FormatCount(a.Missing, "member") + " missing", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: fleet.FormatCount(a.Missing, "member") + " missing", Detail: ""}
 	case a.Active:
 		return page.Status{Tone: page.Ok, Label: "Running in the rescue system", Detail: ""}
 	}

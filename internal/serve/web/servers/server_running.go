@@ -74,7 +74,7 @@ func (c runningComparison) isInSync() bool {
 // acceptLayerOptions returns the layers that can receive the patches, best first.
 func acceptLayerOptions(accepted manage.AcceptResult) []page.Option {
 	return page.BuildOptions(nil, accepted.Layers, func(l manage.AcceptedLayer) page.Option {
-		name := page.Capitalize(l.LayerRef.String())
+		name := fleet.Capitalize(l.LayerRef.String())
 		if l.Nodes > 1 {
 			name += ": all " + strconv.Itoa(l.Nodes) + " nodes run the same"
 		}

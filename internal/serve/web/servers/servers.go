@@ -179,7 +179,7 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		return s.RedirectDone(w, r, "/servers", "Synced all accounts: "+page.FormatCount(n, "server")+" listed")
+		return s.RedirectDone(w, r, "/servers", "Synced all accounts: "+fleet.FormatCount(n, "server")+" listed")
 	}
 
 	all, err := s.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
@@ -197,7 +197,7 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 		synced = append(synced, v.AccountID)
 	}
 
-	return s.RedirectDone(w, r, "/servers", "Synced "+page.FormatCount(len(synced), "account")+" of "+page.FormatCount(len(all), "chosen server"))
+	return s.RedirectDone(w, r, "/servers", "Synced "+fleet.FormatCount(len(synced), "account")+" of "+fleet.FormatCount(len(all), "chosen server"))
 }
 
 // bulkButtons returns the actions on the checked servers that the viewer may take.

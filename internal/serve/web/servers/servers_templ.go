@@ -343,9 +343,9 @@ func serversTable(d serversData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var12 string
-				templ_7745c5c3_Var12, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(d.AllCount, "server"))
+				templ_7745c5c3_Var12, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(d.AllCount, "server"))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 92, Col: 48}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 92, Col: 49}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var12))
 				if templ_7745c5c3_Err != nil {
@@ -1280,12 +1280,12 @@ func serverCell(column string, row records.ServerRow, actions []page.Action) tem
 				return templ_7745c5c3_Err
 			}
 		case "memory":
-			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.MemoryBytes, page.FormatMemorySize)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.MemoryBytes, fleet.FormatBinaryBytes)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "disks":
-			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.DiskBytes, page.FormatDiskSize)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.DiskBytes, fleet.FormatBytes)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -162,7 +162,7 @@ func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+": it lists "+page.FormatCount(n, "server"))
+	return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+": it lists "+fleet.FormatCount(n, "server"))
 }
 
 // RotateCredentials verifies new credentials and then replaces the old ones.
@@ -202,7 +202,7 @@ func (s *Site) SyncAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.RedirectDone(w, r, "/accounts", a.Name+" lists "+page.FormatCount(n, "server"))
+	return s.RedirectDone(w, r, "/accounts", a.Name+" lists "+fleet.FormatCount(n, "server"))
 }
 
 func (s *Site) RemoveAccount(w http.ResponseWriter, r *http.Request) error {

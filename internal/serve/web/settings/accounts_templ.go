@@ -163,9 +163,9 @@ func accountsTable(rows []accountRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var6 string
-				templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(row.Status.Detail))
+				templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.Capitalize(row.Status.Detail))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/accounts.templ`, Line: 39, Col: 44}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/accounts.templ`, Line: 39, Col: 45}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var6))
 				if templ_7745c5c3_Err != nil {
@@ -489,9 +489,9 @@ func accountsTable(rows []accountRow) templ.Component {
 						return templ_7745c5c3_Err
 					}
 					var templ_7745c5c3_Var23 string
-					templ_7745c5c3_Var23, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(row.Servers+row.Missing, "server"))
+					templ_7745c5c3_Var23, templ_7745c5c3_Err = templ.JoinStringErrs(fleet.FormatCount(row.Servers+row.Missing, "server"))
 					if templ_7745c5c3_Err != nil {
-						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/accounts.templ`, Line: 86, Col: 158}
+						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/accounts.templ`, Line: 86, Col: 159}
 					}
 					_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var23))
 					if templ_7745c5c3_Err != nil {
