@@ -74,23 +74,3 @@ func union(have, more []string) []string {
 
 // VanillaSchematic is the ID of the empty schematic. It is a hash of the content, so it is the same at every image factory.
 const VanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
-
-// SchematicReport lists the parts of a schematic that one Talos version lacks. No image can be built for that version while
-// anything is missing.
-type SchematicReport struct {
-	TalosVersion string
-	Missing      []MissingItem
-	Renamed      []RenamedExtension // found under another name
-	UsedBy       []string           // clusters and servers with this version, "cluster prod"
-}
-
-// MissingItem is an extension, overlay or feature that a Talos version lacks.
-type MissingItem struct {
-	Kind    string   // "extension", "overlay" or "feature"
-	Name    string   // siderolabs/gvisor
-	Text    string   // further explanation; may be empty
-	Nearest []string // similar names that exist
-}
-
-// RenamedExtension is an extension that has another name in a Talos version. The factory resolves the name.
-type RenamedExtension struct{ From, To string }

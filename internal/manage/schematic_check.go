@@ -16,7 +16,7 @@ import (
 
 // CheckSchematic reports which parts of a schematic a Talos version lacks. If version is empty, it checks the versions of the
 // clusters that use the schematic, or else the newest version.
-func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fleet.SchematicReport, error) {
+func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]client.SchematicReport, error) {
 	s, err := m.Store.Schematic(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 	if err != nil {
 		return nil, err
 	}
-	var reports []fleet.SchematicReport
+	var reports []client.SchematicReport
 	for _, v := range versions {
 		r, err := m.Factory.CheckSupport(ctx, parts, v)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -256,17 +257,17 @@ func (m *Manager) ParseCustomization(s fleet.Schematic) (fleet.Customization, er
 
 // SearchExtensions returns the official extensions of a Talos version whose name or description contains search, ignoring case.
 // An empty version means the newest.
-func (m *Manager) SearchExtensions(ctx context.Context, version, search string) (usedVersion string, found []imagefactory.Extension, err error) {
+func (m *Manager) SearchExtensions(ctx context.Context, version, search string) (usedVersion string, found []client.Extension, err error) {
 	usedVersion = m.versionOrNewest(ctx, version)
 	all, err := m.Factory.Extensions(ctx, usedVersion)
-	return usedVersion, slices.DeleteFunc(all, func(e imagefactory.Extension) bool { return !anyContainsFold(search, e.Name, e.Description) }), err
+	return usedVersion, slices.DeleteFunc(all, func(e client.Extension) bool { return !anyContainsFold(search, e.Name, e.Description) }), err
 }
 
 // SearchOverlays is like SearchExtensions, but matches the names and images of overlays.
-func (m *Manager) SearchOverlays(ctx context.Context, version, search string) (usedVersion string, found []imagefactory.Overlay, err error) {
+func (m *Manager) SearchOverlays(ctx context.Context, version, search string) (usedVersion string, found []client.OfficialOverlay, err error) {
 	usedVersion = m.versionOrNewest(ctx, version)
 	all, err := m.Factory.Overlays(ctx, usedVersion)
-	return usedVersion, slices.DeleteFunc(all, func(o imagefactory.Overlay) bool { return !anyContainsFold(search, o.Name, o.Image) }), err
+	return usedVersion, slices.DeleteFunc(all, func(o client.OfficialOverlay) bool { return !anyContainsFold(search, o.Name, o.Image) }), err
 }
 
 func (m *Manager) versionOrNewest(ctx context.Context, version string) string {

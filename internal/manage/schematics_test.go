@@ -120,14 +120,14 @@ func TestMissingPartsOfAVersionAreReported(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "storage", Parts: extensions("drbd", "siderolabs/i915-ucode")}))(t)
-	renamed := []fleet.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}
-	missing := []fleet.MissingItem{{Kind: "extension", Name: "siderolabs/drbd"}}
+	renamed := []client.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}
+	missing := []client.MissingPart{{Kind: "extension", Name: "siderolabs/drbd"}}
 	for _, c := range []struct {
 		why, version string
-		want         []fleet.SchematicReport
+		want         []client.SchematicReport
 	}{
-		{"of the newest", "", []fleet.SchematicReport{{TalosVersion: "v1.14.1", Renamed: renamed}}},
-		{"of the one that is asked for", "v1.15.0-alpha.0", []fleet.SchematicReport{{TalosVersion: "v1.15.0-alpha.0", Missing: missing, Renamed: renamed}}},
+		{"of the newest", "", []client.SchematicReport{{TalosVersion: "v1.14.1", Renamed: renamed}}},
+		{"of the one that is asked for", "v1.15.0-alpha.0", []client.SchematicReport{{TalosVersion: "v1.15.0-alpha.0", Missing: missing, Renamed: renamed}}},
 	} {
 		if diff := cmp.Diff(c.want, ok(l.CheckSchematic(t.Context(), "storage", c.version))(t)); diff != "" {
 			t.Errorf("%s: %s", c.why, diff)

@@ -3,20 +3,14 @@ package operation
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// ApprovalSetting is whether a cluster requires a second person's yes.
-type ApprovalSetting struct {
-	Required       bool
-	Administrators []string // they may say yes to everything
-	Warnings       []string // sentences: what keeps approvals from working
-}
-
 // ApprovalSetting returns whether a cluster requires approval.
-func (r *Runner) ApprovalSetting(ctx context.Context, clusterID string) (s ApprovalSetting, err error) {
+func (r *Runner) ApprovalSetting(ctx context.Context, clusterID string) (s client.Approval, err error) {
 	if s.Required, err = r.Store.RequiresApproval(ctx, clusterID); err != nil || !s.Required {
 		return s, err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -26,7 +27,7 @@ type Definition struct {
 	// question is not asked.
 	Confirmation func(ctx context.Context, in Request) (fleet.Question, error)
 	// TextChanges, if set, returns the settings texts that the operation would change, for a dry run.
-	TextChanges func(ctx context.Context, in Request) ([]TextChange, error)
+	TextChanges func(ctx context.Context, in Request) ([]client.TextChange, error)
 	// RetryPoint returns the step at which to resume a stopped operation ("" for where it stopped) and the values to set. If
 	// nil, RetryStep is used.
 	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -15,7 +16,7 @@ import (
 
 const nodeDetailsTimeout = 10 * time.Second
 
-func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Details, err error) {
+func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details client.NodeInside, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
 	node, err := r.connectIfNode(ctx, s)
@@ -48,7 +49,7 @@ func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(details.Services, func(x talos.ServiceDetails) bool { return x.ID == serviceID })
+	i := slices.IndexFunc(details.Services, func(x client.NodeService) bool { return x.ID == serviceID })
 	if i < 0 {
 		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Ref()))
 	}
@@ -120,7 +121,7 @@ func (r *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 	defer node.Close()
 	switch source {
 	case "events":
-		return node.StreamEvents(ctx, tailLines, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
+		return node.StreamEvents(ctx, tailLines, func(e client.NodeEvent) error { return emit(e.Kind + "  " + e.Text) })
 	case "kernel":
 		return streamKernelLog(ctx, node, int(tailLines), follow, emit)
 	}

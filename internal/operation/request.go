@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -89,15 +90,9 @@ type DryRunResult struct {
 	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
 	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
 	Plan     NodePlan
-	Texts    []TextChange // the settings that it changes
-	Approval string       // sentences about the second person's yes that it would wait for, or ""
-	Problem  error        // why it would be refused, or nil
-}
-
-// TextChange is a settings text before and after an operation. It holds no secrets.
-type TextChange struct {
-	Name    string // "config base, patch all"
-	Was, Is string // "" if the text does not exist
+	Texts    []client.TextChange // the settings that it changes
+	Approval string              // sentences about the second person's yes that it would wait for, or ""
+	Problem  error               // why it would be refused, or nil
 }
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.

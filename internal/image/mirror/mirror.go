@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/redirect"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
@@ -124,7 +125,7 @@ func writeRegistryError(w http.ResponseWriter, status int, code, reason string) 
 // rejectedClients tracks the addresses that were denied since the start.
 type rejectedClients struct {
 	mu       sync.Mutex
-	byAddr   map[netip.Addr]*RejectedClient
+	byAddr   map[netip.Addr]*client.MirrorStranger
 	warnedAt time.Time
 }
 
@@ -133,15 +134,15 @@ const maxRejectedClients = 1000
 func (c *rejectedClients) add(from netip.Addr, now time.Time, log *slog.Logger) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	client := c.byAddr[from]
-	if client == nil {
+	entry := c.byAddr[from]
+	if entry == nil {
 		if c.byAddr == nil || len(c.byAddr) >= maxRejectedClients {
-			c.byAddr = map[netip.Addr]*RejectedClient{}
+			c.byAddr = map[netip.Addr]*client.MirrorStranger{}
 		}
-		client = &RejectedClient{Address: from}
-		c.byAddr[from] = client
+		entry = &client.MirrorStranger{Address: from.String()}
+		c.byAddr[from] = entry
 	}
-	client.Requests, client.Last = client.Requests+1, now
+	entry.Requests, entry.Last = entry.Requests+1, now
 	if now.Sub(c.warnedAt) > time.Minute {
 		c.warnedAt = now
 		log.Warn("images are refused: no node has this address; to allow it, add it to the setting mirror-from", "from", from)

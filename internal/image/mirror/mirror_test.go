@@ -194,7 +194,7 @@ func TestAHundredNodesAreOneDownloadOfAnImage(t *testing.T) {
 		t.Errorf("the registry gave %d files", n)
 	}
 	status := s.mirror.Status()
-	if len(status.Images) != 1 || status.Images[0].Name != "ghcr.io/owner/app" || status.Images[0].Tags[0] != "v1" || status.ServedBytes < 99*status.FetchedBytes || status.FetchedBytes < 600_000 {
+	if len(status.Images) != 1 || status.Images[0].Name != "ghcr.io/owner/app" || status.Images[0].Tags[0] != "v1" || status.Given < 99*status.Fetched || status.Fetched < 600_000 {
 		t.Errorf("it says %+v", status)
 	}
 }
@@ -256,7 +256,7 @@ func TestAPrivateImageNeedsTheLoginOfTheFile(t *testing.T) {
 	if _, err := s.pull("ghcr.io/owner/app:v1"); err == nil || !strings.Contains(err.Error(), "see the setting mirror-logins") {
 		t.Errorf("with a wrong login: %v", err)
 	}
-	if lacked := s.mirror.Status().Images[0].Failure; !strings.Contains(lacked, "mirror-logins") {
+	if lacked := s.mirror.Status().Images[0].Lacked; !strings.Contains(lacked, "mirror-logins") {
 		t.Errorf("the page says %q", lacked)
 	}
 	write("ghcr.io", "robot", time.Minute)
@@ -306,7 +306,7 @@ func TestARejectedRequestGetsAReason(t *testing.T) {
 			t.Errorf("%s: %v", tc.why, err)
 		}
 	}
-	if all := closed.mirror.Status().RejectedClients; len(all) != 1 || all[0].Address.String() != "127.0.0.1" || all[0].Requests == 0 {
+	if all := closed.mirror.Status().Strangers; len(all) != 1 || all[0].Address != "127.0.0.1" || all[0].Requests == 0 {
 		t.Errorf("the stranger is %+v", all)
 	}
 	if err := crane.Push(must(random.Image(10, 1)), s.host()+"/ghcr.io/owner/app:v3"); err == nil {

@@ -43,7 +43,7 @@ func TestReferrersAreCachedLikeTags(t *testing.T) {
 	check("all pages", path, http.StatusOK, sbom, signature)
 	check("as containerd asks", "library/"+path+"?ns=docker.io&artifactType=application/spdx%2Bjson", http.StatusOK, sbom)
 	check("a registry without referrers: clients ask for a tag next", "ghcr.io/app/referrers/"+old.push(t, "app:v1", 1), http.StatusNotFound)
-	if all := s.mirror.Status().Images; len(all) != 1 || len(all[0].Tags) > 0 || all[0].Failure != "" {
+	if all := s.mirror.Status().Images; len(all) != 1 || len(all[0].Tags) > 0 || all[0].Lacked != "" {
 		t.Errorf("the page shows %+v", all)
 	}
 

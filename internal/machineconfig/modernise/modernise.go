@@ -3,6 +3,7 @@ package modernise
 import (
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -26,13 +27,13 @@ type Options struct {
 
 // Result is a rewritten patch, with the changes made and the work left to do by hand.
 type Result struct {
-	Text         string    `json:"text"`                   // for all nodes of Options.Role; empty if nothing remains
-	ControlPlane string    `json:"controlPlane,omitempty"` // a separate patch for control planes, applied after Text; only if Options.Role is empty
-	Changed      bool      `json:"changed"`
-	Changes      []Change  `json:"changes,omitempty"`
-	Notes        []Note    `json:"notes,omitempty"`
-	Schematic    Schematic `json:"schematic"`
-	Proof        Proof     `json:"proof"`
+	Text         string                `json:"text"`                   // for all nodes of Options.Role; empty if nothing remains
+	ControlPlane string                `json:"controlPlane,omitempty"` // a separate patch for control planes, applied after Text; only if Options.Role is empty
+	Changed      bool                  `json:"changed"`
+	Changes      []client.FieldRewrite `json:"changes,omitempty"`
+	Notes        []Note                `json:"notes,omitempty"`
+	Schematic    Schematic             `json:"schematic"`
+	Proof        Proof                 `json:"proof"`
 }
 
 // Schematic holds the parts of a patch that affect the boot image and must move to the schematic.
@@ -43,15 +44,6 @@ type Schematic struct {
 
 // SchematicCommentPrefix starts the comments in a saved patch that list what moved to the schematic.
 const SchematicCommentPrefix = "# belongs into the schematic: "
-
-// Change describes one rewritten field.
-type Change struct {
-	Line  int      `json:"line,omitempty"` // 1-based line in the old text
-	Path  string   `json:"path,omitempty"` // machine.network.hostname
-	To    []string `json:"to,omitempty"`   // target documents, such as "VLANConfig eth0.4000"; empty if dropped
-	Why   string   `json:"why,omitempty"`
-	Since string   `json:"since,omitempty"` // first Talos version with the new form, such as v1.12
-}
 
 type NoteKind string
 

@@ -6,6 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -67,7 +68,7 @@ func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
 		return
 	}
 
-	w.changes = append(w.changes, Change{
+	w.changes = append(w.changes, client.FieldRewrite{
 		Line: op.Line, Path: w.vars.unmask(path), To: []string{"v1alpha1"}, Since: formatMinor(minorMultiDocument),
 		Why: "RFC 6902 cannot patch a config of more than one document",
 	})

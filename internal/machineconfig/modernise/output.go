@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/client"
 )
 
 func (w *rewriter) buildResult() *Result {
@@ -12,7 +14,7 @@ func (w *rewriter) buildResult() *Result {
 	if !res.Changed {
 		return res
 	}
-	slices.SortStableFunc(res.Changes, func(a, b Change) int { return a.Line - b.Line })
+	slices.SortStableFunc(res.Changes, func(a, b client.FieldRewrite) int { return a.Line - b.Line })
 	slices.SortStableFunc(res.Notes, func(a, b Note) int { return a.Line - b.Line })
 	var all, planeDocs []string
 	for _, d := range w.docs {

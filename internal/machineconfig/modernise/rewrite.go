@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -41,7 +42,7 @@ type rewriter struct {
 	current     *document // the v1alpha1 document being rewritten
 	writtenDocs []string  // documents that the current rule wrote
 	src         *parsedPatch
-	changes     []Change
+	changes     []client.FieldRewrite
 	notes       []Note
 	schematic   Schematic
 }
@@ -171,7 +172,7 @@ func (w *rewriter) deletesKind(kind string) bool {
 
 func (w *rewriter) recordChange(f legacyField, reason string, since int) {
 	w.current.touched = true
-	w.changes = append(w.changes, Change{
+	w.changes = append(w.changes, client.FieldRewrite{
 		Line: f.line, Path: w.vars.unmask(f.path), To: w.writtenDocs, Why: w.vars.unmask(reason), Since: formatMinor(since),
 	})
 	w.writtenDocs = nil

@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -36,7 +37,7 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		}
 		w.current.touched = true
 		d.root, d.raw = nil, ""
-		w.changes = append(w.changes, Change{
+		w.changes = append(w.changes, client.FieldRewrite{
 			Line: line, Path: d.id(), To: []string{"v1alpha1"},
 			Why: d.kind + " is known since Talos " + formatMinor(b.since), Since: formatMinor(oldestMinor),
 		})
@@ -48,7 +49,7 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		i := yamlnode.KeyIndex(d.root, "hostname")
 		line := d.root.Content[i].Line
 		d.root.Content = append(d.root.Content[:i:i], append([]*yaml.Node{yamlnode.String("auto"), yamlnode.String("off")}, d.root.Content[i:]...)...)
-		w.changes = append(w.changes, Change{
+		w.changes = append(w.changes, client.FieldRewrite{
 			Line: line, Path: "HostnameConfig.auto", To: []string{"HostnameConfig"}, Since: formatMinor(minorMultiDocument),
 			Why: "the generated HostnameConfig names the node by itself, and both at once are refused",
 		})

@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -22,7 +23,7 @@ var argumentSections = []struct{ path, of string }{
 // RewriteForUpgrade rewrites a patch for nodes that are upgraded to a Talos version. The cluster keeps its config form, so only
 // settings that the version rejects in every form are changed, and earlier versions accept the result too. It returns the
 // original text if nothing changes, or if the patch is RFC 6902.
-func RewriteForUpgrade(text, version string) (string, []Change, error) {
+func RewriteForUpgrade(text, version string) (string, []client.FieldRewrite, error) {
 	minor, err := parseSupportedMinor(version)
 	if err != nil {
 		return text, nil, err

@@ -3,17 +3,13 @@ package schema
 import (
 	"slices"
 	"strings"
-)
 
-type Completion struct {
-	Label  string // the key, kind or value to display
-	Insert string // replaces the word before the cursor
-	Info   Info
-}
+	"github.com/talos-manager/talos-manager/client"
+)
 
 // Complete returns the completions at a position in an unfinished text. Line and column are 1-based, and columns count
 // characters. Required fields come first, then the others by name, and deprecated fields last.
-func Complete(text []byte, line, column int, version string) []Completion {
+func Complete(text []byte, line, column int, version string) []client.Completion {
 	t := loadTable()
 	r := t.findRelease(version)
 	cur := locateCursor(text, line, column)
@@ -22,7 +18,7 @@ func Complete(text []byte, line, column int, version string) []Completion {
 		case "kind":
 			return t.completeKind(cur.word, r)
 		case "apiVersion":
-			return filterCompletions([]Completion{{Label: "v1alpha1", Insert: "v1alpha1"}}, cur.word)
+			return filterCompletions([]client.Completion{{Label: "v1alpha1", Insert: "v1alpha1"}}, cur.word)
 		}
 	}
 	e, fieldPath, ok := t.lookupCursor(cur, r)
@@ -55,17 +51,17 @@ func (t *table) lookupCursor(cur cursor, r release) (*entry, *pathPattern, bool)
 	return e, fieldPath, true
 }
 
-func (t *table) completeKind(word string, r release) []Completion {
-	var out []Completion
+func (t *table) completeKind(word string, r release) []client.Completion {
+	var out []client.Completion
 	for _, e := range t.kinds {
 		if e.existsIn(r) && e.name != V1Alpha1 {
-			out = append(out, Completion{Label: e.name, Insert: e.name, Info: t.describe(e.name, "", e, r)})
+			out = append(out, client.Completion{Label: e.name, Insert: e.name, Field: t.describe(e.name, "", e, r)})
 		}
 	}
 	return filterCompletions(out, word)
 }
 
-func (t *table) completeValue(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
+func (t *table) completeValue(e *entry, cur cursor, fieldPath *pathPattern, r release) []client.Completion {
 	i := t.describe(cur.kind, fieldPath.String(), e, r)
 	values := i.Values
 	if e.typeIn(r).typ == "bool" {
@@ -74,9 +70,9 @@ func (t *table) completeValue(e *entry, cur cursor, fieldPath *pathPattern, r re
 	if e.typeIn(r).typ == typeList || e.typeIn(r).typ == typeObject {
 		return nil
 	}
-	var out []Completion
+	var out []client.Completion
 	for _, v := range values {
-		out = append(out, Completion{Label: v, Insert: quoteIfNeeded(v, e.typeIn(r).typ), Info: i})
+		out = append(out, client.Completion{Label: v, Insert: quoteIfNeeded(v, e.typeIn(r).typ), Field: i})
 	}
 	return filterCompletions(out, cur.word)
 }
@@ -92,23 +88,29 @@ func quoteIfNeeded(v, typ string) string {
 	return v
 }
 
-func (t *table) completeField(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
+func (t *table) completeField(e *entry, cur cursor, fieldPath *pathPattern, r release) []client.Completion {
 	if len(cur.path) == 0 && cur.kind == V1Alpha1 && !slices.Contains(cur.siblingKeys, "machine") && !slices.Contains(cur.siblingKeys, "cluster") {
-		head := Completion{Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ", Info: Info{Description: "Begins a document of its own kind.", Since: t.formatMinor(0)}}
-		return append(t.completeChildren(e, cur, fieldPath, r), filterCompletions([]Completion{head}, cur.word)...)
+		head := client.Completion{
+			Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ",
+			Field: client.FieldInfo{Description: "Begins a document of its own kind.", Since: t.formatMinor(0)},
+		}
+		return append(t.completeChildren(e, cur, fieldPath, r), filterCompletions([]client.Completion{head}, cur.word)...)
 	}
 	return t.completeChildren(e, cur, fieldPath, r)
 }
 
-func (t *table) completeChildren(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
-	var out []Completion
+func (t *table) completeChildren(e *entry, cur cursor, fieldPath *pathPattern, r release) []client.Completion {
+	var out []client.Completion
 	for _, c := range e.children {
 		if !c.existsIn(r) || c.name == "[]" || c.name == "*" || slices.Contains(cur.siblingKeys, c.name) {
 			continue
 		}
-		out = append(out, Completion{Label: c.name, Insert: c.name + ":" + suffixAfterColon(c, r), Info: t.describe(cur.kind, fieldPath.extend(c.name).String(), c, r)})
+		out = append(out, client.Completion{
+			Label: c.name, Insert: c.name + ":" + suffixAfterColon(c, r),
+			Field: t.describe(cur.kind, fieldPath.extend(c.name).String(), c, r),
+		})
 	}
-	slices.SortStableFunc(out, func(a, b Completion) int {
+	slices.SortStableFunc(out, func(a, b client.Completion) int {
 		if x, y := completionRank(a), completionRank(b); x != y {
 			return x - y
 		}
@@ -126,23 +128,23 @@ func suffixAfterColon(e *entry, r release) string {
 	return " "
 }
 
-func completionRank(c Completion) int {
+func completionRank(c client.Completion) int {
 	switch {
-	case c.Info.Deprecated != "":
+	case c.Field.Deprecated != "":
 		return 2
-	case c.Info.Required:
+	case c.Field.Required:
 		return 0
 	}
 	return 1
 }
 
 // filterCompletions returns the items that start with word, followed by the items that contain it.
-func filterCompletions(items []Completion, word string) []Completion {
+func filterCompletions(items []client.Completion, word string) []client.Completion {
 	word = strings.ToLower(strings.Trim(word, `"' `))
 	if word == "" {
 		return items
 	}
-	var byPrefix, bySubstring []Completion
+	var byPrefix, bySubstring []client.Completion
 	for _, i := range items {
 		switch label := strings.ToLower(i.Label); {
 		case strings.HasPrefix(label, word):

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
@@ -80,16 +81,16 @@ func TestCompletion(t *testing.T) {
 func TestCompletionOrdersAndExplains(t *testing.T) {
 	items := schema.Complete([]byte("machine:\n  "), 2, 3, "v1.14")
 	indexOf := func(label string) int {
-		return slices.IndexFunc(items, func(i schema.Completion) bool { return i.Label == label })
+		return slices.IndexFunc(items, func(i client.Completion) bool { return i.Label == label })
 	}
 	if indexOf("certSANs") > indexOf("sysctls") {
 		t.Error("a deprecated field is offered before others")
 	}
 	sysctls := items[indexOf("sysctls")]
-	if sysctls.Insert != "sysctls:" || sysctls.Info.Deprecated != "v1.14" || !strings.Contains(sysctls.Info.Instead, "SysctlConfig") {
+	if sysctls.Insert != "sysctls:" || sysctls.Field.Deprecated != "v1.14" || !strings.Contains(sysctls.Field.Instead, "SysctlConfig") {
 		t.Errorf("%+v", sysctls)
 	}
-	if token := items[indexOf("token")]; token.Insert != "token: " || token.Info.Type != "text" || token.Info.Description == "" {
+	if token := items[indexOf("token")]; token.Insert != "token: " || token.Field.Type != "text" || token.Field.Description == "" {
 		t.Errorf("%+v", token)
 	}
 	for _, i := range schema.Complete([]byte("apiVersion: v1alpha1\nkind: HostnameConfig\nauto: "), 3, 7, "v1.14") {

@@ -6,11 +6,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
 // Hover describes the kind or field whose key or value is at a position. Line and column are 1-based, and columns count characters.
-func Hover(text []byte, line, column int, version string) (Info, bool) {
+func Hover(text []byte, line, column int, version string) (client.FieldInfo, bool) {
 	t := loadTable()
 	r := t.findRelease(version)
 	cur, ok := cursorFromNodes(text, line, column)
@@ -18,14 +19,14 @@ func Hover(text []byte, line, column int, version string) (Info, bool) {
 		cur, ok = cursorFromLine(text, line, column)
 	}
 	if !ok {
-		return Info{}, false
+		return client.FieldInfo{}, false
 	}
 	if len(cur.path) == 1 && cur.path[0] == "kind" {
 		cur.path = nil // describe the document, not its kind field
 	}
 	e, fieldPath, ok := t.lookupCursor(cur, releaseWithKind(t, cur.kind, r))
 	if !ok {
-		return Info{}, false
+		return client.FieldInfo{}, false
 	}
 	return t.describe(cur.kind, fieldPath.String(), e, r), true
 }

@@ -3,25 +3,12 @@ package schema
 import (
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
 )
 
 // V1Alpha1 is the pseudo-kind of the document with machine: and cluster:.
 const V1Alpha1 = "v1alpha1"
-
-// Info describes a document kind or one of its fields.
-type Info struct {
-	Kind        string   // such as KubeSpanConfig, or V1Alpha1
-	Path        string   // such as machine.network.interfaces[].addresses; empty for the document
-	Type        string   // for display: "text", "list of maps", "size like 10GB"
-	Values      []string // allowed values, if known
-	Required    bool
-	Since       string // first Talos version with it, such as v1.12 or v1.12.9; at most as old as the table
-	Until       string // last Talos version with it; empty if the newest has it
-	Deprecated  string // first version that deprecates it; empty unless the requested version does
-	Instead     string // what to write instead, if deprecated
-	Description string // one paragraph per line
-	Examples    []string
-}
 
 // Versions returns the Talos minor versions in the table, starting with v1.6.
 func Versions() []string {
@@ -39,10 +26,10 @@ func Versions() []string {
 func Releases() []string { return slices.Clone(loadTable().releases) }
 
 // Kinds returns the document kinds of a Talos version: V1Alpha1 first, then by name.
-func Kinds(version string) []Info {
+func Kinds(version string) []client.FieldInfo {
 	t := loadTable()
 	r := t.findRelease(version)
-	var out []Info
+	var out []client.FieldInfo
 	for _, e := range t.kinds {
 		if e.existsIn(r) {
 			out = append(out, t.describe(e.name, "", e, r))
@@ -53,12 +40,12 @@ func Kinds(version string) []Info {
 
 // LookupField returns the field at a path, or false if the Talos version lacks it. List elements are written [] or [0], and map
 // values [] or ["key"]. An empty path is the document itself.
-func LookupField(kind, path, version string) (Info, bool) {
+func LookupField(kind, path, version string) (client.FieldInfo, bool) {
 	t := loadTable()
 	r := t.findRelease(version)
 	e := t.find(kind, path)
 	if e == nil || !e.existsIn(r) {
-		return Info{}, false
+		return client.FieldInfo{}, false
 	}
 	var p *pathPattern
 	for _, s := range splitPath(path) {
@@ -87,10 +74,10 @@ func (p *pathPattern) extend(s string) *pathPattern {
 	return &pathPattern{p.text + "." + s}
 }
 
-// describe returns the Info of an entry in a release.
-func (t *table) describe(kind, path string, e *entry, r release) Info {
+// describe returns the description of an entry in a release.
+func (t *table) describe(kind, path string, e *entry, r release) client.FieldInfo {
 	f := e.typeIn(r)
-	i := Info{
+	i := client.FieldInfo{
 		Kind: kind, Path: path, Type: typeName(e, r), Values: f.values, Required: e.required,
 		Since: t.formatRelease(e.releases[0].from), Description: e.description, Examples: e.examples,
 	}

@@ -2,30 +2,15 @@ package patches
 
 import (
 	"context"
-	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// PatchBlame attributes each line of a patch to the save that wrote it.
-type PatchBlame struct {
-	Patch string
-	Lines []BlameLine
-}
-
-// BlameLine is a redacted line of a patch, with the save that wrote it.
-type BlameLine struct {
-	Text     string
-	Revision string
-	Actor    string
-	At       time.Time
-	Why      string
-}
-
 // Blame returns the author of each line of a layer's published patches. Lines keep their origin when a patch is renamed or moved
 // within the layer.
-func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error) {
+func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]client.PatchBlame, error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -44,13 +29,13 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 		origins, last = advanceBlame(last, origins, entry), entry.Contents
 	}
 
-	out := []PatchBlame{}
+	out := []client.PatchBlame{}
 	redactor := snap.layerRedactor(layer, last)
 	for _, p := range last.Patches {
-		b := PatchBlame{Patch: p.Name, Lines: []BlameLine{}}
+		b := client.PatchBlame{Patch: p.Name, Lines: []client.BlameLine{}}
 		for i, text := range redactLines(redactor, p.Text) {
 			r := origins[p.Name][i]
-			b.Lines = append(b.Lines, BlameLine{Text: text, Revision: r.Revision, Actor: r.Actor, At: r.At, Why: r.Reason})
+			b.Lines = append(b.Lines, client.BlameLine{Text: text, Revision: r.Revision, Actor: r.Actor, At: r.At, Why: r.Reason})
 		}
 		out = append(out, b)
 	}

@@ -136,14 +136,14 @@ func TestRevisionsAreCompared(t *testing.T) {
 		t.Errorf("difference (-want +got):\n%s", diff)
 	}
 
-	if same := ok(l.DiffRevisions(ctx, ref, two.Revision, "current"))(t); !same.Empty() {
+	if same := ok(l.DiffRevisions(ctx, ref, two.Revision, "current"))(t); len(same.Patches)+len(same.Fields) > 0 {
 		t.Errorf("a revision differs from itself: %+v", same)
 	}
 	_, err := l.DiffRevisions(ctx, ref, "current", "draft")
 	refused(t, "there is no draft", err, fleet.NotFound, "no draft", itself)
 	reordered := ok(l.MovePatch(ctx, "test", ref, "a", 0, patches.SaveOptions{}))(t)
 	d = ok(l.DiffRevisions(ctx, ref, two.Revision, reordered.Revision))(t)
-	if len(d.Patches) != 2 || d.Patches[0].Op != diff.Moved || d.Patches[0].From != "2. all" || d.Patches[0].To != "1. all" {
+	if len(d.Patches) != 2 || d.Patches[0].Op != string(diff.Moved) || d.Patches[0].From != "2. all" || d.Patches[0].To != "1. all" {
 		t.Errorf("moved: %+v", d.Patches)
 	}
 }

@@ -77,8 +77,8 @@ type checkedNode struct {
 	conn    *talos.Node
 	answers bool       // to the manager, through Talos' API
 	seen    netip.Addr // the manager's address, as the node sees it
-	links   []talos.Link
-	peers   []talos.KubeSpanPeer // of a control plane
+	links   []client.NodeLink
+	peers   []client.NodePeer // of a control plane
 	ports   []checkedPort
 }
 

@@ -124,27 +124,27 @@ func (p *checkedPath) isConnected(ctx context.Context) (connected bool) {
 	}) == nil && connected
 }
 
-func (n *checkedNode) linkWith(a netip.Addr) talos.Link {
+func (n *checkedNode) linkWith(a netip.Addr) client.NodeLink {
 	for _, l := range n.links {
 		if slices.ContainsFunc(l.Addresses, func(prefix string) bool { return strings.HasPrefix(prefix, a.String()+"/") }) {
 			return l
 		}
 	}
-	return talos.Link{}
+	return client.NodeLink{}
 }
 
 // peerOf returns what a control plane knows of its KubeSpan tunnel to a node.
-func peerOf(from, to *checkedNode) talos.KubeSpanPeer {
+func peerOf(from, to *checkedNode) client.NodePeer {
 	name := to.Hostname()
-	if i := slices.IndexFunc(from.peers, func(p talos.KubeSpanPeer) bool { return p.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(from.peers, func(p client.NodePeer) bool { return p.Name == name }); i >= 0 {
 		return from.peers[i]
 	}
-	return talos.KubeSpanPeer{}
+	return client.NodePeer{}
 }
 
 func endpointOf(n *checkedNode, controlPlanes []*checkedNode) firewall.Endpoint {
 	e := firewall.Endpoint{Provider: n.Provider, Public: int(n.linkWith(n.public).MTU), Private: int(n.linkWith(n.private).MTU), HasPrivate: n.private.IsValid()}
-	if i := slices.IndexFunc(n.links, func(l talos.Link) bool { return l.Name == constants.KubeSpanLinkName }); i >= 0 {
+	if i := slices.IndexFunc(n.links, func(l client.NodeLink) bool { return l.Name == constants.KubeSpanLinkName }); i >= 0 {
 		e.KubeSpanMTU = int(n.links[i].MTU)
 		e.TunnelIsPrivate = slices.ContainsFunc(controlPlanes, func(from *checkedNode) bool {
 			end, err := netip.ParseAddrPort(peerOf(from, n).Endpoint)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
@@ -66,20 +67,14 @@ func certificateFaults(ctx context.Context, r *operation.Runner, report ClusterR
 	return all
 }
 
-// Certificate describes a certificate that a node presents.
-type Certificate struct {
-	Of    string
-	Until time.Time
-}
-
 // NodeCertificates returns the certificates that a node presents on its reachable ports.
-func NodeCertificates(ctx context.Context, r *operation.Runner, s fleet.Server) (all []Certificate) {
+func NodeCertificates(ctx context.Context, r *operation.Runner, s fleet.Server) (all []client.NodeCertificate) {
 	for _, c := range servedCertificates() {
 		if c.controlPlaneOnly && s.Assignment.Role != fleet.ControlPlane {
 			continue
 		}
 		if until, known := r.CertificateExpiry(ctx, s, c.port); known {
-			all = append(all, Certificate{c.service, until})
+			all = append(all, client.NodeCertificate{Of: c.service, Until: until})
 		}
 	}
 	return all

@@ -14,34 +14,29 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
-
-// AddressCheck is the result of one check of the manager's public address.
-type AddressCheck struct {
-	Title   string // "It is an HTTPS address"
-	Problem string // "" if the check passed
-	Hint    string // what to do about it
-	Warning bool   // machines may work despite the problem
-}
 
 const addressCheckTimeout = 8 * time.Second
 
 // CheckPublicAddress checks that the manager's public address serves /healthz and /config, from which machines fetch their
 // configs. It runs from here and cannot see the network between the machines and us. It stops at the first problem that is not a
 // warning.
-func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
+func (o *Operations) CheckPublicAddress(ctx context.Context) []client.AddressCheck {
 	ctx, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()
 	u, err := url.Parse(o.URL)
 	if o.URL == "" || err != nil {
-		return []AddressCheck{{
-			Title: "An address is set", Problem: "HOST is not set. Installs work without it: the manager sends each server its machine config",
+		return []client.AddressCheck{{
+			What: "An address is set", Problem: "HOST is not set. Installs work without it: the manager sends each server its machine config",
 			Hint: "set HOST to the manager's public address, so that each server fetches its config with a one-time code",
 		}}
 	}
-	all := []AddressCheck{{Title: "An address is set"}, checkScheme(u)}
-	for _, check := range []func(context.Context, *url.URL) AddressCheck{o.checkHostIsPublic, o.checkHealthz, o.checkConfigEndpoint} {
+	all := []client.AddressCheck{{What: "An address is set"}, checkScheme(u)}
+	for _, check := range []func(context.Context, *url.URL) client.AddressCheck{
+		o.checkHostIsPublic, o.checkHealthz, o.checkConfigEndpoint,
+	} {
 		c := check(ctx, u)
 		all = append(all, c)
 		if c.Problem != "" && !c.Warning {
@@ -51,8 +46,8 @@ func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
 	return all
 }
 
-func checkScheme(u *url.URL) AddressCheck {
-	c := AddressCheck{Title: "It is an HTTPS address"}
+func checkScheme(u *url.URL) client.AddressCheck {
+	c := client.AddressCheck{What: "It is an HTTPS address"}
 	if u.Scheme != "https" {
 		c.Warning, c.Problem, c.Hint = true, "it is plain HTTP: anyone on the network path can read the configs, and with them the secrets of clusters", "put a proxy with a certificate in front of it, or set TLS_CERT and TLS_KEY"
 	}
@@ -60,8 +55,8 @@ func checkScheme(u *url.URL) AddressCheck {
 }
 
 // checkHostIsPublic resolves the URL's host. Rented servers cannot reach a private address.
-func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{Title: "Its name has a public IP address"}
+func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) client.AddressCheck {
+	c := client.AddressCheck{What: "Its name has a public IP address"}
 	if !fleet.IsPublicHost(u.Hostname()) {
 		c.Warning, c.Problem = true, u.Hostname()+" is not public: servers without a private network get their machine configs by push"
 		c.Hint = "set HOST to a public address, so that each server fetches its config with a one-time code"
@@ -82,12 +77,12 @@ func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressC
 			return c
 		}
 	}
-	c.Title += ": " + strings.Join(found, ", ")
+	c.What += ": " + strings.Join(found, ", ")
 	return c
 }
 
-func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{Title: "/healthz answers there"}
+func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) client.AddressCheck {
+	c := client.AddressCheck{What: "/healthz answers there"}
 	status, body, err := o.httpRequest(ctx, http.MethodGet, o.URL+"/healthz")
 	switch {
 	case err != nil:
@@ -101,8 +96,8 @@ func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) AddressCheck 
 
 // checkConfigEndpoint sends a HEAD request, which /config rejects with a distinctive status. So no config is served, no code is
 // used up, and a proxy is unlikely to answer the same.
-func (o *Operations) checkConfigEndpoint(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{Title: "/config, where machines fetch their configs, answers there"}
+func (o *Operations) checkConfigEndpoint(ctx context.Context, u *url.URL) client.AddressCheck {
+	c := client.AddressCheck{What: "/config, where machines fetch their configs, answers there"}
 	status, _, err := o.httpRequest(ctx, http.MethodHead, o.URL+"/config")
 	switch {
 	case err != nil:
@@ -129,8 +124,8 @@ func (o *Operations) httpRequest(ctx context.Context, method, address string) (s
 		t.Proxy = http.ProxyFromEnvironment
 	}
 	defer t.CloseIdleConnections()
-	client := &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	resp, err := client.Do(req)
+	httpClient := &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	resp, err := httpClient.Do(req)
 	if err != nil {
 		return 0, "", err
 	}

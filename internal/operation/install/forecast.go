@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -178,7 +179,7 @@ func (sim *simulation) advance(inst *simInstall, now time.Time) {
 	if !inst.phaseEntered {
 		inst.phaseEntered, inst.phaseDone = true, false
 		inst.pendingCalls = inst.budgetCalls(inst.phase)
-		inst.Phases = append(inst.Phases, PlannedPhase{Name: phases[inst.phase], Start: now})
+		inst.Phases = append(inst.Phases, client.PlannedPhase{Name: phases[inst.phase], Start: now})
 	}
 
 	last := &inst.Phases[len(inst.Phases)-1]

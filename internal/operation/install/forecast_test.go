@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -64,7 +65,7 @@ func numberedNames(prefix string, n int) []string {
 	return all
 }
 
-func (p *Plan) phase(t *testing.T, server, phase string) PlannedPhase {
+func (p *Plan) phase(t *testing.T, server, phase string) client.PlannedPhase {
 	t.Helper()
 	for _, s := range p.Servers {
 		if s.Server != server {
@@ -77,7 +78,7 @@ func (p *Plan) phase(t *testing.T, server, phase string) PlannedPhase {
 		}
 	}
 	t.Fatalf("server %s has no phase %q", server, phase)
-	return PlannedPhase{}
+	return client.PlannedPhase{}
 }
 
 func TestAFleetWithinItsBudgetIsInstalledAtOnce(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -52,7 +53,7 @@ type PlannedInstall struct {
 	Start    time.Time
 	End      time.Time // zero if it would not end by itself; Problems or Questions say why
 	Restarts int       // taken from its account's budget if all goes well
-	Phases   []PlannedPhase
+	Phases   []client.PlannedPhase
 	// Problems would make the install fail or be refused. If there are none, it can start now.
 	Problems []Problem
 	// Questions are what the install would ask, based on the machine's last facts. The plan assumes immediate answers.
@@ -73,15 +74,6 @@ type Problem struct {
 func problemFrom(err error) Problem {
 	advice := fleet.AdviceOf(err)
 	return Problem{Text: err.Error(), Hint: advice.Text, Remedies: advice.Remedies}
-}
-
-// PlannedPhase is one phase of an install. It first waits, then works.
-type PlannedPhase struct {
-	Name     string    // one of the Phase constants
-	Start    time.Time // when its wait begins, or its work if it does not wait
-	Works    time.Time // when its wait ends
-	End      time.Time
-	WaitsFor string // such as "the bootstrap of cluster prod"; "" if it does not wait
 }
 
 // The phases of an install, in order, followed by the phases of its cluster.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
@@ -35,18 +36,11 @@ type Preview struct {
 	Policy      fleet.DiskPolicy
 	Verdict     string // the policy's verdict on the disk; "" if none could be chosen
 	Question    string // the question that it would ask, or ""
-	Meta        []PreviewMeta
+	Meta        []client.PreviewMeta
 	Steps       []string // of the operation, in order
 	Scripts     []PreviewScript
 	Problems    []Problem // they would make the install fail or be refused
 	Warnings    []Problem // what would go wrong after a successful install
-}
-
-// PreviewMeta is a value that would be written to the META partition.
-type PreviewMeta struct {
-	Key   uint8
-	Name  string // the key's purpose
-	Value string // "…" for the one-time code, which is generated when written
 }
 
 // PreviewScript is a script that would be run on the machine.
@@ -220,7 +214,7 @@ func (o *Operations) previewMeta(ctx context.Context, s fleet.Server, options Op
 	}
 	names := map[uint8]string{rescue.MetaNetworkConfig: "static network", rescue.MetaDownloadURLCode: "one-time code", rescue.MetaUUIDOverride: "UUID"}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		p.Meta = append(p.Meta, PreviewMeta{key, names[key], values[key]})
+		p.Meta = append(p.Meta, client.PreviewMeta{Key: key, Name: names[key], Value: values[key]})
 	}
 	return nil
 }

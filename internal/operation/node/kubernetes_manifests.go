@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -107,9 +108,9 @@ func (o *Operations) findLeftovers(ctx context.Context, cluster fleet.Cluster, k
 
 // previewManifestChanges returns, for a dry run, the objects that differ from their manifests and the objects that the upgrade
 // would delete.
-func (o *Operations) previewManifestChanges(ctx context.Context, req operation.Request) (all []operation.TextChange, err error) {
+func (o *Operations) previewManifestChanges(ctx context.Context, req operation.Request) (all []client.TextChange, err error) {
 	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{DryRun: true}, func(d kube.Drift, err error) {
-		text := operation.TextChange{Name: nameDrift(d), Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
+		text := client.TextChange{Name: nameDrift(d), Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
 			text.Is = "it stays as it is: " + talos.ErrorText(err)
 		} else if len(d.ChangedBy) > 0 && !forcesConflicts(req) {
@@ -134,7 +135,7 @@ func (o *Operations) previewManifestChanges(ctx context.Context, req operation.R
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, operation.TextChange{Name: l.Object + " is deleted", Was: strings.Join(redactor.Lines(l.FieldLines), "\n")})
+		all = append(all, client.TextChange{Name: l.Object + " is deleted", Was: strings.Join(redactor.Lines(l.FieldLines), "\n")})
 	}
 	return all, err
 }
@@ -155,7 +156,7 @@ func forcesConflicts(req operation.Request) bool {
 }
 
 // previewClusterManifestChanges is like previewManifestChanges for a cluster upgrade, which may leave Kubernetes unchanged.
-func (o *Operations) previewClusterManifestChanges(ctx context.Context, req operation.Request) ([]operation.TextChange, error) {
+func (o *Operations) previewClusterManifestChanges(ctx context.Context, req operation.Request) ([]client.TextChange, error) {
 	if targetKubernetes(req) == "" {
 		return nil, nil
 	}

@@ -11,10 +11,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -93,7 +93,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 			}
 		}
 
-		if !slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool {
+		if !slices.ContainsFunc(f.Texts, func(c client.TextChange) bool {
 			return c.Name == "Deployment kube-system/coredns" && strings.Contains(c.Is, ".image: registry.k8s.io/coredns/")
 		}) {
 			t.Errorf("it does not say what becomes of CoreDNS: %+v", f.Texts)
@@ -202,7 +202,7 @@ func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
 				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
 			}
-			if got := slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
+			if got := slices.ContainsFunc(f.Texts, func(c client.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
 				t.Errorf("%s: it shows %+v", options, f.Texts)
 			}
 		}

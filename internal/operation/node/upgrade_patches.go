@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -15,7 +16,7 @@ import (
 // versions accept, and reaches the node before anything is installed. It takes effect at the reboot.
 
 // previewModernisedPatches returns the patches that the upgrade would modernise, for a dry run.
-func (o *Operations) previewModernisedPatches(ctx context.Context, req operation.Request) (all []operation.TextChange, err error) {
+func (o *Operations) previewModernisedPatches(ctx context.Context, req operation.Request) (all []client.TextChange, err error) {
 	if !req.Options.(verb.UpgradeOptions).Modernise {
 		return nil, nil
 	}
@@ -25,7 +26,7 @@ func (o *Operations) previewModernisedPatches(ctx context.Context, req operation
 	}
 	patches, err := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
 	for _, p := range patches {
-		all = append(all, operation.TextChange{Name: fmt.Sprintf("%s, patch %s", p.Layer, p.Patch), Was: p.Old, Is: p.New})
+		all = append(all, client.TextChange{Name: fmt.Sprintf("%s, patch %s", p.Layer, p.Patch), Was: p.Old, Is: p.New})
 	}
 	return all, err
 }

@@ -8,16 +8,10 @@ import (
 	"time"
 
 	"github.com/blang/semver/v4"
-	"github.com/siderolabs/image-factory/pkg/client"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
-
-// Extension is an official system extension for one Talos version.
-type Extension client.ExtensionInfo
-
-// Overlay holds the boot files of a single-board computer for one Talos version.
-type Overlay client.OverlayInfo
 
 // listTTL is how long a list is cached. The lists of a released version never change, and new versions appear a few times a month.
 const listTTL = 10 * time.Minute
@@ -89,36 +83,36 @@ func (c *Client) LatestRelease(ctx context.Context, upTo string) (string, error)
 }
 
 // Extensions lists the official extensions for a Talos version.
-func (c *Client) Extensions(ctx context.Context, version string) ([]Extension, error) {
+func (c *Client) Extensions(ctx context.Context, version string) ([]client.Extension, error) {
 	if err := checkVersion(version); err != nil {
 		return nil, err
 	}
-	return cachedList(c, "extensions "+versionTag(version), func() ([]Extension, error) {
+	return cachedList(c, "extensions "+versionTag(version), func() ([]client.Extension, error) {
 		found, err := c.api.ExtensionsVersions(ctx, versionTag(version))
 		if err != nil {
 			return nil, c.wrapError(ctx, err, "list extensions of Talos %s", version)
 		}
-		extensions := make([]Extension, len(found))
+		extensions := make([]client.Extension, len(found))
 		for i, e := range found {
-			extensions[i] = Extension(e)
+			extensions[i] = client.Extension(e)
 		}
 		return extensions, nil
 	})
 }
 
 // Overlays lists the official overlays for a Talos version. Versions before 1.7 have none.
-func (c *Client) Overlays(ctx context.Context, version string) ([]Overlay, error) {
+func (c *Client) Overlays(ctx context.Context, version string) ([]client.OfficialOverlay, error) {
 	if err := checkVersion(version); err != nil {
 		return nil, err
 	}
-	return cachedList(c, "overlays "+versionTag(version), func() ([]Overlay, error) {
+	return cachedList(c, "overlays "+versionTag(version), func() ([]client.OfficialOverlay, error) {
 		found, err := c.api.OverlaysVersions(ctx, versionTag(version))
 		if err != nil {
 			return nil, c.wrapError(ctx, err, "list overlays of Talos %s", version)
 		}
-		overlays := make([]Overlay, len(found))
+		overlays := make([]client.OfficialOverlay, len(found))
 		for i, o := range found {
-			overlays[i] = Overlay(o)
+			overlays[i] = client.OfficialOverlay(o)
 		}
 		return overlays, nil
 	})

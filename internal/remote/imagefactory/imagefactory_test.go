@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -144,7 +145,7 @@ func TestVersionsAndExtensions(t *testing.T) {
 
 	for _, version := range []string{"v1.14.1", "1.14.1"} {
 		extensions, err := c.Extensions(t.Context(), version)
-		if err != nil || !slices.ContainsFunc(extensions, func(e Extension) bool { return e.Name == "siderolabs/gvisor" && e.Digest != "" }) {
+		if err != nil || !slices.ContainsFunc(extensions, func(e client.Extension) bool { return e.Name == "siderolabs/gvisor" && e.Digest != "" }) {
 			t.Errorf("extensions %v, %v", extensions, err)
 		}
 	}

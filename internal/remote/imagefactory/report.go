@@ -7,18 +7,21 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/imager/quirks"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // CheckSupport reports which parts of a customization a Talos version lacks. It only contacts the factory for extensions and overlays.
-func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, version string) (fleet.SchematicReport, error) {
-	r := fleet.SchematicReport{TalosVersion: versionTag(version)}
+func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, version string) (client.SchematicReport, error) {
+	r := client.SchematicReport{TalosVersion: versionTag(version)}
 	if err := checkVersion(version); err != nil {
 		return r, err
 	}
 	features := quirks.New(version)
 	if custom.MachineConfig != "" && !features.SupportsEmbeddedConfig() {
-		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"})
+		r.Missing = append(r.Missing, client.MissingPart{
+			Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12",
+		})
 	}
 
 	if len(custom.Extensions) > 0 {
@@ -35,7 +38,9 @@ func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, v
 		return r, nil
 	}
 	if !features.SupportsOverlay() {
-		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: custom.Overlay.Name, Text: "Talos takes overlays since v1.7"})
+		r.Missing = append(r.Missing, client.MissingPart{
+			Kind: "overlay", Name: custom.Overlay.Name, Text: "Talos takes overlays since v1.7",
+		})
 		return r, nil
 	}
 
@@ -49,24 +54,26 @@ func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, v
 	}
 
 	if !slices.Contains(names, custom.Overlay.Name) {
-		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: custom.Overlay.Name, Nearest: fleet.SimilarWords(custom.Overlay.Name, names)})
+		r.Missing = append(r.Missing, client.MissingPart{
+			Kind: "overlay", Name: custom.Overlay.Name, Nearest: fleet.SimilarWords(custom.Overlay.Name, names),
+		})
 	}
 	return r, nil
 }
 
-func checkExtension(r *fleet.SchematicReport, name string, offered []Extension) {
+func checkExtension(r *client.SchematicReport, name string, offered []client.Extension) {
 	has := func(name string) bool {
-		return name != "" && slices.ContainsFunc(offered, func(e Extension) bool { return e.Name == name })
+		return name != "" && slices.ContainsFunc(offered, func(e client.Extension) bool { return e.Name == name })
 	}
 	newName := extensionAliases()[name]
 	switch {
 	case has(name):
 		return
 	case has(newName):
-		r.Renamed = append(r.Renamed, fleet.RenamedExtension{From: name, To: newName})
+		r.Renamed = append(r.Renamed, client.RenamedExtension{From: name, To: newName})
 		return
 	}
-	m := fleet.MissingItem{Kind: "extension", Name: name}
+	m := client.MissingPart{Kind: "extension", Name: name}
 	for oldName, alias := range extensionAliases() {
 		if alias == name && has(oldName) {
 			m.Text, m.Nearest = "this version has it by its old name", []string{oldName}
@@ -80,7 +87,7 @@ func checkExtension(r *fleet.SchematicReport, name string, offered []Extension) 
 
 // similarExtensions suggests offered extensions with a similar name. It compares the part after the slash, because all official
 // extensions share a prefix.
-func similarExtensions(name string, offered []Extension) []string {
+func similarExtensions(name string, offered []client.Extension) []string {
 	short := func(name string) string { return name[strings.LastIndex(name, "/")+1:] }
 	full := map[string]string{}
 	var names []string
@@ -122,7 +129,7 @@ func extensionAliases() map[string]string {
 }
 
 // UnsupportedError returns an error that lists what the report found missing, or nil if nothing is missing.
-func UnsupportedError(action string, r fleet.SchematicReport) error {
+func UnsupportedError(action string, r client.SchematicReport) error {
 	if len(r.Missing) == 0 {
 		return nil
 	}

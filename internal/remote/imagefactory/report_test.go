@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 )
@@ -14,14 +15,14 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 	c, _ := startFactory(t, factory.Options{})
 	with := func(names ...string) fleet.Customization { return fleet.Customization{Extensions: names} }
 	board := func(name string) fleet.Customization { return fleet.Customization{Overlay: fleet.Overlay{Name: name}} }
-	extension := func(name, text string, nearest ...string) []fleet.MissingItem {
-		return []fleet.MissingItem{{Kind: "extension", Name: name, Text: text, Nearest: nearest}}
+	extension := func(name, text string, nearest ...string) []client.MissingPart {
+		return []client.MissingPart{{Kind: "extension", Name: name, Text: text, Nearest: nearest}}
 	}
 	for _, x := range []struct {
 		why, version string
 		what         fleet.Customization
-		missing      []fleet.MissingItem
-		renamed      []fleet.RenamedExtension
+		missing      []client.MissingPart
+		renamed      []client.RenamedExtension
 	}{
 		{"nothing is needed", "v1.14.1", fleet.Customization{KernelArgs: []string{"a"}}, nil, nil},
 		{"all is there", "v1.14.1", with("siderolabs/drbd", "siderolabs/zfs"), nil, nil},
@@ -29,18 +30,18 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 		{"misspelt", "v1.14.1", with("siderolabs/gvisr"), extension("siderolabs/gvisr", "", "siderolabs/gvisor"), nil},
 		{"of another folder", "v1.14.1", with("me/zfs"), extension("me/zfs", "", "siderolabs/zfs"), nil},
 		{"not yet", "v1.13.9", with("siderolabs/hyperv-guest-agent"), extension("siderolabs/hyperv-guest-agent", "", "siderolabs/qemu-guest-agent", "siderolabs/xen-guest-agent"), nil},
-		{"by its old name", "v1.14.1", with("siderolabs/i915-ucode"), nil, []fleet.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}},
+		{"by its old name", "v1.14.1", with("siderolabs/i915-ucode"), nil, []client.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}},
 		{"by its new name", "v1.8.4", with("siderolabs/i915"), extension("siderolabs/i915", "this version has it by its old name", "siderolabs/i915-ucode"), nil},
 		{"a board", "v1.14.1", board("rpi_generic"), nil, nil},
-		{"a board misspelt", "v1.14.1", board("rpi-generic"), []fleet.MissingItem{{Kind: "overlay", Name: "rpi-generic", Nearest: []string{"rpi_generic"}}}, nil},
-		{"a board before overlays", "v1.6.8", board("rpi_generic"), []fleet.MissingItem{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
-		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []fleet.MissingItem{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
+		{"a board misspelt", "v1.14.1", board("rpi-generic"), []client.MissingPart{{Kind: "overlay", Name: "rpi-generic", Nearest: []string{"rpi_generic"}}}, nil},
+		{"a board before overlays", "v1.6.8", board("rpi_generic"), []client.MissingPart{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
+		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []client.MissingPart{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
 	} {
 		got, err := c.CheckSupport(t.Context(), x.what, x.version)
 		if err != nil {
 			t.Fatalf("%s: %v", x.why, err)
 		}
-		if diff := cmp.Diff(fleet.SchematicReport{TalosVersion: x.version, Missing: x.missing, Renamed: x.renamed}, got); diff != "" {
+		if diff := cmp.Diff(client.SchematicReport{TalosVersion: x.version, Missing: x.missing, Renamed: x.renamed}, got); diff != "" {
 			t.Errorf("%s: %s", x.why, diff)
 		}
 		err = UnsupportedError("schematic x", got)

@@ -10,27 +10,11 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 )
 
-// Details is the live state of a node. Parts that were not requested are empty.
-type Details struct {
-	Services   []ServiceDetails
-	Load       *Load
-	Memory     *Memory
-	Processes  []Process
-	Disks      []DiskDetails
-	Volumes    []VolumeDetails
-	Links      []Link
-	Peers      []KubeSpanPeer
-	Containers []Container
-	Extensions []Extension
-	Modules    []string
-	KernelArgs []string
-	Events     []Event
-}
-
-// Part selects a section of Details.
+// Part selects a section of a node's details.
 type Part string
 
 const (
@@ -52,7 +36,7 @@ func AllParts() []Part {
 const sampleInterval = 300 * time.Millisecond
 
 // Details queries the given parts of a node's state.
-func (n *Node) Details(ctx context.Context, parts ...Part) (details Details, err error) {
+func (n *Node) Details(ctx context.Context, parts ...Part) (details client.NodeInside, err error) {
 	wants := func(p Part) bool { return slices.Contains(parts, p) }
 	var before cpuSample
 	if wants(PartLoad) || wants(PartProcesses) {
@@ -62,7 +46,7 @@ func (n *Node) Details(ctx context.Context, parts ...Part) (details Details, err
 	}
 	for _, query := range []struct {
 		part Part
-		do   func(context.Context, *Details) error
+		do   func(context.Context, *client.NodeInside) error
 	}{
 		{PartServices, n.readServiceDetails},
 		{PartLoad, n.readMemoryDetails},
@@ -97,23 +81,15 @@ func (n *Node) Details(ctx context.Context, parts ...Part) (details Details, err
 	return details, nil
 }
 
-// ServiceDetails describes a Talos service and the actions that it allows.
-type ServiceDetails struct {
-	ID        string
-	State     string // Running, Preparing, …
-	Health    string // "ok", "fails", or "" if unknown
-	Since     time.Time
-	Message   string // of the last event
-	Extension bool
-	Can       []string // start, stop, restart; Talos rejects any that is not listed
-}
-
-func (n *Node) readServiceDetails(ctx context.Context, details *Details) error {
+func (n *Node) readServiceDetails(ctx context.Context, details *client.NodeInside) error {
 	resp, err := n.c.ServiceList(ctx)
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetServices() {
 			basic := convertService(s)
-			service := ServiceDetails{ID: basic.ID, State: basic.State, Message: basic.Message, Extension: strings.HasPrefix(basic.ID, "ext-"), Can: allowedActions(basic.ID)}
+			service := client.NodeService{
+				ID: basic.ID, State: basic.State, Message: basic.Message,
+				Extension: strings.HasPrefix(basic.ID, "ext-"), Can: allowedActions(basic.ID),
+			}
 			if basic.HealthKnown {
 				service.Health = map[bool]string{true: "ok", false: "fails"}[basic.Healthy]
 			}
@@ -158,43 +134,25 @@ func (n *Node) ControlService(ctx context.Context, id, action string) (err error
 	return n.wrapError(action+" service "+id, err)
 }
 
-// Load is a node's CPU load.
-type Load struct {
-	Booted  time.Time
-	Cores   int
-	Busy    float64    // current usage in percent, over all cores
-	Average [3]float64 // load average over 1, 5 and 15 minutes
-}
-
-// Memory is a node's memory usage in bytes.
-type Memory struct{ Total, Available, Free, Cached, Buffers uint64 }
-
-func (n *Node) readMemoryDetails(ctx context.Context, details *Details) error {
+func (n *Node) readMemoryDetails(ctx context.Context, details *client.NodeInside) error {
 	resp, err := n.c.Memory(ctx)
 	for _, m := range resp.GetMessages() {
 		i := m.GetMeminfo()
-		details.Memory = &Memory{i.GetMemtotal() << 10, i.GetMemavailable() << 10, i.GetMemfree() << 10, i.GetCached() << 10, i.GetBuffers() << 10}
+		details.Memory = &client.NodeMemory{
+			Total:     i.GetMemtotal() << 10,
+			Available: i.GetMemavailable() << 10,
+			Free:      i.GetMemfree() << 10,
+			Cached:    i.GetCached() << 10,
+			Buffers:   i.GetBuffers() << 10,
+		}
 	}
 	return n.wrapError("memory", err)
-}
-
-// Process is a process on a node.
-type Process struct {
-	PID       int32
-	Parent    int32
-	State     string
-	Threads   int32
-	Busy      float64 // current usage in percent of one core
-	Seconds   float64 // CPU time since it started
-	Memory    uint64  // resident, in bytes
-	Command   string
-	Arguments string
 }
 
 // cpuSample holds a node's CPU counters at one moment.
 type cpuSample struct {
 	at          time.Time
-	load        Load
+	load        client.NodeLoad
 	busy, total float64
 	processes   []*machine.ProcessInfo
 }
@@ -230,14 +188,14 @@ func (n *Node) takeCPUSample(ctx context.Context, withProcesses bool) (s cpuSamp
 }
 
 // processesSince returns the processes with their CPU usage since an earlier sample, busiest first.
-func (s *cpuSample) processesSince(before cpuSample) []Process {
+func (s *cpuSample) processesSince(before cpuSample) []client.NodeProcess {
 	cpuTimeBefore := map[int32]float64{}
 	for _, p := range before.processes {
 		cpuTimeBefore[p.GetPid()] = p.GetCpuTime()
 	}
-	all := make([]Process, len(s.processes))
+	all := make([]client.NodeProcess, len(s.processes))
 	for i, p := range s.processes {
-		all[i] = Process{
+		all[i] = client.NodeProcess{
 			PID: p.GetPid(), Parent: p.GetPpid(), State: p.GetState(), Threads: p.GetThreads(), Memory: p.GetResidentMemory(),
 			Seconds: p.GetCpuTime(), Command: cmp.Or(p.GetCommand(), p.GetExecutable()), Arguments: p.GetArgs(),
 		}
@@ -245,7 +203,7 @@ func (s *cpuSample) processesSince(before cpuSample) []Process {
 			all[i].Busy = percentOf(p.GetCpuTime()-old, s.at.Sub(before.at).Seconds())
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Process) int {
+	slices.SortStableFunc(all, func(a, b client.NodeProcess) int {
 		return cmp.Or(cmp.Compare(b.Busy, a.Busy), cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.PID, b.PID))
 	})
 	return all

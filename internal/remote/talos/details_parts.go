@@ -15,7 +15,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
-	"github.com/siderolabs/talos/pkg/machinery/client"
+	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/kubespan"
@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -37,26 +38,7 @@ func listResources[T meta.ResourceWithRD](ctx context.Context, n *Node) ([]T, er
 	return slices.Collect(all.All()), err
 }
 
-type DiskDetails struct {
-	Name, Model, Serial, Transport string
-	Size                           uint64
-	Rotational                     bool
-	System                         bool // Talos is installed on it
-}
-
-// VolumeDetails describes a volume that Talos has on a disk, and where it is mounted.
-type VolumeDetails struct {
-	Name       string // EPHEMERAL, u-data
-	At         string // /dev/sda6
-	Mounted    string
-	Filesystem string
-	Size, Used uint64
-	Encrypted  bool
-	Phase      string // ready, or what it waits for
-	Problem    string
-}
-
-func (n *Node) readDiskDetails(ctx context.Context, details *Details) error {
+func (n *Node) readDiskDetails(ctx context.Context, details *client.NodeInside) error {
 	system, err := listResources[*block.SystemDisk](ctx, n)
 	if err != nil {
 		return n.wrapError("disks", err)
@@ -70,7 +52,7 @@ func (n *Node) readDiskDetails(ctx context.Context, details *Details) error {
 		if s.CDROM || isVirtualDevice(name) {
 			continue
 		}
-		details.Disks = append(details.Disks, DiskDetails{
+		details.Disks = append(details.Disks, client.NodeDisk{
 			Name: name, Model: strings.TrimSpace(s.Model), Serial: strings.TrimSpace(s.Serial), Transport: s.Transport, Size: s.Size, Rotational: s.Rotational,
 			System: slices.ContainsFunc(system, func(x *block.SystemDisk) bool { return x.TypedSpec().DiskID == name }),
 		})
@@ -89,7 +71,7 @@ func (n *Node) readDiskDetails(ctx context.Context, details *Details) error {
 		if s.Location == "" {
 			continue // a directory in another volume
 		}
-		volume := VolumeDetails{
+		volume := client.NodeVolume{
 			Name: v.Metadata().ID(), At: s.Location, Filesystem: s.Filesystem.String(), Size: s.Size,
 			Encrypted: s.EncryptionProvider != block.EncryptionProviderNone, Phase: s.Phase.String(), Problem: s.ErrorMessage,
 		}
@@ -108,23 +90,7 @@ func (n *Node) readDiskDetails(ctx context.Context, details *Details) error {
 	return nil
 }
 
-// Link is a physical or virtual network interface.
-type Link struct {
-	Name, Kind, MAC string
-	Up              bool
-	Megabits        int // per second; 0: unknown
-	MTU             uint32
-	Addresses       []string
-}
-
-// KubeSpanPeer is another node in the KubeSpan network.
-type KubeSpanPeer struct {
-	Name, Endpoint, State string
-	Received, Sent        int64
-	Handshake             time.Time
-}
-
-func (n *Node) readLinks(ctx context.Context, details *Details) error {
+func (n *Node) readLinks(ctx context.Context, details *client.NodeInside) error {
 	links, err := listResources[*network.LinkStatus](ctx, n)
 	if err != nil {
 		return n.wrapError("network", err)
@@ -135,7 +101,10 @@ func (n *Node) readLinks(ctx context.Context, details *Details) error {
 	}
 	for _, l := range links {
 		s := l.TypedSpec()
-		link := Link{Name: l.Metadata().ID(), Kind: cmp.Or(s.Kind, s.Type.String()), MAC: s.HardwareAddr.String(), Up: s.LinkState || s.OperationalState.String() == "up", Megabits: max(0, s.SpeedMegabits), MTU: s.MTU}
+		link := client.NodeLink{
+			Name: l.Metadata().ID(), Kind: cmp.Or(s.Kind, s.Type.String()), MAC: s.HardwareAddr.String(),
+			Up: s.LinkState || s.OperationalState.String() == "up", Megabits: max(0, s.SpeedMegabits), MTU: s.MTU,
+		}
 		for _, a := range addresses {
 			if a.TypedSpec().LinkName == link.Name {
 				link.Addresses = append(link.Addresses, a.TypedSpec().Address.String())
@@ -146,29 +115,26 @@ func (n *Node) readLinks(ctx context.Context, details *Details) error {
 	return nil
 }
 
-func (n *Node) readNetworkDetails(ctx context.Context, details *Details) error {
+func (n *Node) readNetworkDetails(ctx context.Context, details *client.NodeInside) error {
 	if err := n.readLinks(ctx, details); err != nil {
 		return err
 	}
 	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
 	for _, p := range peers {
 		s := p.TypedSpec()
-		details.Peers = append(details.Peers, KubeSpanPeer{s.Label, s.Endpoint.String(), s.State.String(), s.ReceiveBytes, s.TransmitBytes, s.LastHandshakeTime})
+		details.Peers = append(details.Peers, client.NodePeer{
+			Name:      s.Label,
+			Endpoint:  s.Endpoint.String(),
+			State:     s.State.String(),
+			Received:  s.ReceiveBytes,
+			Sent:      s.TransmitBytes,
+			Handshake: s.LastHandshakeTime,
+		})
 	}
 	return n.wrapError("KubeSpan", err)
 }
 
-// Container is a container of a pod, or of one of Talos' own services.
-type Container struct {
-	ID        string // the source to pass to StreamLogs
-	Name, Pod string
-	Image     string
-	State     string
-	PID       uint32
-	System    bool
-}
-
-func (n *Node) readContainerDetails(ctx context.Context, details *Details) error {
+func (n *Node) readContainerDetails(ctx context.Context, details *client.NodeInside) error {
 	for _, source := range []struct {
 		namespace string
 		driver    common.ContainerDriver
@@ -182,8 +148,14 @@ func (n *Node) readContainerDetails(ctx context.Context, details *Details) error
 				if c.GetId() == c.GetPodId() && source.driver == common.ContainerDriver_CRI { // the pause container of a pod
 					continue
 				}
-				details.Containers = append(details.Containers, Container{
-					c.GetId(), c.GetName(), c.GetPodId(), c.GetImage(), strings.ToLower(strings.TrimPrefix(c.GetStatus(), "CONTAINER_")), c.GetPid(), source.driver == common.ContainerDriver_CONTAINERD,
+				details.Containers = append(details.Containers, client.NodeContainer{
+					ID:     c.GetId(),
+					Name:   c.GetName(),
+					Pod:    c.GetPodId(),
+					Image:  c.GetImage(),
+					State:  strings.ToLower(strings.TrimPrefix(c.GetStatus(), "CONTAINER_")),
+					PID:    c.GetPid(),
+					System: source.driver == common.ContainerDriver_CONTAINERD,
 				})
 			}
 		}
@@ -191,19 +163,18 @@ func (n *Node) readContainerDetails(ctx context.Context, details *Details) error
 	return nil
 }
 
-// Extension is an installed system extension.
-type Extension struct{ Name, Version, Author, Description string }
-
-func (n *Node) readSystemDetails(ctx context.Context, details *Details) error {
+func (n *Node) readSystemDetails(ctx context.Context, details *client.NodeInside) error {
 	all, err := listResources[*runtime.ExtensionStatus](ctx, n)
 	if err != nil {
 		return n.wrapError("extensions", err)
 	}
 	for _, e := range all {
 		m := e.TypedSpec().Metadata
-		details.Extensions = append(details.Extensions, Extension{m.Name, m.Version, m.Author, m.Description})
+		details.Extensions = append(details.Extensions, client.NodeExtension{
+			Name: m.Name, Version: m.Version, Author: m.Author, Description: m.Description,
+		})
 	}
-	for path, into := range map[string]*[]string{"/proc/cmdline": &details.KernelArgs, "/proc/modules": &details.Modules} {
+	for path, into := range map[string]*[]string{"/proc/cmdline": &details.Arguments, "/proc/modules": &details.Modules} {
 		text, err := n.ReadFile(ctx, path)
 		if fleet.KindOf(err) == fleet.NotFound { // a kernel without modules has no list of them
 			continue
@@ -237,21 +208,14 @@ func (n *Node) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	return text, n.wrapError("read "+path, err)
 }
 
-// Event is an event that Talos has emitted.
-type Event struct {
-	ID   string
-	Kind string // Sequence, ServiceState, …
-	Text string
-}
-
 const recentEventCount = 100
 
-func (n *Node) readRecentEvents(ctx context.Context, details *Details) error {
+func (n *Node) readRecentEvents(ctx context.Context, details *client.NodeInside) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	quiet := time.AfterFunc(sampleInterval, cancel) // the stream never ends, so stop when it goes quiet
 	defer quiet.Stop()
-	err := n.StreamEvents(ctx, recentEventCount, func(e Event) error {
+	err := n.StreamEvents(ctx, recentEventCount, func(e client.NodeEvent) error {
 		quiet.Reset(sampleInterval)
 		details.Events = append(details.Events, e)
 		return nil
@@ -263,8 +227,8 @@ func (n *Node) readRecentEvents(ctx context.Context, details *Details) error {
 }
 
 // StreamEvents calls fn for the node's last tail events and for each new one, until ctx ends or fn fails.
-func (n *Node) StreamEvents(ctx context.Context, tail int32, fn func(Event) error) error {
-	stream, err := n.c.Events(ctx, client.WithTailEvents(tail))
+func (n *Node) StreamEvents(ctx context.Context, tail int32, fn func(client.NodeEvent) error) error {
+	stream, err := n.c.Events(ctx, talosclient.WithTailEvents(tail))
 	if err != nil {
 		return n.wrapError("events", err)
 	}
@@ -282,12 +246,12 @@ func (n *Node) StreamEvents(ctx context.Context, tail int32, fn func(Event) erro
 }
 
 // convertEvent turns an event into readable text. ok is false if its payload cannot be decoded.
-func convertEvent(m *machine.Event) (e Event, ok bool) {
+func convertEvent(m *machine.Event) (e client.NodeEvent, ok bool) {
 	payload, err := m.GetData().UnmarshalNew()
 	if err != nil {
 		return e, false
 	}
-	e = Event{ID: m.GetId(), Kind: strings.TrimSuffix(string(payload.ProtoReflect().Descriptor().Name()), "Event")}
+	e = client.NodeEvent{ID: m.GetId(), Kind: strings.TrimSuffix(string(payload.ProtoReflect().Descriptor().Name()), "Event")}
 	humanize := func(s fmt.Stringer) string { return strings.ToLower(strings.ReplaceAll(s.String(), "_", " ")) }
 	switch p := payload.(type) {
 	case *machine.SequenceEvent:

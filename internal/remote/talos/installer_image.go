@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -101,7 +102,7 @@ func findImage[T interface{ GetName() string }](next func() (T, error), name str
 
 // MemoryBytes returns the size of the node's usable memory.
 func (n *Node) MemoryBytes(ctx context.Context) (int64, error) {
-	var details Details
+	var details client.NodeInside
 	if err := n.readMemoryDetails(ctx, &details); err != nil || details.Memory == nil {
 		return 0, err
 	}

@@ -9,12 +9,14 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/resource/meta"
 	"github.com/cosi-project/runtime/pkg/safe"
-	"github.com/siderolabs/talos/pkg/machinery/client"
+	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+
+	"github.com/talos-manager/talos-manager/client"
 )
 
 // Links returns the node's links. With peers, it also returns those of KubeSpan: one for each other node.
-func (n *Node) Links(ctx context.Context, withPeers bool) ([]Link, []KubeSpanPeer, error) {
-	var details Details
+func (n *Node) Links(ctx context.Context, withPeers bool) ([]client.NodeLink, []client.NodePeer, error) {
+	var details client.NodeInside
 	read := n.readLinks
 	if withPeers {
 		read = n.readNetworkDetails
@@ -25,13 +27,13 @@ func (n *Node) Links(ctx context.Context, withPeers bool) ([]Link, []KubeSpanPee
 
 // CallThrough has a control plane pass a call with a short answer on to another node. Talos reuses a connection that it has.
 func (n *Node) CallThrough(ctx context.Context, other netip.Addr) error {
-	_, err := n.c.Version(client.WithNode(ctx, other.String()))
+	_, err := n.c.Version(talosclient.WithNode(ctx, other.String()))
 	return n.wrapError("call to "+other.String(), err)
 }
 
 // CallThroughLarge has a control plane pass CallLarge on to another node.
 func (n *Node) CallThroughLarge(ctx context.Context, other netip.Addr) error {
-	return n.CallLarge(client.WithNode(ctx, other.String()))
+	return n.CallLarge(talosclient.WithNode(ctx, other.String()))
 }
 
 // CallLarge asks for an answer that fills many packets, and holds no secret: the list of Talos' resource types.

@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
 )
 
 func (a *api) showVersion(context.Context, *empty) (*body[client.Version], error) {
@@ -41,9 +40,7 @@ func (a *api) showSSHKey(context.Context, *empty) (*body[client.SSHKey], error) 
 }
 
 func (a *api) checkPublicAddress(ctx context.Context, _ *empty) (*body[client.List[client.AddressCheck]], error) {
-	return respond(toList(a.InstallOps.CheckPublicAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
-		return client.AddressCheck{What: c.Title, Problem: c.Problem, Hint: c.Hint, Warning: c.Warning}
-	}), ctx.Err())
+	return respond(listOf(a.InstallOps.CheckPublicAddress(ctx)), ctx.Err())
 }
 
 func (a *api) listVSwitches(ctx context.Context, _ *empty) (*body[client.List[client.VSwitch]], error) {

@@ -65,5 +65,5 @@ func (a *api) listRemainingAccess(ctx context.Context, in *struct {
 },
 ) (*body[client.List[client.RemainingAccess]], error) {
 	all, err := a.Manager.RemainingAccess(ctx, client.RemainingAccessFilter{Cluster: in.Cluster, Person: in.Person})
-	return respond(client.List[client.RemainingAccess]{Items: append([]client.RemainingAccess{}, all...)}, err)
+	return respond(listOf(all), err)
 }

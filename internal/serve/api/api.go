@@ -20,7 +20,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/image/mirror"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/serve/app/core"
@@ -39,7 +38,7 @@ type Deps struct {
 	Logs    *logs.Receiver // nil if node logs are not received
 	Mirror  *mirror.Mirror // nil if there is no registry mirror
 
-	RotateSealKey func(ctx context.Context, actor string) (manage.SealKey, error)
+	RotateSealKey func(ctx context.Context, actor string) (client.SealKey, error)
 }
 
 const basePath = "/api/v1"
@@ -148,6 +147,11 @@ func toList[T, U any](all []T, convert func(T) U) client.List[U] {
 		out.Items = append(out.Items, convert(v))
 	}
 	return out
+}
+
+// listOf returns a list that is encoded as [], not null, if it is empty.
+func listOf[T any](items []T) client.List[T] {
+	return client.List[T]{Items: append([]T{}, items...)}
 }
 
 func openAPIHandler(h huma.API) http.HandlerFunc {

@@ -22,8 +22,7 @@ func (a *api) showApproval(ctx context.Context, in *ByRef) (*body[client.Approva
 	if err != nil {
 		return nil, err
 	}
-	s, err := a.Operations.ApprovalSetting(ctx, c.ID)
-	return respond(client.Approval{ApprovalChange: client.ApprovalChange{Required: s.Required}, Administrators: s.Administrators, Warnings: s.Warnings}, err)
+	return respond(a.Operations.ApprovalSetting(ctx, c.ID))
 }
 
 func (a *api) setApproval(ctx context.Context, in *struct {

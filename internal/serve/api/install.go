@@ -81,7 +81,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 		Server: p.Server, Cluster: p.Cluster, TalosVersion: p.TalosVersion, Schematic: p.Schematic, Image: p.Image, Kernel: p.Kernel, Initramfs: p.Initramfs, Plain: p.Plain,
 		Delivery: string(p.Delivery), DeliveryNote: p.Delivery.Note(), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
 		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertSliceOrNil(p.Problems, toProblem), Warnings: convertSliceOrNil(p.Warnings, toProblem),
-		Meta: convertSliceOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
+		Meta: p.Meta,
 		Scripts: convertSliceOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
 			return client.PreviewScript{Step: s.Step, Name: s.Name, Line: s.CommandLine(), Why: s.Summary, Text: s.Text}
 		}),
@@ -115,7 +115,7 @@ func toPlannedInstall(s install.PlannedInstall) client.PlannedInstall {
 	return client.PlannedInstall{
 		Server: client.Ref{ID: s.ServerID, Name: s.Server, UseID: s.UseID}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account, Delivery: string(s.Delivery),
 		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertSliceOrNil(s.Problems, toProblem), Warnings: convertSliceOrNil(s.Warnings, toProblem),
-		Phases: convertSliceOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
+		Phases: s.Phases,
 	}
 }
 

@@ -226,30 +226,12 @@ func (a *api) diffLayer(ctx context.Context, in *struct {
 	To   string `query:"to" required:"true" doc:"a revision"`
 },
 ) (*body[client.LayerDiff], error) {
-	d, err := a.Manager.DiffRevisions(ctx, fromLayerRef(in.LayerRef), in.From, in.To)
-	out := client.LayerDiff{From: d.From, To: d.To, Patches: []client.PatchDiff{}, Fields: []client.FieldDiff{}}
-	for _, p := range d.Patches {
-		q := client.PatchDiff{Name: p.Name, Op: string(p.Op), From: p.From, To: p.To}
-		for _, l := range p.Lines {
-			q.Lines = append(q.Lines, client.LineDiff{Op: string(l.Op), Text: l.Text})
-		}
-		out.Patches = append(out.Patches, q)
-	}
-	for _, f := range d.Fields {
-		out.Fields = append(out.Fields, client.FieldDiff(f))
-	}
-	return respond(out, err)
+	return respond(a.Manager.DiffRevisions(ctx, fromLayerRef(in.LayerRef), in.From, in.To))
 }
 
 func (a *api) blameLayer(ctx context.Context, in *client.LayerRef) (*body[client.List[client.PatchBlame]], error) {
 	all, err := a.Manager.Blame(ctx, fromLayerRef(*in))
-	return respond(toList(all, func(b patches.PatchBlame) client.PatchBlame {
-		out := client.PatchBlame{Patch: b.Patch, Lines: []client.BlameLine{}}
-		for _, l := range b.Lines {
-			out.Lines = append(out.Lines, client.BlameLine(l))
-		}
-		return out
-	}), err)
+	return respond(listOf(all), err)
 }
 
 func (a *api) revertLayer(ctx context.Context, in *struct {

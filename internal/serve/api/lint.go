@@ -79,7 +79,7 @@ func toRewriting(r *modernise.Result) client.Rewriting {
 		Text: r.Text, ControlPlane: r.ControlPlane, Changed: r.Changed,
 		KernelArgs: r.Schematic.KernelArguments, Extensions: r.Schematic.Extensions,
 		Verdict: string(r.Proof.Verdict), Against: r.Proof.Against, Problem: r.Proof.Problem,
-		Changes: convertSlice(r.Changes, func(c modernise.Change) client.FieldRewrite { return client.FieldRewrite(c) }),
+		Changes: r.Changes,
 		Notes: convertSlice(r.Notes, func(n modernise.Note) client.RewriteNote {
 			return client.RewriteNote{Kind: string(n.Kind), Line: n.Line, Path: n.Path, Text: n.Text}
 		}),
@@ -133,9 +133,7 @@ func (a *api) listCompletions(_ context.Context, in *body[client.EditorPosition]
 	if err := patches.CheckLintable(p.TalosVersion); err != nil {
 		return nil, err
 	}
-	return respond(toList(schema.Complete([]byte(p.Text), p.Line, p.Column, p.TalosVersion), func(i schema.Completion) client.Completion {
-		return client.Completion{Label: i.Label, Insert: i.Insert, Field: client.FieldInfo(i.Info)}
-	}), nil)
+	return respond(listOf(schema.Complete([]byte(p.Text), p.Line, p.Column, p.TalosVersion)), nil)
 }
 
 func (a *api) hover(_ context.Context, in *body[client.EditorPosition]) (*body[client.Hover], error) {
@@ -145,8 +143,7 @@ func (a *api) hover(_ context.Context, in *body[client.EditorPosition]) (*body[c
 	}
 	out := client.Hover{}
 	if found, ok := schema.Hover([]byte(p.Text), p.Line, p.Column, p.TalosVersion); ok {
-		field := client.FieldInfo(found)
-		out.Field = &field
+		out.Field = &found
 	}
 	return respond(out, nil)
 }

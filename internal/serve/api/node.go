@@ -53,34 +53,15 @@ func (a *api) showNode(ctx context.Context, in *struct {
 			parts = append(parts, p)
 		}
 	}
-	found, err := a.Operations.NodeDetails(ctx, s, parts...)
+	out, err := a.Operations.NodeDetails(ctx, s, parts...)
 	if err != nil {
 		return nil, err
 	}
-	out := toNodeInside(found)
 	out.Node = client.Ref{ID: s.ID, Name: s.Name}
 	if slices.Contains(in.Show, "certificates") {
-		out.Certificates = convertSlice(health.NodeCertificates(ctx, a.Operations, s), func(c health.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
+		out.Certificates = health.NodeCertificates(ctx, a.Operations, s)
 	}
 	return &body[client.NodeInside]{out}, nil
-}
-
-func toNodeInside(in talos.Details) client.NodeInside {
-	return client.NodeInside{
-		Services:   convertSlice(in.Services, func(s talos.ServiceDetails) client.NodeService { return client.NodeService(s) }),
-		Load:       (*client.NodeLoad)(in.Load),
-		Memory:     (*client.NodeMemory)(in.Memory),
-		Processes:  convertSlice(in.Processes, func(p talos.Process) client.NodeProcess { return client.NodeProcess(p) }),
-		Disks:      convertSlice(in.Disks, func(d talos.DiskDetails) client.NodeDisk { return client.NodeDisk(d) }),
-		Volumes:    convertSlice(in.Volumes, func(v talos.VolumeDetails) client.NodeVolume { return client.NodeVolume(v) }),
-		Links:      convertSlice(in.Links, func(l talos.Link) client.NodeLink { return client.NodeLink(l) }),
-		Peers:      convertSlice(in.Peers, func(p talos.KubeSpanPeer) client.NodePeer { return client.NodePeer(p) }),
-		Containers: convertSlice(in.Containers, func(c talos.Container) client.NodeContainer { return client.NodeContainer(c) }),
-		Extensions: convertSlice(in.Extensions, func(e talos.Extension) client.NodeExtension { return client.NodeExtension(e) }),
-		Modules:    in.Modules,
-		Arguments:  in.KernelArgs,
-		Events:     convertSlice(in.Events, func(e talos.Event) client.NodeEvent { return client.NodeEvent(e) }),
-	}
 }
 
 func (a *api) controlService(ctx context.Context, in *struct {

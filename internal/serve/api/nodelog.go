@@ -108,12 +108,7 @@ func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLog
 		Nodes: toList(s.Nodes, func(n logs.NodeUsage) client.NodeLogs {
 			return client.NodeLogs{Node: nodeRef(n.Node, names), Bytes: n.Bytes, Last: n.Last}
 		}).Items,
-		Strangers: toList(s.RejectedSenders, func(x logs.RejectedSender) client.LogStranger {
-			return client.LogStranger{Address: x.From.String(), Name: x.Name, Lines: x.Lines, Last: x.Last}
-		}).Items,
-	}
-	if f := s.Forward; f != nil {
-		out.Forward = &client.LogForward{To: f.To, Sent: f.Sent, Lost: f.Lost, Problem: f.Problem}
+		Strangers: listOf(s.RejectedSenders).Items, Forward: s.Forward,
 	}
 	if s.DroppedKnown {
 		out.Dropped = &s.Dropped

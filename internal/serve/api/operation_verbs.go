@@ -87,13 +87,10 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
-		Approval: result.Approval, Unreachable: result.Plan.Unreachable,
+		Approval: result.Approval, Unreachable: result.Plan.Unreachable, Texts: result.Texts,
 	}
 	if result.Question.Text == "" {
 		out.Finds = result.Question.Title
-	}
-	for _, text := range result.Texts {
-		out.Texts = append(out.Texts, client.TextChange(text))
 	}
 	if result.Problem != nil {
 		out.Problems = []client.Problem{{Text: result.Problem.Error(), Hint: fleet.HintOf(result.Problem), Kind: client.Kind(fleet.KindOf(result.Problem))}}

@@ -95,18 +95,7 @@ type CheckSchematicInput struct {
 
 func (a *api) checkSchematic(ctx context.Context, in *CheckSchematicInput) (*body[client.List[client.SchematicReport]], error) {
 	all, err := a.Manager.CheckSchematic(ctx, in.Ref, in.TalosVersion)
-	return respond(toList(all, toSchematicReport), err)
-}
-
-func toSchematicReport(r fleet.SchematicReport) client.SchematicReport {
-	v := client.SchematicReport{TalosVersion: r.TalosVersion, UsedBy: r.UsedBy}
-	for _, m := range r.Missing {
-		v.Missing = append(v.Missing, client.MissingPart(m))
-	}
-	for _, x := range r.Renamed {
-		v.Renamed = append(v.Renamed, client.RenamedExtension(x))
-	}
-	return v
+	return respond(listOf(all), err)
 }
 
 // SearchFactoryInput filters the factory's extensions or overlays.
@@ -117,20 +106,12 @@ type SearchFactoryInput struct {
 
 func (a *api) listExtensions(ctx context.Context, in *SearchFactoryInput) (*body[client.ExtensionList], error) {
 	version, all, err := a.Manager.SearchExtensions(ctx, in.TalosVersion, in.Search)
-	l := client.ExtensionList{TalosVersion: version, Items: []client.Extension{}}
-	for _, e := range all {
-		l.Items = append(l.Items, client.Extension(e))
-	}
-	return respond(l, err)
+	return respond(client.ExtensionList{TalosVersion: version, Items: listOf(all).Items}, err)
 }
 
 func (a *api) listOverlays(ctx context.Context, in *SearchFactoryInput) (*body[client.OverlayList], error) {
 	version, all, err := a.Manager.SearchOverlays(ctx, in.TalosVersion, in.Search)
-	l := client.OverlayList{TalosVersion: version, Items: []client.OfficialOverlay{}}
-	for _, o := range all {
-		l.Items = append(l.Items, client.OfficialOverlay(o))
-	}
-	return respond(l, err)
+	return respond(client.OverlayList{TalosVersion: version, Items: listOf(all).Items}, err)
 }
 
 // toSchematic converts a schematic, computing its factory ID locally. Stored schematics were validated, so the ID and parts are

@@ -14,6 +14,5 @@ func (a *api) sealKeyRoutes(h huma.API) {
 }
 
 func (a *api) changeSealKey(ctx context.Context, _ *empty) (*body[client.SealKey], error) {
-	k, err := a.RotateSealKey(ctx, access.Actor(ctx))
-	return respond(client.SealKey(k), err)
+	return respond(a.RotateSealKey(ctx, access.Actor(ctx)))
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/seal"
 )
@@ -99,8 +99,8 @@ func requireSealKey(s Settings) (*seal.Box, error) {
 // rotateSealKey reseals all secrets with another key at run time. If the key is in a file that only this manager uses, it
 // generates the new key. Otherwise the user must have put a new key first in the list. Older keys stay valid, because backups
 // need them.
-func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
-	result := manage.SealKey{Place: sealKeyLocation(a.Settings)}
+func (a *App) rotateSealKey(ctx context.Context) (client.SealKey, error) {
+	result := client.SealKey{Place: sealKeyLocation(a.Settings)}
 	previousID, err := a.Store.SealedKeyID(ctx)
 	if err != nil {
 		return result, err
@@ -155,7 +155,7 @@ func (a *App) resealIfNeeded(ctx context.Context) {
 }
 
 // RotateSealKey re-encrypts all secrets with a new key, and audits that.
-func (a *App) RotateSealKey(ctx context.Context, actor string) (manage.SealKey, error) {
+func (a *App) RotateSealKey(ctx context.Context, actor string) (client.SealKey, error) {
 	k, err := a.rotateSealKey(ctx)
 	if err != nil {
 		return k, err

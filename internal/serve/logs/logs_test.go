@@ -134,7 +134,7 @@ func TestUnknownSendersAreRejectedAndCounted(t *testing.T) {
 	tcp, _ := startReceiver(t, r)
 	send(t, "tcp", tcp, `{"msg":"a","node":"worker-1"}`+"\n", `{"msg":"b"}`+"\n")
 	waitForLines(t, r, 2)
-	if all, lines := r.RejectedSenders(); lines != 2 || len(all) != 1 || all[0].From != loopback[0].Addr() || s.Stored.Load() != 0 {
+	if all, lines := r.RejectedSenders(); lines != 2 || len(all) != 1 || all[0].Address != loopback[0].Addr().String() || s.Stored.Load() != 0 {
 		t.Errorf("%d lines are kept; refused are %+v", s.Stored.Load(), all)
 	}
 

@@ -3,26 +3,21 @@ package logs
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
-)
 
-// RejectedSender is an unknown address whose lines were rejected.
-type RejectedSender struct {
-	From  netip.Addr
-	Name  string // node tag of its last line, if any
-	Lines int64
-	Last  time.Time
-}
+	"github.com/talos-manager/talos-manager/client"
+)
 
 const maxRejectedSenders = 1000
 
 // rejectedSenders tracks the recently rejected senders.
 type rejectedSenders struct {
 	mu       sync.Mutex
-	byAddr   map[netip.Addr]*RejectedSender
+	byAddr   map[netip.Addr]*client.LogStranger
 	lines    int64
 	warnedAt time.Time
 }
@@ -34,9 +29,9 @@ func (s *rejectedSenders) add(from netip.Addr, name string, now time.Time, log *
 	entry := s.byAddr[from]
 	if entry == nil {
 		if s.byAddr == nil || len(s.byAddr) >= maxRejectedSenders {
-			s.byAddr = map[netip.Addr]*RejectedSender{}
+			s.byAddr = map[netip.Addr]*client.LogStranger{}
 		}
-		entry = &RejectedSender{From: from}
+		entry = &client.LogStranger{Address: from.String()}
 		s.byAddr[from] = entry
 	}
 	entry.Name, entry.Last = name, now
@@ -47,14 +42,12 @@ func (s *rejectedSenders) add(from netip.Addr, name string, now time.Time, log *
 }
 
 // RejectedSenders returns the rejected senders, most active first, and the total number of rejected lines.
-func (r *Receiver) RejectedSenders() (all []RejectedSender, lines int64) {
+func (r *Receiver) RejectedSenders() (all []client.LogStranger, lines int64) {
 	r.rejected.mu.Lock()
 	defer r.rejected.mu.Unlock()
-	for _, s := range r.rejected.byAddr {
-		all = append(all, *s)
+	for _, from := range slices.SortedFunc(maps.Keys(r.rejected.byAddr), netip.Addr.Compare) {
+		all = append(all, *r.rejected.byAddr[from])
 	}
-	slices.SortFunc(all, func(a, b RejectedSender) int {
-		return cmp.Or(cmp.Compare(b.Lines, a.Lines), a.From.Compare(b.From))
-	})
+	slices.SortStableFunc(all, func(a, b client.LogStranger) int { return cmp.Compare(b.Lines, a.Lines) })
 	return all, r.rejected.lines
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/talos-manager/talos-manager/client"
 )
 
 // Status describes the receiver and its store. Counters start at zero with the process.
@@ -15,15 +17,8 @@ type Status struct {
 	Bytes, MaxBytes                               int64
 	Oldest                                        time.Time
 	Nodes                                         []NodeUsage
-	RejectedSenders                               []RejectedSender
-	Forward                                       *ForwardStatus // nil without forwarding
-}
-
-// ForwardStatus describes the state of a Forwarder.
-type ForwardStatus struct {
-	To         string
-	Sent, Lost int64
-	Problem    string // why the last delivery failed, or ""
+	RejectedSenders                               []client.LogStranger
+	Forward                                       *client.LogForward // nil without forwarding
 }
 
 // NodeUsage summarizes the stored logs of one node.
@@ -44,7 +39,7 @@ func (r *Receiver) Status() Status {
 		s.LostReason = *reason
 	}
 	if f := r.Forwarder; f != nil {
-		s.Forward = &ForwardStatus{To: f.Name, Sent: f.Sent.Load(), Lost: f.Lost.Load(), Problem: f.LastError()}
+		s.Forward = &client.LogForward{To: f.Name, Sent: f.Sent.Load(), Lost: f.Lost.Load(), Problem: f.LastError()}
 	}
 	return s
 }

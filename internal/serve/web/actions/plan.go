@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -24,7 +25,7 @@ type plan struct {
 	Title    string // of the operation's question, as a statement
 	Rows     []planRow
 	Notes    []string // whole sentences, below the rows
-	Texts    []operation.TextChange
+	Texts    []client.TextChange
 	StartsAt time.Time // zero if the rows have no times
 	Changing int       // how many nodes or servers change
 

@@ -4,15 +4,15 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
 type approvalData struct {
 	ClusterID string
-	operation.ApprovalSetting
+	client.Approval
 }
 
 func (s *Site) loadApprovalPart(ctx context.Context, c fleet.Cluster) (page.Part, error) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
@@ -57,7 +58,7 @@ type fieldInfo struct {
 	Examples    []string `json:"examples"`
 }
 
-func newFieldInfo(i schema.Info) *fieldInfo {
+func newFieldInfo(i client.FieldInfo) *fieldInfo {
 	out := fieldInfo{Title: cmp.Or(i.Path, i.Kind), Type: i.Type, Values: i.Values, Examples: i.Examples}
 	if i.Required {
 		out.Notes = append(out.Notes, "Required.")
@@ -132,7 +133,7 @@ func (s *Site) CompleteConfig(w http.ResponseWriter, r *http.Request) error {
 		if strings.HasPrefix(i.Insert, i.Label+":") {
 			kind = "property"
 		}
-		out.Items = append(out.Items, completion{Label: i.Label, Insert: i.Insert, Detail: i.Info.Type, Kind: kind, About: newFieldInfo(i.Info)})
+		out.Items = append(out.Items, completion{Label: i.Label, Insert: i.Insert, Detail: i.Field.Type, Kind: kind, About: newFieldInfo(i.Field)})
 	}
 	return writeJSON(w, out)
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -94,7 +95,7 @@ func saveVerbLabel(verb string) string {
 type configDiffData struct {
 	layerInfo
 	From, To string // as given in the request
-	Diff     patches.LayerDiff
+	Diff     client.LayerDiff
 }
 
 // LoadDiffPage loads the diff between two revisions of a layer.
@@ -134,8 +135,8 @@ func revisionLabel(revision string) string {
 	return shortRevision(revision)
 }
 
-func patchDiffTitle(p patches.PatchDiff) string {
-	switch p.Op {
+func patchDiffTitle(p client.PatchDiff) string {
+	switch diff.Op(p.Op) {
 	case diff.Added:
 		return "Patch " + p.Name + " added, at " + p.To
 	case diff.Removed:
@@ -150,7 +151,7 @@ func patchDiffTitle(p patches.PatchDiff) string {
 }
 
 // patchDiffLines returns a patch's diff, with long unchanged runs collapsed.
-func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
+func patchDiffLines(p client.PatchDiff) []records.DiffLine {
 	const contextLines = 3
 	var out []records.DiffLine
 	isNearChange := func(i int) bool {
@@ -174,7 +175,7 @@ func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 			continue
 		}
 		flushOmitted()
-		switch l.Op {
+		switch diff.Op(l.Op) {
 		case diff.Added:
 			out = append(out, records.DiffLine{Class: "added", Text: "+ " + l.Text})
 		case diff.Removed:
@@ -191,7 +192,7 @@ func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 // configBlameData holds the author of each line of the live patches.
 type configBlameData struct {
 	layerInfo
-	Patches []patches.PatchBlame
+	Patches []client.PatchBlame
 }
 
 func (s *Site) LoadBlamePage(r *http.Request) (page.View, error) {
@@ -208,6 +209,6 @@ func (s *Site) LoadBlamePage(r *http.Request) (page.View, error) {
 }
 
 // startsBlameBlock reports whether line i comes from a different save than the line before.
-func startsBlameBlock(lines []patches.BlameLine, i int) bool {
+func startsBlameBlock(lines []client.BlameLine, i int) bool {
 	return i == 0 || lines[i-1].Revision != lines[i].Revision || !lines[i-1].At.Equal(lines[i].At)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -32,7 +33,7 @@ type schematicData struct {
 	Upgrades     []fleet.PendingUpgrade
 	Version      string // the selected Talos version
 	Versions     []page.Option
-	Reports      []fleet.SchematicReport
+	Reports      []client.SchematicReport
 	FactoryError string // why the factory check failed
 	Images       []schematicImage
 }
@@ -207,7 +208,7 @@ func (d schematicData) extraFacts() [][2]string {
 }
 
 // reportStatus returns whether a Talos version supports all of a schematic, as a status.
-func reportStatus(r fleet.SchematicReport) page.Status {
+func reportStatus(r client.SchematicReport) page.Status {
 	switch {
 	case len(r.Missing) > 0:
 		return page.Status{Tone: page.Broken, Label: "Lacks " + page.FormatCount(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
@@ -218,7 +219,7 @@ func reportStatus(r fleet.SchematicReport) page.Status {
 }
 
 // describeMissing returns the details and alternatives for an item that a version lacks.
-func describeMissing(m fleet.MissingItem) string {
+func describeMissing(m client.MissingPart) string {
 	text := ""
 	if m.Text != "" {
 		text = ": " + m.Text

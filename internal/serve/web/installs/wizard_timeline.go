@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -135,7 +136,7 @@ func planSheet(plan install.Plan) page.Sheet {
 		}
 		phases := s.Phases
 		if len(phases) == 0 { // a refused install still gets a row
-			phases = []install.PlannedPhase{{}}
+			phases = []client.PlannedPhase{{}}
 		}
 		for _, p := range phases {
 			sheet.Rows = append(sheet.Rows, []string{

@@ -279,7 +279,7 @@ func logsWarnings(s logs.Status) (all []page.Notice) {
 		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
 	}
 	if s.Rejected > 0 {
-		from := s.RejectedSenders[0].From.String()
+		from := s.RejectedSenders[0].Address
 		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}

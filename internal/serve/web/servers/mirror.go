@@ -8,8 +8,8 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/image/mirror"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
 
@@ -18,14 +18,14 @@ const maxImageRows = 300
 
 // mirrorData is the view model of the registry mirror page.
 type mirrorData struct {
-	mirror.Status
+	client.MirrorStatus
 	Disabled bool
 }
 
 func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 	d := mirrorData{Disabled: s.Mirror == nil}
 	if s.Mirror != nil {
-		d.Status = s.Mirror.Status()
+		d.MirrorStatus = s.Mirror.Status()
 	}
 	return page.View{
 		Title: "Images", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: "/mirror",
@@ -34,7 +34,10 @@ func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "images", Columns: []string{"image", "tags", "given", "fetched", "last", "lacked"}}
 			for _, i := range d.Images {
-				out.Rows = append(out.Rows, []string{i.Name, strings.Join(i.Tags, " "), strconv.FormatInt(i.ServedBytes, 10), strconv.FormatInt(i.FetchedBytes, 10), i.LastRequest.UTC().Format(time.RFC3339), i.Failure})
+				out.Rows = append(out.Rows, []string{
+					i.Name, strings.Join(i.Tags, " "), strconv.FormatInt(i.Given, 10), strconv.FormatInt(i.Fetched, 10),
+					i.Last.UTC().Format(time.RFC3339), i.Lacked,
+				})
 			}
 			return out, nil
 		},
@@ -43,15 +46,15 @@ func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 }
 
 // visibleImages returns the images to list and the number omitted.
-func (d mirrorData) visibleImages() (images []mirror.ImageStatus, more int) {
+func (d mirrorData) visibleImages() (images []client.MirrorImage, more int) {
 	n := min(maxImageRows, len(d.Images))
 	return d.Images[:n], len(d.Images) - n
 }
 
 // rejectedClientsNotice warns about clients that the mirror rejects.
 func (d mirrorData) rejectedClientsNotice() page.Notice {
-	clients := d.RejectedClients[0].Address.String()
-	if more := len(d.RejectedClients) - 1; more > 0 {
+	clients := d.Strangers[0].Address
+	if more := len(d.Strangers) - 1; more > 0 {
 		clients += " and " + strconv.Itoa(more) + " more"
 	}
 	return page.Notice{Tone: page.Attention, Text: "No images are given to " + clients + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
@@ -60,13 +63,13 @@ func (d mirrorData) rejectedClientsNotice() page.Notice {
 // trafficSummary describes the disk usage and the bytes served and fetched.
 func (d mirrorData) trafficSummary() string {
 	text := page.FormatDiskSize(d.Bytes) + " of " + page.FormatDiskSize(d.MaxBytes) + " on disk"
-	if d.ServedBytes > 0 {
-		text += ". Nodes got " + page.FormatDiskSize(d.ServedBytes) + "; " + page.FormatDiskSize(d.FetchedBytes) + " came from registries"
+	if d.Given > 0 {
+		text += ". Nodes got " + page.FormatDiskSize(d.Given) + "; " + page.FormatDiskSize(d.Fetched) + " came from registries"
 	}
 	return text + "."
 }
 
-func formatTags(i mirror.ImageStatus) string {
+func formatTags(i client.MirrorImage) string {
 	text := strings.Join(i.Tags[:min(3, len(i.Tags))], ", ")
 	if more := len(i.Tags) - 3; more > 0 {
 		text += " and " + strconv.Itoa(more) + " more"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -28,7 +29,7 @@ type serverConfigData struct {
 	Sources      []configSource
 	OwnLayer     fleet.Layer // redacted
 	Draft        fleet.Contents
-	Blame        []patches.PatchBlame
+	Blame        []client.PatchBlame
 	Running      *runningComparison     // nil if the node was not queried
 	Unapplied    []fleet.Server         // holds the server if its node does not run the saved settings yet
 	Upgrades     []fleet.PendingUpgrade // unless the header shows it
@@ -191,8 +192,8 @@ func configSheet(d serverConfigData) page.Sheet {
 }
 
 // mergeBlameLines joins consecutive lines from the same revision.
-func mergeBlameLines(lines []patches.BlameLine) []patches.BlameLine {
-	var all []patches.BlameLine
+func mergeBlameLines(lines []client.BlameLine) []client.BlameLine {
+	var all []client.BlameLine
 	for _, line := range lines {
 		if n := len(all); n > 0 && all[n-1].Revision == line.Revision {
 			all[n-1].Text += "\n" + line.Text

@@ -13,8 +13,8 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
@@ -1189,7 +1189,7 @@ func draftNotice(d serverConfigData) templ.Component {
 }
 
 // blameTable renders a patch with the author of each line.
-func blameTable(d serverConfigData, b patches.PatchBlame) templ.Component {
+func blameTable(d serverConfigData, b client.PatchBlame) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

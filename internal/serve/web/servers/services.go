@@ -14,6 +14,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -35,7 +36,7 @@ type servicesData struct {
 	Section    string
 	LogSource  string
 	Queried    bool // the node was asked; the fields below are set
-	Details    talos.Details
+	Details    client.NodeInside
 	Lines      []string
 	Table      detailsTable
 	QueryError page.Notice // zero if the node responded
@@ -119,7 +120,7 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 		return nil
 	}
 
-	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service talos.ServiceDetails) bool { return service.ID != d.LogSource })
+	d.Details.Services = slices.DeleteFunc(d.Details.Services, func(service client.NodeService) bool { return service.ID != d.LogSource })
 	err = s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
@@ -222,7 +223,7 @@ func (c *cpuHistories) recordSample(id string, value float64) string {
 }
 
 // newDetailsTable formats the queried section. Services have their own table.
-func newDetailsTable(section talos.Part, details talos.Details) (t detailsTable) {
+func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTable) {
 	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
 	switch section {
 	case talos.PartProcesses:
@@ -274,7 +275,7 @@ func newDetailsTable(section talos.Part, details talos.Details) (t detailsTable)
 		for _, e := range details.Extensions {
 			add(e.Name, "extension", e.Version)
 		}
-		for _, a := range details.KernelArgs {
+		for _, a := range details.Arguments {
 			add(a, "kernel argument", "")
 		}
 		for _, m := range details.Modules {

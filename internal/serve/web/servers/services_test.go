@@ -7,12 +7,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 )
 
 func TestAServiceThatWaitsForItsConfigLeadsToTheRecipe(t *testing.T) {
-	d := servicesData{Details: talos.Details{Services: []talos.ServiceDetails{
+	d := servicesData{Details: client.NodeInside{Services: []client.NodeService{
 		{ID: "ext-agent", State: "Waiting", Message: `Waiting for service "containerd" to be "up", extension service config`},
 		{ID: "ext-hello", State: "Waiting", Message: "Waiting for network"},
 	}}}

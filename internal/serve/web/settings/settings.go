@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
 )
@@ -22,7 +21,7 @@ type settingsData struct {
 	Kubernetes    string
 	Actor         string
 	Key           records.SSHKey
-	AddressChecks []install.AddressCheck // nil unless the check was requested
+	AddressChecks []client.AddressCheck // nil unless the check was requested
 }
 
 func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
