@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -280,22 +278,14 @@ func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) 
 	if err != nil {
 		return most, err
 	}
-	var types []string
-	for _, t := range catalog.Types {
-		types = append(types, t.Name)
+	if _, err := catalog.FindType(g.Type); err != nil {
+		return most, atField("type", err)
 	}
-	i := slices.Index(types, g.Type)
-	if i < 0 {
-		return most, atField("type", unknownNameError("server type", g.Type, types))
+	offers, err := catalog.FindOffers(g.Type, g.Locations)
+	if err != nil {
+		return most, atField("locations", err)
 	}
-
-	offers := lists.KeyBy(catalog.Types[i].Offers, func(o provider.Offer) string { return o.Location })
-	for _, location := range g.Locations {
-		offer, sold := offers[location]
-		if !sold {
-			return most, atField("locations", fleet.Errorf(fleet.Invalid, "%s is not sold in %q", g.Type, location).
-				WithHint("it is sold in %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(offers)), ", "), "no location")))
-		}
+	for _, offer := range offers {
 		if offer.Monthly.Exceeds(most) {
 			most = offer.Monthly
 		}

@@ -113,7 +113,7 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 
 	var reasons []string
 	for _, location := range order.Locations {
-		offers, err := FindOffers(catalog, order.Type, []string{location})
+		offers, err := catalog.FindOffers(order.Type, []string{location})
 		if err != nil {
 			reasons = append(reasons, err.Error())
 			continue

@@ -78,7 +78,7 @@ func (o *Operations) preflight(ctx context.Context, p manage.Purchase) (imageRea
 
 // standInServer returns the record that a new server has at the start of its install, with the hardware of its type.
 func standInServer(p manage.Purchase) (fleet.Server, error) {
-	offers, err := FindOffers(p.Catalog, p.Type, p.Locations)
+	offers, err := p.Catalog.FindOffers(p.Type, p.Locations)
 	if err != nil {
 		return fleet.Server{}, err
 	}
@@ -88,7 +88,7 @@ func standInServer(p manage.Purchase) (fleet.Server, error) {
 		}
 	}
 
-	t, err := findType(p.Catalog, p.Type)
+	t, err := p.Catalog.FindType(p.Type)
 	disk := fleet.Disk{Name: "sda", Model: "QEMU HARDDISK", Transport: "scsi", SizeBytes: int64(t.DiskGB) * diskBytesPerGB}
 	return fleet.Server{
 		ID: fleet.NewID(), Name: p.Name, AccountID: p.AccountID, Provider: fleet.HetznerCloud, ProviderID: "1",

@@ -127,7 +127,7 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 }
 
 func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase, b Batch) error {
-	offers, err := FindOffers(p.Catalog, b.Type, b.Locations)
+	offers, err := p.Catalog.FindOffers(b.Type, b.Locations)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (o *Operations) controlPlaneNotes(ctx context.Context, c fleet.Cluster, add
 func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) string {
 	var shared, dedicated int
 	for _, s := range servers {
-		if t, _ := findType(catalog, s.Type); t.Dedicated {
+		if t, _ := catalog.FindType(s.Type); t.Dedicated {
 			dedicated += t.Cores
 		} else {
 			shared += t.Cores

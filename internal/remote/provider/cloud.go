@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"golang.org/x/crypto/ssh"
-
-	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Labels of the servers that the manager creates.
@@ -67,27 +65,3 @@ type NotCreatedError struct {
 
 func (e *NotCreatedError) Error() string { return e.Err.Error() }
 func (e *NotCreatedError) Unwrap() error { return e.Err }
-
-// Catalog lists what a project can order.
-type Catalog struct {
-	Types []ServerType
-}
-
-// ServerType is a size of Cloud servers.
-type ServerType struct {
-	Name         string
-	Architecture fleet.Architecture
-	Cores        int
-	MemoryGB     float64
-	DiskGB       int
-	Dedicated    bool    // its cores are not shared
-	Offers       []Offer // the locations in which it is sold
-}
-
-// Offer is a type in one location.
-type Offer struct {
-	Location string
-	Zone     string      // the network zone: "eu-central"
-	Monthly  fleet.Price // of the server with its IPv4 address
-	SoldOut  bool        // only a hint: orders often work all the same
-}
