@@ -341,7 +341,8 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 	if err == nil && downtime.RequestedAt.IsZero() {
 		err = o.moveOrder(ctx, p.OrderID, p.StateBefore, fleet.OrderLeaving)
 	}
-	return cmp.Or(err, o.releaseCordonUnlessWiping(ctx, run))
+	releaseErr := o.releaseCordonUnlessWiping(ctx, run) // even after an error
+	return cmp.Or(err, releaseErr)
 }
 
 // destroyRetryPoint continues with a server that is wiped or deleted. Otherwise it starts over, because the node was
