@@ -91,8 +91,8 @@ func (p *program) withClient(f func(ctx context.Context, c *client.Client, args 
 
 // addTokenSourceHint points out that a rejected token comes from TALOS_MANAGER_TOKEN. It would still be used after a new login.
 func (p *program) addTokenSourceHint(err error) error {
-	var e *client.Error
-	if errors.As(err, &e) && e.Kind == client.Unauthorized && strings.Contains(e.Hint, "context add") && p.token == "" && os.Getenv("TALOS_MANAGER_TOKEN") != "" {
+	fromEnvironment := p.token == "" && os.Getenv("TALOS_MANAGER_TOKEN") != ""
+	if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, errNotLoggedIn) && fromEnvironment {
 		e.Hint = "it comes from TALOS_MANAGER_TOKEN: unset TALOS_MANAGER_TOKEN, then " + e.Hint
 	}
 	return err
@@ -104,6 +104,9 @@ func isMissingRoute(err error) bool {
 	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
 }
 
+// errNotLoggedIn marks the errors with which the manager, not a provider, has rejected credentials.
+var errNotLoggedIn = errors.New("not logged in")
+
 const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
 
 // addCLIHint adds command-line advice to errors of the API client.
@@ -114,7 +117,7 @@ func addCLIHint(err error) error {
 	}
 	switch {
 	case e.Kind == client.Unauthorized && (e.Hint == "" || e.Message == "log in first"): // other such errors concern a provider's credentials
-		e.Hint = loginHint
+		e.Hint, e.Err = loginHint, errNotLoggedIn
 	case e.Kind == client.Unavailable && e.Status == 0:
 		e.Hint = "is it running? Start one with talos-manager serve, or name another with --url"
 	}

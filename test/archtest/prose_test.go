@@ -49,8 +49,7 @@ var (
 		`"not supported for learner"`: "a message of etcd",
 		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "a message of cobra",
 		`strings.Contains(err.Error(), "flags in the group")`: "the same",
-		`strings.Contains(e.Hint, "context add")`:             "earlier releases send no other sign",
-		`strings.HasPrefix(e.Hint, "/openapi.json")`:          "the same",
+		`strings.HasPrefix(e.Hint, "/openapi.json")`:          "earlier releases send no other sign",
 		`strings.Contains(o.Error.Message, name)`:             "avoids repeating a name",
 	}
 )
