@@ -32,9 +32,9 @@ type approval struct {
 }
 
 const (
-	approvalKey = "approval"
+	approvalKey workflow.Key[approval] = "approval"
 	// lateApprovalKey holds what an operation has found that it would lose; see PlanApproval.
-	lateApprovalKey = "to approve"
+	lateApprovalKey workflow.Key[string] = "to approve"
 )
 
 // shownText returns the part of a question that a yes is about. The rest says who can answer, and how.
@@ -107,16 +107,16 @@ func (r *Runner) PlanApproval(ctx context.Context, run *workflow.Run, loss strin
 	if !required || op.ParentID != "" {
 		loss = ""
 	}
-	var planned string
-	if _, err := run.Get(lateApprovalKey, &planned); err != nil || planned == loss {
+	planned, err := lateApprovalKey.Get(run)
+	if err != nil || planned == loss {
 		return err
 	}
-	return cmp.Or[error](run.Set(ctx, lateApprovalKey, loss), workflow.Wait("the steps that follow", time.Millisecond))
+	return cmp.Or[error](lateApprovalKey.Set(ctx, run, loss), workflow.Wait("the steps that follow", time.Millisecond))
 }
 
 // LateApprovalSteps returns the step that follows the caller of PlanApproval, if there is one.
 func (r *Runner) LateApprovalSteps(run *workflow.Run) ([]workflow.Step, error) {
-	if planned, err := run.Get(lateApprovalKey, new(string)); err != nil || !planned {
+	if _, planned, err := lateApprovalKey.Lookup(run); err != nil || !planned {
 		return nil, err
 	}
 	return []workflow.Step{r.approvalStep()}, nil
@@ -131,8 +131,7 @@ func (r *Runner) askSecondPerson(ctx context.Context, run *workflow.Run) error {
 	if err != nil || q.Text == "" {
 		return err
 	}
-	var a approval
-	approved, err := run.Get(approvalKey, &a)
+	a, approved, err := approvalKey.Lookup(run)
 	switch {
 	case err != nil:
 		return err
@@ -185,7 +184,7 @@ func (r *Runner) approvalQuestion(ctx context.Context, run *workflow.Run) (fleet
 
 // describeLoss returns the sentences that the second person decides on: the operation's own question, if it has one.
 func (r *Runner) describeLoss(ctx context.Context, run *workflow.Run) (loss string, err error) {
-	if late, err := run.Get(lateApprovalKey, &loss); late || err != nil {
+	if loss, late, err := lateApprovalKey.Lookup(run); late || err != nil {
 		return loss, err
 	}
 	def := r.definitionOf(run.Operation().Kind)

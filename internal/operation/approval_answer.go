@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -104,21 +103,12 @@ func personName(ctx context.Context, actor string) string {
 // recordApproval lets op go on. The event is written in the same transaction, so nothing runs that the others are not told of.
 func (r *Runner) recordApproval(ctx context.Context, op fleet.Operation, mark string, e fleet.Event) error {
 	e.Subject, e.TargetID = "operation", op.ID
-	s := workflow.Settlement{Key: approvalKey, Value: approval{Mark: mark, At: r.Now(), Shown: shownText(op.Question)}, Event: e}
+	a := approval{Mark: mark, At: r.Now(), Shown: shownText(op.Question)}
+	s := workflow.Settlement{Value: approvalKey.To(a), Event: e}
 	if op.Kind == verb.Request.Kind {
 		s.Outcome = "Allowed: repeat the change within " + fleet.FormatDuration(approvalLifetime)
 	}
 	return r.Engine.Settle(store.WithAuditMark(ctx, mark), op, s)
-}
-
-// storedApproval returns an operation's approval, or the zero one, which is never fresh.
-func (r *Runner) storedApproval(ctx context.Context, id string) (a approval, err error) {
-	text, err := r.Store.OperationValue(ctx, id, approvalKey)
-	if err != nil || text == nil {
-		return a, err
-	}
-	err = json.Unmarshal(text, &a)
-	return a, err
 }
 
 // approvalAdvice tells the requester how an operation gets its yes.

@@ -21,11 +21,10 @@ type GuardedChange struct {
 	Loss   string `json:"loss"`   // whole sentences
 }
 
-const (
-	usedKey = "used"
-	// searchedRequests limits the newest requests of a cluster among which a yes is looked for.
-	searchedRequests = 20
-)
+// searchedRequests limits the newest requests of a cluster among which a yes is looked for.
+const searchedRequests = 20
+
+const usedKey workflow.Key[bool] = "used"
 
 func (r *Runner) requestDefinition() Definition {
 	return Definition{Verb: verb.Request, Steps: FixedSteps(r.approvalStep())}
@@ -54,7 +53,8 @@ func (r *Runner) WithApproval(ctx context.Context, actor, clusterID, action, wha
 		return err
 	}
 	return r.Store.UpdateAndFence(ctx, request.ID, func(fleet.Operation) (workflow.Change, error) {
-		return workflow.Change{Values: map[string][]byte{usedKey: []byte("true")}}, nil
+		values, err := workflow.Encode(usedKey.To(true))
+		return workflow.Change{Values: values}, err
 	})
 }
 
@@ -74,7 +74,7 @@ func (r *Runner) findRequest(ctx context.Context, clusterID string, change Guard
 			continue
 		}
 
-		a, err := r.storedApproval(ctx, op.ID)
+		a, _, err := approvalKey.Read(ctx, r.Store, op.ID)
 		if err != nil || op.State != fleet.Succeeded || r.isFresh(a) {
 			return op, a, err
 		}
@@ -94,8 +94,8 @@ func (r *Runner) isUnusedRequestFor(ctx context.Context, id string, change Guard
 	if requesterID, err := r.requesterID(ctx, id); err != nil || requesterID != callerID(ctx) {
 		return false, err
 	}
-	used, err := r.Store.OperationValue(ctx, id, usedKey)
-	return used == nil, err
+	_, used, err := usedKey.Read(ctx, r.Store, id)
+	return !used, err
 }
 
 // refuseUntilApproved starts a request for the change, unless one waits already.
@@ -138,7 +138,7 @@ func (r *Runner) resumeWithApproval(ctx context.Context, actor string, op fleet.
 	if err != nil {
 		return err
 	}
-	a, err := r.storedApproval(ctx, root.ID)
+	a, _, err := approvalKey.Read(ctx, r.Store, root.ID)
 	if err != nil {
 		return err
 	}

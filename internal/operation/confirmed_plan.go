@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-const unreachableKey = "unreachable"
+const unreachableKey workflow.Key[[]string] = "unreachable"
 
 // StartPreviewed is like Start after the user has confirmed a preview. unreachable names the nodes that the preview left out.
 func (r *Runner) StartPreviewed(ctx context.Context, actor, kind, ref string, options []byte, unreachable []string) (fleet.Operation, error) {
@@ -22,7 +22,7 @@ func (r *Runner) StartPreviewed(ctx context.Context, actor, kind, ref string, op
 // that of the operation's own question.
 func ConfirmedUnreachable(run *workflow.Run) (names []string, err error) {
 	if names = run.Operation().Unreachable; names == nil {
-		_, err = run.Get(unreachableKey, &names)
+		names, err = unreachableKey.Get(run)
 	}
 	return names, err
 }
@@ -37,13 +37,12 @@ func buildConfirmation(
 	if _, answered := run.Answer(); err != nil || answered || !req.dryRun.Plan.Known {
 		return q, err
 	}
-	return q, run.Set(ctx, unreachableKey, req.dryRun.Plan.Unreachable)
+	return q, unreachableKey.Set(ctx, run, req.dryRun.Plan.Unreachable)
 }
 
 // logConfirmed logs a question that the request has answered. If nodes came or went since the preview, the user saw another.
 func logConfirmed(ctx context.Context, run *workflow.Run, q fleet.Question) error {
-	var now []string
-	_, err := run.Get(unreachableKey, &now)
+	now, err := unreachableKey.Get(run)
 	if previewed := run.Operation().Unreachable; previewed != nil && !slices.Equal(previewed, now) {
 		run.Log(ctx, "confirmed, but the set of reachable nodes has changed since the preview")
 	} else {

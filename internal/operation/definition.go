@@ -30,7 +30,7 @@ type Definition struct {
 	TextChanges func(ctx context.Context, in Request) ([]client.TextChange, error)
 	// RetryPoint returns the step at which to resume a stopped operation ("" for where it stopped) and the values to set. If
 	// nil, RetryStep is used.
-	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error)
+	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values []workflow.Edit, err error)
 	// WritesImage is set if the operation accepts RetryOptions.
 	WritesImage bool
 }

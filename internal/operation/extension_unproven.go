@@ -2,16 +2,16 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // SavedExtensionKey is the key of the operation value that holds a SavedExtension.
-const SavedExtensionKey = "extension"
+const SavedExtensionKey workflow.Key[SavedExtension] = "extension"
 
 // SavedExtension is the stored state of an operation's change to the extensions of the settings.
 type SavedExtension struct {
@@ -52,12 +52,8 @@ func (r *Runner) CheckExtensionsProven(ctx context.Context, s fleet.Server, all 
 	if err != nil || holder == nil || holder.State.IsFinal() || holder.Kind != verb.InstallClusterExtension.Kind {
 		return err
 	}
-	data, err := r.Store.OperationValue(ctx, holder.ID, SavedExtensionKey)
-	if err != nil || len(data) == 0 {
-		return err
-	}
-	var saved SavedExtension
-	if err := json.Unmarshal(data, &saved); err != nil || saved.From == saved.To || !slices.Contains(fleet.ExtensionIDs(all), saved.To) {
+	saved, _, err := SavedExtensionKey.Read(ctx, r.Store, holder.ID)
+	if err != nil || saved.From == saved.To || !slices.Contains(fleet.ExtensionIDs(all), saved.To) {
 		return err
 	}
 	if proven, err := r.HasProvenImage(ctx, holder.ID); err != nil || proven {

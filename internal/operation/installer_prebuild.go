@@ -9,13 +9,13 @@ import (
 )
 
 // prebuiltKey names the InstallerID of the image that PrebuildInstaller has accepted.
-const prebuiltKey = "prebuilt installer"
+const prebuiltKey workflow.Key[string] = "prebuilt installer"
 
 // PrebuildInstaller builds the installer of a server that runs no node yet, and refuses one that does not fit its facts. It
 // returns a pause until the build is done. SendInstaller later finds the image in the cache.
 func (r *Runner) PrebuildInstaller(ctx context.Context, run *workflow.Run, s fleet.Server, spec installer.Spec) error {
-	id, built := InstallerID(spec), ""
-	if _, err := run.Get(prebuiltKey, &built); err != nil || built == id {
+	id := InstallerID(spec)
+	if built, err := prebuiltKey.Get(run); err != nil || built == id {
 		return err
 	}
 	_, done, err := r.Background.StartOrPoll(ctx, "prebuild "+AttemptKey(run)+id, func(ctx context.Context) (string, error) {
@@ -35,5 +35,5 @@ func (r *Runner) PrebuildInstaller(ctx context.Context, run *workflow.Run, s fle
 	case !done:
 		return workflow.Wait("the installer with the own extensions to be built", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout))
 	}
-	return run.Set(ctx, prebuiltKey, id)
+	return prebuiltKey.Set(ctx, run, id)
 }

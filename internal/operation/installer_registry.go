@@ -3,7 +3,6 @@ package operation
 import (
 	"context"
 	"crypto/subtle"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -127,11 +126,7 @@ func (r *Runner) installerOf(ctx context.Context, operationID, token string) (in
 	if err != nil {
 		return installer.Spec{}, err
 	}
-	var t installerTransfer
-	data, err := r.Store.OperationValue(ctx, op.ID, InstallerKey)
-	if err == nil && len(data) > 0 {
-		err = json.Unmarshal(data, &t)
-	}
+	t, _, err := InstallerKey.Read(ctx, r.Store, op.ID)
 	if err == nil && (op.State.IsFinal() || t.Token == "" || subtle.ConstantTimeCompare([]byte(t.Token), []byte(token)) != 1) {
 		return installer.Spec{}, notFound
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // InstallerKey is the key of the operation value in which SendInstaller keeps its progress. Clear it to start over.
-const InstallerKey = "own installer"
+const InstallerKey workflow.Key[installerTransfer] = "own installer"
 
 // installerTransfer is the progress of SendInstaller.
 type installerTransfer struct {
@@ -41,8 +41,8 @@ const importedRepository = "own-extensions.invalid/installer"
 //
 // Call it again right before the installer runs. It returns at once, unless Talos has deleted the image meanwhile.
 func (r *Runner) SendInstaller(ctx context.Context, run *workflow.Run, s fleet.Server, spec installer.Spec) (image string, err error) {
-	var t installerTransfer
-	if _, err := run.Get(InstallerKey, &t); err != nil {
+	t, err := InstallerKey.Get(run)
+	if err != nil {
 		return "", err
 	}
 	if InstallerID(t.Spec) != InstallerID(spec) {
@@ -55,7 +55,7 @@ func (r *Runner) SendInstaller(ctx context.Context, run *workflow.Run, s fleet.S
 		}
 		run.Log(ctx, "the node has deleted the installer, and gets it again")
 		t.Name = ""
-		if err := run.Set(ctx, InstallerKey, t); err != nil {
+		if err := InstallerKey.Set(ctx, run, t); err != nil {
 			return "", err
 		}
 	}
@@ -102,7 +102,7 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	run.Log(ctx, "built an installer from %s with %s", spec.Base, strings.Join(fleet.ExtensionIDs(spec.Extensions), ", "))
 	t.Built = true
 	t.Spec.BaseDigest, t.Token, _ = strings.Cut(result, " ") // the node asks for this image, even if the base's tag moves
-	return run.Set(ctx, InstallerKey, t)
+	return InstallerKey.Set(ctx, run, *t)
 }
 
 // buildForNode builds an installer, and refuses one that does not fit the node. It returns a new token if the node must pull it.
@@ -140,7 +140,7 @@ func (r *Runner) pollTransfer(ctx context.Context, run *workflow.Run, s fleet.Se
 		return "", workflow.Wait(s.Name+" to receive the installer", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	t.Name = name
-	return name, run.Set(ctx, InstallerKey, t)
+	return name, InstallerKey.Set(ctx, run, t)
 }
 
 // transferInstaller blocks until the node has the installer. The build is cached, unless another replica has made it.
@@ -176,12 +176,13 @@ func transferError(ctx context.Context, run *workflow.Run, err error, code fleet
 
 // CountTransferFailure returns err, and makes it permanent at the step's last attempt. The engine resets its own count at every pause.
 func CountTransferFailure(ctx context.Context, run *workflow.Run, err error) error {
-	key, failures := "installer failures "+AttemptKey(run), 0
-	if _, err := run.Get(key, &failures); err != nil {
-		return err
+	key := workflow.Key[int]("installer failures " + AttemptKey(run))
+	failures, readErr := key.Get(run)
+	if readErr != nil {
+		return readErr
 	}
 	if failures++; failures >= transferAttempts {
 		return workflow.Permanent(err)
 	}
-	return cmp.Or(run.Set(ctx, key, failures), err)
+	return cmp.Or(key.Set(ctx, run, failures), err)
 }

@@ -3,7 +3,6 @@ package operation
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -91,7 +90,7 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 	if last != nil && last.ID != run.ID() {
 		if !last.State.IsFinal() { // it may take long: a CA rotation waits for people
 			wait := lockWait{Holder: last.ID, Reason: fmt.Sprintf("%s: operation %s (%s) goes first", waitingFor, last.ID, verb.ByKind(last.Kind).Noun)}
-			return cmp.Or[error](run.SetBuffered(lockWaitKey, wait), workflow.Wait(wait.Reason, r.Paced(lockPollInterval)))
+			return cmp.Or[error](lockWaitKey.SetBuffered(run, wait), workflow.Wait(wait.Reason, r.Paced(lockPollInterval)))
 		}
 		if err := checkPrevious(*last); err != nil {
 			return err
@@ -109,16 +108,12 @@ type lockWait struct {
 	Reason string `json:"reason"`
 }
 
-const lockWaitKey = "lock wait"
+const lockWaitKey workflow.Key[lockWait] = "lock wait"
 
 // AwaitedLockHolder returns the ID of the operation whose lock op waits for, or "".
 func (r *Runner) AwaitedLockHolder(ctx context.Context, op fleet.Operation) (string, error) {
-	data, err := r.Store.OperationValue(ctx, op.ID, lockWaitKey)
-	if err != nil || len(data) == 0 {
-		return "", err
-	}
-	var wait lockWait
-	if err := json.Unmarshal(data, &wait); err != nil || wait.Reason != op.WaitingFor {
+	wait, found, err := lockWaitKey.Read(ctx, r.Store, op.ID)
+	if err != nil || !found || wait.Reason != op.WaitingFor {
 		return "", err
 	}
 	return wait.Holder, nil

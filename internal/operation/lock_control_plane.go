@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -30,12 +29,8 @@ func (r *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluste
 // isShutdownPending reports whether a finished operation may still take its control plane down. It may have been cancelled right
 // after requesting the shutdown.
 func (r *Runner) isShutdownPending(ctx context.Context, op fleet.Operation) (bool, error) {
-	var record ShutdownRecord
-	data, err := r.Store.OperationValue(ctx, op.ID, ShutdownKey)
-	if err != nil || len(data) == 0 {
-		return false, err
-	}
-	if err := json.Unmarshal(data, &record); err != nil {
+	record, _, err := ShutdownKey.Read(ctx, r.Store, op.ID)
+	if err != nil {
 		return false, err
 	}
 	if record.BootID == "" || r.Now().After(record.RequestedAt.Add(r.Paced(maxShutdownDelay))) {
@@ -59,7 +54,7 @@ type ShutdownRecord struct {
 }
 
 // ShutdownKey is the key of the operation value that holds its ShutdownRecord.
-const ShutdownKey = "away"
+const ShutdownKey workflow.Key[ShutdownRecord] = "away"
 
 // maxShutdownDelay is how long a node may keep running after a stop request. Its pods get some minutes to terminate.
 const maxShutdownDelay = 5 * time.Minute

@@ -2,8 +2,8 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -11,8 +11,8 @@ import (
 
 // Keys of operation values.
 const (
-	networkKey = "network" // the network changes that the operation applies to its node
-	RetriedKey = "retried" // when a person last retried the operation
+	networkKey workflow.Key[[]string]  = "network" // the network changes that the operation applies to its node
+	RetriedKey workflow.Key[time.Time] = "retried" // when a person last retried the operation
 )
 
 // WaitForNetworkCanary lets one node of a cluster, the canary, get a network change before the others. An operation proceeds if
@@ -30,7 +30,7 @@ func (r *Runner) WaitForNetworkCanary(ctx context.Context, run *workflow.Run, re
 		}
 	}
 
-	if err := run.Set(ctx, networkKey, changes); err != nil {
+	if err := networkKey.Set(ctx, run, changes); err != nil {
 		return err
 	}
 	return r.acquireLock(ctx, run, lockKey, "another node of "+req.Cluster.Name+" to confirm that the network change works", func(last fleet.Operation) error {
@@ -49,19 +49,14 @@ func (r *Runner) isProvenByCanary(ctx context.Context, run *workflow.Run, canary
 	if canary.State != fleet.Succeeded || canary.FinishedAt.Before(requested.CreatedAt) {
 		return false, nil
 	}
-	data, err := r.Store.OperationValue(ctx, canary.ID, networkKey)
-	if err != nil || len(data) == 0 {
-		return false, err
-	}
-	var canaryChanges []string
-	err = json.Unmarshal(data, &canaryChanges)
-	return slices.Equal(canaryChanges, changes), err
+	canaryChanges, found, err := networkKey.Read(ctx, r.Store, canary.ID)
+	return found && slices.Equal(canaryChanges, changes), err
 }
 
 // checkCanaryResult stops an operation that was requested or retried before the canary's failure was known.
 func (r *Runner) checkCanaryResult(ctx context.Context, run *workflow.Run, req Request, canary fleet.Operation) error {
-	requestedAt := run.Operation().CreatedAt
-	if _, err := run.Get(RetriedKey, &requestedAt); err != nil {
+	requestedAt, err := RetriedKey.GetOr(run, run.Operation().CreatedAt)
+	if err != nil {
 		return err
 	}
 	if canary.State == fleet.Succeeded || !canary.FinishedAt.After(requestedAt) {

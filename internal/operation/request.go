@@ -226,7 +226,7 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 // confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
 func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (fleet.Question, error)) workflow.Step {
 	return workflow.Step{Name: verb.ConfirmationStep, Do: func(ctx context.Context, run *workflow.Run) error {
-		if approved, err := run.Get(approvalKey, new(approval)); approved || err != nil { // the approval was about this question
+		if _, approved, err := approvalKey.Lookup(run); approved || err != nil { // the approval was about this question
 			return err
 		}
 		req, err := r.RequestOf(ctx, run)

@@ -2,8 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -19,28 +17,22 @@ type Restart struct {
 	Reason string    `json:"Why"`  // what failed to happen after the previous restart; "" for the first
 }
 
-const restartsKey = "restarts-ordered"
+const restartsKey workflow.Key[[]Restart] = "restarts-ordered"
 
 // RecordRestart records a requested restart for display. why is what failed to happen after the previous one.
 func (r *Runner) RecordRestart(run *workflow.Run, p fleet.Provider, kind provider.Reset, why string) error {
-	var all []Restart
-	if _, err := run.Get(restartsKey, &all); err != nil {
+	all, err := restartsKey.Get(run)
+	if err != nil {
 		return err
 	}
-	return run.SetBuffered(restartsKey, append(all, Restart{At: r.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
+	return restartsKey.SetBuffered(run, append(all, Restart{At: r.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
 }
 
 // Restarts lists the restarts that an operation requested, oldest first. log is that operation's log.
 func (r *Runner) Restarts(ctx context.Context, operationID string, log []fleet.LogLine) ([]Restart, error) {
-	value, err := r.Store.OperationValue(ctx, operationID, restartsKey)
+	recorded, _, err := restartsKey.Read(ctx, r.Store, operationID)
 	if err != nil {
 		return nil, err
-	}
-	var recorded []Restart
-	if value != nil {
-		if err := json.Unmarshal(value, &recorded); err != nil {
-			return nil, fmt.Errorf("read the restarts of operation %s: %w", operationID, err)
-		}
 	}
 	legacy := parseLegacyRestarts(log)
 	return append(legacy[:max(0, len(legacy)-len(recorded))], recorded...), nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // RetryOptions holds the settings to change when an operation is retried.
@@ -36,16 +37,16 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 	if err != nil {
 		return err
 	}
-	late, err := r.Store.OperationValue(ctx, id, lateApprovalKey)
+	_, late, err := lateApprovalKey.Read(ctx, r.Store, id)
 	if err != nil {
 		return err
 	}
-	asksAgain := op.Step == verb.ApprovalStep || late != nil
+	asksAgain := op.Step == verb.ApprovalStep || late
 	if asksAgain {
-		if late == nil {
+		if !late {
 			step, values = verb.ApprovalStep, nil
 		}
-		values = withValue(values, approvalKey, nil)
+		values = append(values, approvalKey.Cleared())
 	}
 
 	text := "retried"
@@ -56,7 +57,8 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 		if err := fleet.CheckImageSHA256(*options.ImageSHA256); err != nil {
 			return err
 		}
-		values, text = withValue(values, RetryOptionsKey, options), "retried with image checksum "+cmp.Or(*options.ImageSHA256, "none")
+		values = append(values, RetryOptionsKey.To(options))
+		text = "retried with image checksum " + cmp.Or(*options.ImageSHA256, "none")
 	}
 
 	retry := func(ctx context.Context) error {
@@ -71,19 +73,11 @@ func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryO
 	return r.resumeWithApproval(ctx, actor, op, retry)
 }
 
-func withValue(values map[string]any, key string, value any) map[string]any {
-	if values == nil {
-		values = map[string]any{}
-	}
-	values[key] = value
-	return values
-}
-
 // RetryOptionsKey is the key of the operation value that holds its RetryOptions.
-const RetryOptionsKey = "changed"
+const RetryOptionsKey workflow.Key[RetryOptions] = "changed"
 
 // retryPoint returns the step at which to resume an operation ("" for where it stopped) and the values to set.
-func (r *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
+func (r *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step string, values []workflow.Edit, err error) {
 	if op.State != fleet.Failed && op.State != fleet.Cancelled || op.Step == "" {
 		return "", nil, nil // it never started, or the engine will refuse the retry
 	}
@@ -98,15 +92,6 @@ func (r *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step strin
 		return def.RetryStep, nil, nil
 	}
 	return def.RetryPoint(ctx, op, s)
-}
-
-// ValuesToClear returns retry values that delete the given keys.
-func ValuesToClear(keys ...string) map[string]any {
-	values := map[string]any{}
-	for _, key := range keys {
-		values[key] = nil
-	}
-	return values
 }
 
 // CheckSameCluster returns an error if the server has moved to another cluster since op was requested.

@@ -97,13 +97,15 @@ func (r *Runner) syncRevision(ctx context.Context, accountID string) error {
 	return driver.SetRevision(ctx, accountID, r.Key.PublicKey(), revision)
 }
 
+const revisionCheckedKey workflow.Key[time.Time] = "revision checked"
+
 // CheckNotStale returns an error if an operation comes from an older copy of the database, or if the provider cannot
 // tell. Call it before buying, resetting or deleting a Cloud server.
 func (r *Runner) CheckNotStale(ctx context.Context, run *workflow.Run, accountID string) error {
 	if err := r.SyncRevision(ctx, accountID); err != nil {
 		return err
 	}
-	return run.Set(ctx, "revision checked", r.Now()) // fails if any replica has stopped the operation
+	return revisionCheckedKey.Set(ctx, run, r.Now()) // fails if any replica has stopped the operation
 }
 
 // intentOf returns a hash of an account's intent, or "" if it has none.

@@ -21,8 +21,8 @@ func burstKind(nSteps, waits int, wait time.Duration, calls *atomic.Int64, late 
 		all = append(all, newStep(fmt.Sprint("step ", i), func(ctx context.Context, run *workflow.Run) error {
 			calls.Add(1)
 			key := fmt.Sprint("looks ", i)
-			var n int
-			if _, err := run.Get(key, &n); err != nil {
+			n, err := workflow.Key[int](key).Get(run)
+			if err != nil {
 				return err
 			}
 			if until := run.Operation().WaitUntil; n > 0 {
@@ -31,7 +31,7 @@ func burstKind(nSteps, waits int, wait time.Duration, calls *atomic.Int64, late 
 			if n == waits {
 				return nil
 			}
-			if err := run.Set(ctx, key, n+1); err != nil {
+			if err := workflow.Key[int](key).Set(ctx, run, n+1); err != nil {
 				return err
 			}
 			return workflow.Wait("the world", wait)

@@ -79,11 +79,10 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 				tr.add("one %s", in.Disk)
 				run.Log(ctx, "disk %s", in.Disk)
 				run.Progress(ctx, 5, 10, "bytes")
-				return run.Set(ctx, "disk", in.Disk)
+				return textKey("disk").Set(ctx, run, in.Disk)
 			}),
 			newStep("two", func(ctx context.Context, run *workflow.Run) error {
-				var disk string
-				ok, err := run.Get("disk", &disk)
+				disk, ok, err := textKey("disk").Lookup(run)
 				tr.add("two %v %s attempt %d", ok, disk, run.Attempt())
 				run.Warn(ctx, "nearly done")
 				return err
@@ -331,19 +330,17 @@ func TestRetryFromAnEarlierStepReplacesValues(t *testing.T) {
 		var tr trace
 		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
 			newStep("one", func(ctx context.Context, run *workflow.Run) error {
-				var old string
-				if known, err := run.Get("boot", &old); known || err != nil {
+				if _, known, err := textKey("boot").Lookup(run); known || err != nil {
 					tr.add("remembered")
 				}
 				tr.add("one")
-				return errors.Join(run.Set(ctx, "boot", "first"), run.Set(ctx, "plan", "kept"))
+				return errors.Join(textKey("boot").Set(ctx, run, "first"), textKey("plan").Set(ctx, run, "kept"))
 			}),
 			newStep("two", func(_ context.Context, run *workflow.Run) error {
 				if tr.add("two"); tr.count("two") == 1 {
 					return fleet.Errorf(fleet.Refused, "not now")
 				}
-				var plan string
-				if known, err := run.Get("plan", &plan); !known || err != nil {
+				if _, known, err := textKey("plan").Lookup(run); !known || err != nil {
 					tr.add("forgot the plan")
 				}
 				return nil
@@ -351,7 +348,7 @@ func TestRetryFromAnEarlierStepReplacesValues(t *testing.T) {
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
 		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Failed))
-		if err := e.RetryFrom(t.Context(), id, "anna", "one", map[string]any{"boot": nil}); err != nil {
+		if err := e.RetryFrom(t.Context(), id, "anna", "one", workflow.Clear(textKey("boot"))); err != nil {
 			t.Fatal(err)
 		}
 		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))

@@ -39,14 +39,13 @@ func TestAPausedReplicaIsFencedAndItsStepNotCompletedTwice(t *testing.T) {
 					tr.add("%s enters", replica)
 					if tr.count("a enters") == 1 && replica == "a" {
 						<-pause // simulates a frozen process, which ignores even its context
-						tr.add("a's late write fails: %v", errors.Is(run.Set(context.WithoutCancel(ctx), "who", "a"), workflow.ErrFenced))
+						tr.add("a's late write fails: %v", errors.Is(textKey("who").Set(context.WithoutCancel(ctx), run, "a"), workflow.ErrFenced))
 						return nil
 					}
-					return run.Set(ctx, "who", replica)
+					return textKey("who").Set(ctx, run, replica)
 				}),
 				newStep("check", func(ctx context.Context, run *workflow.Run) error {
-					var who string
-					_, err := run.Get("who", &who)
+					who, err := textKey("who").Get(run)
 					tr.add("written by %s", who)
 					return err
 				}),

@@ -23,7 +23,7 @@ func allFeaturesKinds(tr *trace) []workflow.Kind {
 		{Name: "mission", Steps: fixedSteps(
 			newStep("prepare", func(ctx context.Context, run *workflow.Run) error {
 				tr.add("prepare")
-				return run.Set(ctx, "token", "t1")
+				return textKey("token").Set(ctx, run, "t1")
 			}),
 			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
 				if tr.add("wait"); tr.count("wait") < 3 {
@@ -57,8 +57,7 @@ func allFeaturesKinds(tr *trace) []workflow.Kind {
 				return nil
 			}),
 			newStep("finish", func(ctx context.Context, run *workflow.Run) error {
-				var token string
-				if ok, err := run.Get("token", &token); !ok || token != "t1" || err != nil {
+				if token, ok, err := textKey("token").Lookup(run); !ok || token != "t1" || err != nil {
 					tr.add("the token is lost")
 				}
 				tr.add("finish")

@@ -117,20 +117,14 @@ func (e *Engine) cancelChange(op fleet.Operation, actor string) Change {
 	return c
 }
 
-// RetryFrom resumes a failed or cancelled operation at a step; "" means the current step. values replace the saved values of the
-// same names, and a nil value deletes one. It returns fleet.Conflict if another operation has the server.
-func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values map[string]any) error {
-	saved := map[string][]byte{StepStateKey: nil}
-	for name, value := range values {
-		if saved[name] = nil; value == nil {
-			continue
-		}
-		data, err := json.Marshal(value)
-		if err != nil {
-			return fmt.Errorf("value %s of operation %s: %w", name, id, err)
-		}
-		saved[name] = data
+// RetryFrom resumes a failed or cancelled operation at a step; "" means the current step. It first applies edits
+// to the saved values. It returns fleet.Conflict if another operation has the server.
+func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, edits []Edit) error {
+	saved, err := Encode(edits...)
+	if err != nil {
+		return err
 	}
+	saved[StepStateKey] = nil
 
 	return e.applyRequest(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Failed && op.State != fleet.Cancelled {

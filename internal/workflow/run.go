@@ -75,53 +75,6 @@ func (r *Run) Input(v any) error {
 	return nil
 }
 
-// Get decodes a saved value into the pointer v and reports whether it exists.
-func (r *Run) Get(key string, v any) (bool, error) {
-	r.mu.Lock()
-	data, ok := r.values[key]
-	r.mu.Unlock()
-	if !ok {
-		return false, nil
-	}
-	if err := json.Unmarshal(data, v); err != nil {
-		return false, Permanent(fmt.Errorf("read value %q of operation %s: %w", key, r.op.ID, err))
-	}
-	return true, nil
-}
-
-// Set saves a value for later calls of this step and for later steps. The value is stored when Set returns. On ErrFenced the
-// step must return, because it has lost the operation. A nil v deletes the value.
-func (r *Run) Set(ctx context.Context, key string, v any) error {
-	if strings.HasPrefix(key, "workflow:") {
-		return Permanent(fmt.Errorf("value %q is the engine's", key))
-	}
-	var data []byte
-	if v != nil {
-		var err error
-		if data, err = json.Marshal(v); err != nil {
-			return Permanent(fmt.Errorf("save value %q: %w", key, err))
-		}
-	}
-	if err := r.write(ctx, Change{Values: map[string][]byte{key: data}}); err != nil {
-		return fmt.Errorf("save value %q: %w", key, err)
-	}
-	return nil
-}
-
-// SetBuffered saves a value together with the pending log lines, within half a second. Use it only for information shown to
-// people, never for values that steps depend on.
-func (r *Run) SetBuffered(key string, v any) error {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return Permanent(fmt.Errorf("save value %q: %w", key, err))
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.staged = r.staged.merge(Change{Values: map[string][]byte{key: data}})
-	r.values[key] = data
-	return nil
-}
-
 // Log adds a line to the operation's log. It is stored within half a second.
 func (r *Run) Log(_ context.Context, format string, args ...any) { r.logf("info", format, args...) }
 

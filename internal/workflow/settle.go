@@ -2,16 +2,13 @@ package workflow
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Settlement ends a question with a value that its step can trust. An answer is only a text, which anybody may have sent.
 type Settlement struct {
-	Key   string
-	Value any
+	Value Edit        // saved for the step to read
 	Event fleet.Event // stored with the value, or not at all; its text also goes to the operation's log
 	// Outcome, if set, ends the operation with this text: the question was all that it had to do.
 	Outcome string
@@ -20,9 +17,9 @@ type Settlement struct {
 // Settle ends the question of asked, and runs its step again without an answer. It returns fleet.Conflict if the operation no
 // longer asks that question.
 func (e *Engine) Settle(ctx context.Context, asked fleet.Operation, s Settlement) error {
-	value, err := json.Marshal(s.Value)
+	values, err := Encode(s.Value)
 	if err != nil {
-		return fmt.Errorf("value %s of operation %s: %w", s.Key, asked.ID, err)
+		return err
 	}
 	var after fleet.Operation
 	err = e.applyRequest(ctx, asked.ID, func(op fleet.Operation) (Change, error) {
@@ -31,7 +28,7 @@ func (e *Engine) Settle(ctx context.Context, asked fleet.Operation, s Settlement
 		}
 		now := e.now()
 		c := Change{
-			State: fleet.Pending, Question: new(fleet.Question), Values: map[string][]byte{s.Key: value}, Events: []fleet.Event{s.Event},
+			State: fleet.Pending, Question: new(fleet.Question), Values: values, Events: []fleet.Event{s.Event},
 			Log: []fleet.LogLine{{At: now, Step: op.Step, Level: "info", Text: s.Event.Text}},
 		}
 		if s.Outcome != "" {

@@ -27,8 +27,7 @@ func isUnknownOperation(err error) bool { return fleet.CauseOf(err).Code == flee
 
 // deferToNewerReplica releases the operation unchanged, without counting an attempt. It returns false once unknownTimeout has passed.
 func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
-	var state unknownStepState
-	_, _ = r.Get(StepStateKey, &state) // our own JSON
+	state, _ := Key[unknownStepState](StepStateKey).Get(r) // our own JSON
 	now := r.engine.now()
 	if state.UnknownSince.IsZero() || state.LastRevision != r.revision-1 {
 		state.UnknownSince = now

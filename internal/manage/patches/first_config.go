@@ -7,10 +7,11 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // StandaloneKey names the value that an install sets if it upgrades its node before the node joins the cluster.
-const StandaloneKey = "standalone"
+const StandaloneKey workflow.Key[bool] = "standalone"
 
 // FirstConfig returns the machine config that an install hands to its server. See machineconfig.Standalone and
 // machineconfig.WithStartupTaint.
@@ -27,8 +28,8 @@ func (r *Renderer) FirstConfig(ctx context.Context, s fleet.Server, installID st
 		return nil, err
 	}
 
-	standalone, err := r.Store.OperationValue(ctx, installID, StandaloneKey)
-	if err != nil || len(standalone) == 0 {
+	standalone, _, err := StandaloneKey.Read(ctx, r.Store, installID)
+	if err != nil || !standalone {
 		return cfg.YAML, err
 	}
 

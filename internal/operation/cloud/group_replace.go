@@ -27,9 +27,12 @@ const (
 	resetGrace  = 5 * time.Minute
 	replacePoll = 15 * time.Second
 
-	leftAloneKey   = "left alone"
-	switchedOffKey = "switched off"
-	keepAnswer     = "keep"
+	keepAnswer = "keep"
+)
+
+const (
+	leftAloneKey   workflow.Key[bool] = "left alone"
+	switchedOffKey workflow.Key[bool] = "switched off"
 )
 
 // replaceWorkerDefinition lists the steps that replace a dead member. Nothing is lost before the last one.
@@ -58,7 +61,7 @@ type deadServer struct {
 // replaceStep returns a step that does nothing once an earlier one has left the server alone.
 func (o *Operations) replaceStep(name string, do func(context.Context, *workflow.Run, deadServer) error) workflow.Step {
 	return workflow.Step{Name: name, Do: func(ctx context.Context, run *workflow.Run) error {
-		if ended, err := run.Get(leftAloneKey, new(bool)); ended || err != nil {
+		if _, ended, err := leftAloneKey.Lookup(run); ended || err != nil {
 			return err
 		}
 		var in replacement
@@ -91,7 +94,7 @@ func (o *Operations) replaceStep(name string, do func(context.Context, *workflow
 func leaveAlone(ctx context.Context, run *workflow.Run, why string) error {
 	run.Log(ctx, "%s", why)
 	run.SetOutcome(fleet.Capitalize(why))
-	return run.Set(ctx, leftAloneKey, true)
+	return leftAloneKey.Set(ctx, run, true)
 }
 
 // reasonToSpare looks again, and returns why the server must not be replaced after all, or "".
@@ -152,7 +155,7 @@ func (o *Operations) waitAfterReset(ctx context.Context, run *workflow.Run, s de
 
 // switchDeadServerOff makes sure that no volume has two writers.
 func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run, s deadServer) error {
-	decided, err := run.Get(switchedOffKey, new(bool))
+	_, decided, err := switchedOffKey.Lookup(run)
 	if err != nil {
 		return err
 	}
@@ -163,7 +166,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 			return leaveAlone(ctx, run, why)
 		}
 		run.Log(ctx, "the reset has not helped: %s is switched off", s.Name)
-		if err := run.Set(ctx, switchedOffKey, true); err != nil {
+		if err := switchedOffKey.Set(ctx, run, true); err != nil {
 			return err
 		}
 	}

@@ -18,8 +18,8 @@ import (
 
 // Keys of the operation's values.
 const (
-	ordersKey  = "orders"  // the IDs of the orders that it has worked on
-	retriedKey = "retried" // identifies a person's retry, which takes up every stopped order
+	ordersKey  workflow.Key[[]string] = "orders"  // the IDs of the orders that it has worked on
+	retriedKey workflow.Key[string]   = "retried" // identifies a person's retry, which takes up every stopped order
 )
 
 const (
@@ -40,19 +40,19 @@ func (o *Operations) orderDefinition() operation.Definition {
 		),
 		OnCancel:    o.cancelOrders,
 		CheckRights: func(ctx context.Context, _ fleet.Operation, _ []byte) error { return checkMayOrder(ctx) },
-		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-			return stepResume, map[string]any{retriedKey: fleet.NewID()}, nil
+		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+			return stepResume, []workflow.Edit{retriedKey.To(fleet.NewID())}, nil
 		},
 	}
 }
 
 // resumeOrders takes up the stopped orders whose pause is over, or all of them if a person asks for it.
 func (o *Operations) resumeOrders(ctx context.Context, run *workflow.Run) error {
-	retried, err := run.Get(retriedKey, new(string))
+	_, retried, err := retriedKey.Lookup(run)
 	if err != nil {
 		return err
 	}
-	if err := run.Set(ctx, ordersKey, nil); err != nil { // a retry reports only on what is still to do
+	if err := ordersKey.Delete(ctx, run); err != nil { // a retry reports only on what is still to do
 		return err
 	}
 	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)
@@ -127,8 +127,8 @@ func (o *Operations) advanceOrders(ctx context.Context, run *workflow.Run) ([]fl
 
 // claimOrders adds the cluster's running orders to those that the operation works on, and returns them all, control planes first.
 func (o *Operations) claimOrders(ctx context.Context, run *workflow.Run) ([]fleet.Order, error) {
-	var ids []string
-	if _, err := run.Get(ordersKey, &ids); err != nil {
+	ids, err := ordersKey.Get(run)
+	if err != nil {
 		return nil, err
 	}
 	orders, err := o.Store.Orders(ctx, store.OrderFilter{ClusterID: run.Operation().ClusterID})
@@ -145,7 +145,7 @@ func (o *Operations) claimOrders(ctx context.Context, run *workflow.Run) ([]flee
 	for _, order := range orders {
 		ids = append(ids, order.ID)
 	}
-	return orders, run.Set(ctx, ordersKey, ids)
+	return orders, ordersKey.Set(ctx, run, ids)
 }
 
 // waitForOrders returns a pause unless all orders have finished or stopped. It has no timeout: slow is not failed.

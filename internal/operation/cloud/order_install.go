@@ -184,8 +184,8 @@ func (p *pass) startInstall(ctx context.Context, order *fleet.Order, s fleet.Ser
 	if s.State == fleet.Ready || s.AwaitsCNI() {
 		return p.markJoined(ctx, order)
 	}
-	var retry string
-	if _, err := p.run.Get(retriedKey, &retry); err != nil {
+	retry, err := retriedKey.Get(p.run)
+	if err != nil {
 		return err
 	}
 	id, err := p.run.StartChild(ctx, workflow.Request{

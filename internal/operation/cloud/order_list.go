@@ -2,7 +2,6 @@ package cloud
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -11,11 +10,7 @@ import (
 
 // OrdersOf returns the orders that an operation has worked on, and those that it will take up.
 func (o *Operations) OrdersOf(ctx context.Context, op fleet.Operation) ([]fleet.Order, error) {
-	var ids []string
-	value, err := o.Store.OperationValue(ctx, op.ID, ordersKey)
-	if len(value) > 0 {
-		err = json.Unmarshal(value, &ids)
-	}
+	ids, _, err := ordersKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return nil, err
 	}

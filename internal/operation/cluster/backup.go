@@ -34,14 +34,13 @@ func (o *Operations) backupDefinition() operation.Definition {
 	)}
 }
 
-const (
-	backupKey          = "backup"
-	backupCertLifetime = 2 * snapshotTransferTimeout // of the certificate that reads the snapshot
-)
+const backupCertLifetime = 2 * snapshotTransferTimeout // of the certificate that reads the snapshot
+
+const backupKey workflow.Key[time.Time] = "backup"
 
 // backupRetryPoint clears the backup's timestamp, so that a retry gets a new one.
-func backupRetryPoint(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	return "", operation.ValuesToClear(backupKey), nil
+func backupRetryPoint(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
+	return "", workflow.Clear(backupKey), nil
 }
 
 func (o *Operations) checkBackup(ctx context.Context, req operation.Request) error {
@@ -78,10 +77,10 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	b := fleet.Backup{ID: run.ID(), ClusterID: req.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination, Recipient: p.Recipient}
-	if _, err := run.Get(backupKey, &b.At); err != nil {
+	if b.At, err = backupKey.GetOr(run, b.At); err != nil {
 		return err
 	}
-	if err := run.Set(ctx, backupKey, b.At); err != nil { // a resumed step writes to the same file
+	if err := backupKey.Set(ctx, run, b.At); err != nil { // a resumed step writes to the same file
 		return err
 	}
 	b.Name = backup.FileName(req.Cluster.Name, b)

@@ -71,10 +71,11 @@ type defragmentState struct {
 }
 
 const (
-	defragmentKey          = "members"
 	defragmentPollInterval = 2 * time.Second
 	defragmentTimeout      = 5 * time.Minute // for a member that has not confirmed completion
 )
+
+const defragmentKey workflow.Key[defragmentState] = "members"
 
 func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
@@ -89,7 +90,7 @@ func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflo
 	for _, m := range all {
 		state.Remaining = append(state.Remaining, m.ID)
 	}
-	return run.Set(ctx, defragmentKey, state)
+	return defragmentKey.Set(ctx, run, state)
 }
 
 // defragmentEach defragments one member after another, as long as etcd is healthy.
@@ -98,8 +99,8 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	var state defragmentState
-	if _, err := run.Get(defragmentKey, &state); err != nil {
+	state, err := defragmentKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -128,7 +129,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			}
 		}
 		state = defragmentState{Remaining: state.Remaining[1:]}
-		if err := run.Set(ctx, defragmentKey, state); err != nil {
+		if err := defragmentKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}
@@ -140,7 +141,7 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, st
 
 	if state.RequestedAt.IsZero() {
 		state.RequestedAt, state.SizeBefore = o.Now(), m.Size
-		if err := run.Set(ctx, defragmentKey, *state); err != nil {
+		if err := defragmentKey.Set(ctx, run, *state); err != nil {
 			return err
 		}
 		err := o.Etcd.WithMemberNode(ctx, &status.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.DefragmentEtcd(ctx) })

@@ -51,10 +51,13 @@ func (o *Operations) endpointDefinition() operation.Definition {
 }
 
 const (
-	issuerKey              = "issuer"
-	lastUpdateKey          = "told" // when the last control plane was updated
 	unreachableNodeTimeout = 2 * time.Minute
 	endpointPollInterval   = 2 * time.Second
+)
+
+const (
+	issuerKey     workflow.Key[string]    = "issuer"
+	lastUpdateKey workflow.Key[time.Time] = "told" // when the last control plane was updated
 )
 
 // checkEndpointChange refuses anything that would stop the change halfway. It also records the issuer of the cluster's service
@@ -80,7 +83,7 @@ func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run)
 			if err != nil {
 				return err
 			}
-			return run.Set(ctx, issuerKey, issuer)
+			return issuerKey.Set(ctx, run, issuer)
 		}
 	}
 
@@ -134,7 +137,7 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if fleet.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
 		issuer = "" // the issuer is always the endpoint
 	}
-	if _, err := run.Get(issuerKey, &issuer); err != nil {
+	if issuer, err = issuerKey.GetOr(run, issuer); err != nil {
 		return err
 	}
 	if issuer == options.Endpoint || issuer == fleet.PendingEndpoint {
@@ -173,7 +176,7 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 		}
 		if changed {
 			run.Log(ctx, "%s knows it", s.Name)
-			if err := run.Set(ctx, lastUpdateKey, o.Now()); err != nil {
+			if err := lastUpdateKey.Set(ctx, run, o.Now()); err != nil {
 				return err
 			}
 		}
@@ -194,8 +197,8 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 
 // apiServerPendingReason explains why the control plane's API server does not count as restarted yet, or returns "".
 func (o *Operations) apiServerPendingReason(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) (string, error) {
-	var updatedAt time.Time
-	if _, err := run.Get(lastUpdateKey, &updatedAt); err != nil {
+	updatedAt, err := lastUpdateKey.Get(run)
+	if err != nil {
 		return "", err
 	}
 	if o.Now().Sub(updatedAt) < o.Paced(operation.ServiceRestartDelay) {

@@ -38,9 +38,7 @@ func (o *Operations) recoverDefinition() operation.Definition {
 }
 
 const (
-	surveyStep  = "look at the control planes"
-	recoveryKey = "recovery"
-	retriedKey  = "retried"
+	surveyStep = "look at the control planes"
 
 	recoverPollInterval     = 2 * time.Second
 	wipeTimeout             = 30 * time.Minute // for pods to stop, and for boards that start slowly
@@ -48,6 +46,11 @@ const (
 	restoreGracePeriod      = 20 * time.Second // until etcd has loaded the snapshot
 	joinTimeout             = 20 * time.Minute // for all members; etcd accepts one learner at a time
 	snapshotTransferTimeout = 20 * time.Minute
+)
+
+const (
+	recoveryKey workflow.Key[recoveryState] = "recovery"
+	retriedKey  workflow.Key[bool]          = "retried"
 )
 
 // recoveryState is the stored progress of a recovery.
@@ -72,11 +75,6 @@ type wipeState struct {
 	RequestedAt       time.Time `json:"ordered,omitzero"` // just before the wipe request
 	Wiped             bool      `json:"empty,omitempty"`
 	Ready             bool      `json:"ready,omitempty"` // it is a Ready node again, with the new etcd
-}
-
-func loadRecoveryState(run *workflow.Run) (r recoveryState, err error) {
-	_, err = run.Get(recoveryKey, &r)
-	return r, err
 }
 
 func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
@@ -119,7 +117,7 @@ func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run) error
 	if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	previous, err := loadRecoveryState(run)
+	previous, err := recoveryKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -140,11 +138,11 @@ func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run) error
 	for _, report := range survey.reachable {
 		next.ControlPlanes = append(next.ControlPlanes, wipeState{ServerID: report.server.ID})
 	}
-	return run.Set(ctx, recoveryKey, next)
+	return recoveryKey.Set(ctx, run, next)
 }
 
 func (o *Operations) loadRecovery(ctx context.Context, run *workflow.Run) (fleet.Cluster, recoveryState, error) {
-	r, err := loadRecoveryState(run)
+	r, err := recoveryKey.Get(run)
 	if err != nil {
 		return fleet.Cluster{}, r, err
 	}
@@ -214,7 +212,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 	}
 	run.Log(ctx, "etcd starts on %s from revision %d, as %s had it", report.server.Name, snapshot.Revision, snapshot.Source)
 	r.FirstServerID, r.RestoreRequestedAt = report.server.ID, o.Now()
-	if err := run.Set(ctx, recoveryKey, r); err != nil {
+	if err := recoveryKey.Set(ctx, run, r); err != nil {
 		return err
 	}
 	err = o.withNode(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
@@ -287,7 +285,7 @@ func (o *Operations) waitForRecoveredNodes(ctx context.Context, run *workflow.Ru
 			}
 		}
 		r.ControlPlanes[i].Ready = true
-		if err := run.Set(ctx, recoveryKey, r); err != nil {
+		if err := recoveryKey.Set(ctx, run, r); err != nil {
 			return err
 		}
 	}
@@ -299,7 +297,7 @@ func (o *Operations) waitForRecoveredNodes(ctx context.Context, run *workflow.Ru
 
 // isEndpointLost reports whether the cluster's endpoint points to a lost control plane, where nothing will answer.
 func (o *Operations) isEndpointLost(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) (bool, error) {
-	r, err := loadRecoveryState(run)
+	r, err := recoveryKey.Get(run)
 	if err != nil || len(r.Lost) == 0 {
 		return false, err
 	}

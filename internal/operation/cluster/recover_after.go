@@ -47,13 +47,13 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 // restartSystemPods makes kube-proxy, the CNI and DNS reload their state from Kubernetes. It does not wait for them, because
 // their pods on lost nodes never start.
 func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) error {
-	var since time.Time
-	if _, err := run.Get(restartKey, &since); err != nil {
+	since, err := restartKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if since.Before(run.StepStarted()) { // a retry may have restored etcd again
 		since = o.Now()
-		if err := run.Set(ctx, restartKey, since); err != nil {
+		if err := restartKey.Set(ctx, run, since); err != nil {
 			return err
 		}
 	}

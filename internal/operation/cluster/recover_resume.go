@@ -13,13 +13,13 @@ import (
 
 // recoverRetryPoint starts over with the newest remaining data, which may be the stored snapshot. If etcd is running by now,
 // only the last steps remain.
-func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 	surveyStarted := func(s fleet.OperationStep) bool { return s.Name == surveyStep && s.State != fleet.Pending }
 	if !slices.ContainsFunc(op.Steps, surveyStarted) { // it has not been confirmed yet
 		return "", nil, nil
 	}
 	pastRestore := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystemPodsStep, "wait for the nodes"}, op.Step)
-	values := map[string]any{retriedKey: true}
+	values := []workflow.Edit{retriedKey.To(true)}
 	if !pastRestore {
 		return surveyStep, values, nil
 	}
@@ -36,8 +36,8 @@ func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, 
 // resumeIfEtcdRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
 // its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check does not apply to it.
 func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run, req operation.Request, previous recoveryState) (bool, error) {
-	options, retried := req.Options.(verb.RecoverOptions), false
-	if _, err := run.Get(retriedKey, &retried); err != nil || !retried || options.RollBack {
+	options := req.Options.(verb.RecoverOptions)
+	if retried, err := retriedKey.Get(run); err != nil || !retried || options.RollBack {
 		return false, err
 	}
 	survey, err := o.surveyMembers(ctx, req.Cluster)
@@ -66,13 +66,13 @@ func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run,
 		return false, err
 	}
 	run.Warn(ctx, "etcd of %s runs again: it keeps the data that it has, no snapshot is restored, and only the last steps are done", req.Cluster.Name)
-	return true, run.Set(ctx, recoveryKey, next)
+	return true, recoveryKey.Set(ctx, run, next)
 }
 
 // skipIfEtcdRunning wraps a step so that it does nothing if the recovery found etcd running.
 func skipIfEtcdRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if r, err := loadRecoveryState(run); err != nil || r.FoundRunning {
+		if r, err := recoveryKey.Get(run); err != nil || r.FoundRunning {
 			return run.NotNeeded(err)
 		}
 		return do(ctx, run)

@@ -31,7 +31,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	r, err := loadRecoveryState(run)
+	r, err := recoveryKey.Get(run)
 	if err != nil || r.DataCollected {
 		return err
 	}
@@ -79,7 +79,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) erro
 	}
 	run.Log(ctx, "etcd will start from revision %d, as %s had it", source.Revision, source.Source)
 	r.SnapshotID, r.DataCollected, r.EtcdRanSince = source.ID, true, false
-	return run.Set(ctx, recoveryKey, r)
+	return recoveryKey.Set(ctx, run, r)
 }
 
 // saveSnapshot stores a snapshot unless an identical one is stored.

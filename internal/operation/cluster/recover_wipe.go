@@ -97,7 +97,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 			}
 		}
 	}
-	if err := run.Set(ctx, recoveryKey, r); err != nil {
+	if err := recoveryKey.Set(ctx, run, r); err != nil {
 		return err
 	}
 	if err := o.requestEtcdWipe(ctx, run, cluster, toWipe); err != nil || len(pending) == 0 {

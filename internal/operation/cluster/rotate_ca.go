@@ -39,16 +39,19 @@ func (o *Operations) rotateCADefinition() operation.Definition {
 }
 
 const (
-	generateCAsStep     = "make the authorities"
-	restartPodsStep     = "restart pods that remember the old one"
-	restartKey          = "restart"
-	workersDroppedCAKey = "workers forgot"
+	generateCAsStep = "make the authorities"
+	restartPodsStep = "restart pods that remember the old one"
 
 	rotatePollInterval = 5 * time.Second
 	// rotateNodeTimeout is how long a person has to bring a node back. No node is locked out in the meantime.
 	rotateNodeTimeout = 2 * time.Hour
 	podRestartTimeout = rotateNodeTimeout
 	caPublishTimeout  = time.Hour // until Kubernetes publishes the new CA to pods
+)
+
+const (
+	restartKey          workflow.Key[time.Time] = "restart"
+	workersDroppedCAKey workflow.Key[bool]      = "workers forgot"
 )
 
 // issuingSinceKey is the setting that holds when the cluster's new CAs began to issue. It outlives the operation, because
@@ -76,7 +79,7 @@ func (o *Operations) checkRotate(ctx context.Context, req operation.Request) err
 }
 
 // rotateRetryPoint refuses to retry a rotation that a later one has continued. Its steps would act on a record that is in another round.
-func (o *Operations) rotateRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+func (o *Operations) rotateRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: op.ClusterID, Kind: op.Kind})
 	if err != nil {
 		return "", nil, err
@@ -258,13 +261,13 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 		return o.rotationPause(run, "Kubernetes to give pods the new CA", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
-	var since time.Time
-	if _, err := run.Get(restartKey, &since); err != nil {
+	since, err := restartKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if since.IsZero() {
 		since = o.Now()
-		if err := run.Set(ctx, restartKey, since); err != nil {
+		if err := restartKey.Set(ctx, run, since); err != nil {
 			return err
 		}
 	}

@@ -42,8 +42,8 @@ func (o *Operations) distributeCAs(ctx context.Context, run *workflow.Run) error
 // would reject it. The record keeps both CAs for now, so that a control plane configured by another operation does not drop the
 // old one too early.
 func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	var done bool
-	if _, err := run.Get(workersDroppedCAKey, &done); err != nil || done {
+	done, err := workersDroppedCAKey.Get(run)
+	if err != nil || done {
 		return err
 	}
 	if err := o.lockAndWaitForInstalls(ctx, run, req.Cluster); err != nil {
@@ -61,7 +61,7 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 		}
 		run.Log(ctx, "the kubelets of all workers authenticate with the new CA: the control planes follow")
 	}
-	return run.Set(ctx, workersDroppedCAKey, true)
+	return workersDroppedCAKey.Set(ctx, run, true)
 }
 
 func rotatesKubernetes(req operation.Request) bool {
@@ -262,17 +262,18 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	if err != nil {
 		return err
 	}
-	key := fmt.Sprintf("%s %d", keyPrefix, run.StepStarted().UnixMilli())
-	var baseline time.Time // by the nodes' clocks
-	if known, err := run.Get(key, &baseline); err != nil {
+	key := workflow.Key[time.Time](fmt.Sprintf("%s %d", keyPrefix, run.StepStarted().UnixMilli()))
+	baseline, known, err := key.Lookup(run) // by the nodes' clocks
+	if err != nil {
 		return err
-	} else if !known {
+	}
+	if !known {
 		for _, at := range heartbeats {
 			if at.After(baseline) {
 				baseline = at
 			}
 		}
-		if err := run.Set(ctx, key, baseline); err != nil {
+		if err := key.Set(ctx, run, baseline); err != nil {
 			return err
 		}
 	}

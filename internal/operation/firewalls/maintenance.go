@@ -2,14 +2,14 @@ package firewalls
 
 import (
 	"context"
-	"encoding/json"
 	"net/netip"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // PushSourceKey is the value in which an install stores its PushSource.
-const PushSourceKey = "push source"
+const PushSourceKey workflow.Key[PushSource] = "push source"
 
 // PushSource is the manager's address as a server's rescue system saw it.
 type PushSource struct {
@@ -25,10 +25,6 @@ func (p *Plan) LimitsMaintenanceMode(s fleet.Server) bool {
 
 // pushSourceOf returns an invalid address if the operation has stored none.
 func (o *Operations) pushSourceOf(ctx context.Context, operationID string) (netip.Addr, error) {
-	var source PushSource
-	data, err := o.Store.OperationValue(ctx, operationID, PushSourceKey)
-	if len(data) > 0 {
-		err = json.Unmarshal(data, &source)
-	}
+	source, _, err := PushSourceKey.Read(ctx, o.Store, operationID)
 	return source.Address, err
 }

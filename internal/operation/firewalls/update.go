@@ -29,10 +29,9 @@ func (o *Operations) firewallDefinition() operation.Definition {
 	}
 }
 
-const (
-	firewallStepTimeout = 5 * time.Minute
-	stepsDoneKey        = "steps done"
-)
+const firewallStepTimeout = 5 * time.Minute
+
+const stepsDoneKey workflow.Key[stepsDone] = "steps done"
 
 // stepsDone counts the steps of an update that were done with the same settings.
 type stepsDone struct {
@@ -50,8 +49,8 @@ func (o *Operations) catchingUp(steps ...workflow.Step) []workflow.Step {
 			if err != nil {
 				return err
 			}
-			var done stepsDone
-			if _, err := run.Get(stepsDoneKey, &done); err != nil {
+			done, err := stepsDoneKey.Get(run)
+			if err != nil {
 				return err
 			}
 			if !reflect.DeepEqual(done.Settings, record.Settings) {
@@ -62,7 +61,7 @@ func (o *Operations) catchingUp(steps ...workflow.Step) []workflow.Step {
 				if err := steps[next].Do(ctx, run); err != nil {
 					return err
 				}
-				if err := run.Set(ctx, stepsDoneKey, stepsDone{record.Settings, next + 1}); err != nil {
+				if err := stepsDoneKey.Set(ctx, run, stepsDone{record.Settings, next + 1}); err != nil {
 					return err
 				}
 			}
@@ -81,7 +80,7 @@ func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) 
 	if err != nil {
 		return err
 	}
-	if err := run.Set(ctx, settingsKey, record.Settings); err != nil || !record.Settings.On {
+	if err := settingsKey.Set(ctx, run, record.Settings); err != nil || !record.Settings.On {
 		return err
 	}
 

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	skippedKey = "skipped" // by server ID, the hash of the rules that need no further try
-
 	ingressPollInterval = 2 * time.Second
 	ingressNodeTimeout  = 10 * time.Minute
 )
+
+const skippedKey workflow.Key[map[string]string] = "skipped" // by server ID, the hash of the rules that need no further try
 
 // ingressUpdate is one call of the step that gives the nodes their rules.
 type ingressUpdate struct {
@@ -45,8 +45,8 @@ func (o *Operations) updateIngress(ctx context.Context, run *workflow.Run, insis
 	if err != nil {
 		return err
 	}
-	u := ingressUpdate{Operations: o, run: run, plan: plan, skipped: map[string]string{}, insists: insist}
-	if _, err := run.Get(skippedKey, &u.skipped); err != nil {
+	u := ingressUpdate{Operations: o, run: run, plan: plan, insists: insist}
+	if u.skipped, err = skippedKey.GetOr(run, map[string]string{}); err != nil {
 		return err
 	}
 
@@ -146,7 +146,7 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []Member, onTrial
 		}
 	}
 	if skips {
-		err = cmp.Or(u.run.Set(ctx, skippedKey, u.skipped), err)
+		err = cmp.Or(skippedKey.Set(ctx, u.run, u.skipped), err)
 	}
 	return updated, err
 }

@@ -18,14 +18,14 @@ import (
 // until a new connection has reached the server. If the update ends before that, takeBackProviderRules sends the old rules again.
 
 const (
-	secondTryKey = "second try" // by server ID, the hash of the rules that a busy server has failed once
-
 	maxCloudBatch = 100
 	// robotEffectDelay is how long a node's old rules may hold at Robot, whatever its status says.
 	robotEffectDelay   = time.Minute
 	answerTimeout      = 30 * time.Second
 	answerPollInterval = 3 * time.Second
 )
+
+const secondTryKey workflow.Key[map[string]string] = "second try" // by server ID, the hash of the rules that a busy server has failed once
 
 // clearProviderRules removes what may keep the manager from the nodes: unfinished changes, and all rules if none are wanted.
 func (o *Operations) clearProviderRules(ctx context.Context, run *workflow.Run) error {
@@ -230,8 +230,9 @@ func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fle
 		return workflow.Wait(g.Names()+" to answer a new connection", o.Paced(answerPollInterval))
 	}
 
-	tried, hash := map[string]string{}, change.New.Hash()
-	if _, err := run.Get(secondTryKey, &tried); err != nil {
+	hash := change.New.Hash()
+	tried, err := secondTryKey.GetOr(run, map[string]string{})
+	if err != nil {
 		return err
 	}
 	for _, f := range silent {
@@ -243,7 +244,7 @@ func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fle
 		tried[f.Member.ID] = hash
 	}
 	pause := o.takeBackProviderFirewalls(ctx, g.Records)
-	return cmp.Or(run.Set(ctx, secondTryKey, tried), pause)
+	return cmp.Or(secondTryKey.Set(ctx, run, tried), pause)
 }
 
 // findAnswering reports for each server whether a new connection reaches Talos, or else SSH if its rules leave that open.

@@ -16,14 +16,15 @@ import (
 const (
 	// Actor starts the updates that keep a firewall right.
 	Actor = "firewall"
-	// settingsKey is the value in which an update notes the settings that it works on.
-	settingsKey = "settings"
 
 	// firewallRetryDelay is long, because rules that have failed once may cut a node off again for a minute.
 	firewallRetryDelay = time.Hour
 	// rescuePatience is how long the boot of a rescue system waits for the firewall. It may be what repairs the node that holds it up.
 	rescuePatience = 3 * time.Minute
 )
+
+// settingsKey is the value in which an update notes the settings that it works on.
+const settingsKey workflow.Key[fleet.FirewallSettings] = "settings"
 
 // Wait pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
 // before a node gets an address, a port or a rescue system that the firewall must let in.
@@ -72,7 +73,7 @@ func (o *Operations) Keep(ctx context.Context, record fleet.Firewall) error {
 		return err
 	}
 	if last.State != fleet.Succeeded && o.Now().Sub(last.FinishedAt) < o.Paced(firewallRetryDelay) {
-		tried, err := o.Store.OperationValue(ctx, last.ID, settingsKey)
+		tried, err := o.Store.OperationValue(ctx, last.ID, string(settingsKey)) // compared as JSON
 		if settings, _ := json.Marshal(record.Settings); err != nil || len(tried) == 0 || slices.Equal(tried, settings) {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 // configCodeTTL is how long a one-time code is valid. An install extends it while it waits for the machine.
 const configCodeTTL = 45 * time.Minute
 
-const rebootedAtKey = "reboot"
+const rebootedAtKey workflow.Key[time.Time] = "reboot"
 
 func (o *Operations) bootTalos(ctx context.Context, run *workflow.Run) error {
 	return o.leaveRescue(ctx, run, "rebooting into Talos", func(session *rescue.Session) error {
@@ -30,8 +30,8 @@ func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, logText
 	if err != nil {
 		return err
 	}
-	var rebootedAt time.Time
-	if _, err := run.Get(rebootedAtKey, &rebootedAt); err != nil {
+	rebootedAt, err := rebootedAtKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if rebootedAt.IsZero() {
@@ -48,7 +48,7 @@ func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, logText
 		return err
 	}
 	defer session.Close()
-	if err := run.Set(ctx, rebootedAtKey, o.Now()); err != nil {
+	if err := rebootedAtKey.Set(ctx, run, o.Now()); err != nil {
 		return err
 	}
 	run.Log(ctx, "%s", logText)

@@ -19,8 +19,8 @@ func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 

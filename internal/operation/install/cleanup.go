@@ -20,8 +20,8 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil {
 		return err
 	}
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if err := o.cancelPendingWrite(ctx, run, s, &state); err != nil {
@@ -41,8 +41,8 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 		}
 		run.Warn(ctx, "%s stays out of its cluster, and gets no pods. To continue: %s", s.Name, operation.RetryCommand(run))
 	}
-	var push pushState
-	if _, err := run.Get(pushKey, &push); err != nil {
+	push, err := pushKey.Get(run)
+	if err != nil {
 		return err
 	}
 	to := fleet.Broken
@@ -73,15 +73,15 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 		}
 		run.Log(ctx, "nothing was written to disk %s", state.Disk.ID())
 		state.WriteStarted = false
-		return run.Set(ctx, installStateKey, state)
+		return installStateKey.Set(ctx, run, *state)
 	})
 }
 
 // cleanUpRescue disarms a rescue system whose restart was never requested. Otherwise any restart within the hour would boot into it.
 func (o *Operations) cleanUpRescue(ctx context.Context, run *workflow.Run) error {
-	var boot rescueState
 	step := run.Operation().Step
-	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.ArmedAt.IsZero() && step != stepArmRescue && step != stepBootRescue { // in these steps it may just have been armed
+	boot, err := rescueStateKey.Get(run)
+	if err != nil || boot.ArmedAt.IsZero() && step != stepArmRescue && step != stepBootRescue { // in these steps it may just have been armed
 		return err
 	}
 	return o.tryCleanup(ctx, run, "a restart within an hour may end in the rescue system", func() error {
@@ -94,7 +94,7 @@ func (o *Operations) cleanUpRescue(ctx context.Context, run *workflow.Run) error
 		}
 		run.Log(ctx, "the rescue system is not armed any more")
 		boot.ArmedAt = time.Time{}
-		return run.Set(ctx, rescueStateKey, boot)
+		return rescueStateKey.Set(ctx, run, boot)
 	})
 }
 

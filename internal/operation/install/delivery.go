@@ -34,8 +34,8 @@ func (o *Operations) deliveryMethod(run *workflow.Run) (fleet.Delivery, error) {
 	if err != nil {
 		return "", err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return "", err
 	}
 	if boot.MaintenanceFingerprint != "" || options.Delivery == fleet.Push {

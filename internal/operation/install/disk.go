@@ -27,8 +27,8 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	if _, err := o.metaValues(ctx, run, s); err != nil { // check while nothing is lost yet
 		return err
 	}
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if err := o.checkPlannedVersion(ctx, run, s, state); err != nil {
@@ -66,7 +66,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 
 	state.Disk, state.BootConflicts, state.Firmware = disk, v.BootConflicts, s.Facts.Firmware
-	if err := run.Set(ctx, installStateKey, state); err != nil {
+	if err := installStateKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	if err := o.planApproval(ctx, run, s, state); err != nil {
@@ -82,8 +82,8 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 
 // checkCanJoin finds problems that would otherwise show only after the disk is overwritten.
 func (o *Operations) checkCanJoin(ctx context.Context, run *workflow.Run, s fleet.Server, v verdict.Verdict, state installState) error {
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if err := o.checkDiskSelector(ctx, s, v, state.Boot, boot.MaintenanceFingerprint != ""); err != nil {
@@ -106,8 +106,8 @@ func (o *Operations) currentVerdictInput(ctx context.Context, run *workflow.Run,
 	if err != nil {
 		return verdict.Input{}, err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return verdict.Input{}, err
 	}
 	input, err := o.verdictInput(ctx, s, options)

@@ -19,8 +19,8 @@ import (
 
 // releaseDisk stops the arrays, volumes and mounts that use the chosen disk.
 func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	s, _, err := o.ServerAndDriver(ctx, run)
@@ -84,8 +84,8 @@ func (o *Operations) findChosenDisk(run *workflow.Run, s fleet.Server, state ins
 
 // resolveBootConflicts hides the systems that would boot instead of Talos, and fixes the firmware's boot order.
 func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run) error {
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if len(state.BootConflicts) == 0 && state.Firmware != "uefi" {

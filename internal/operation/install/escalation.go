@@ -245,7 +245,7 @@ func formatRestartCount(n int) string {
 	return fmt.Sprintf("%d restarts", n)
 }
 
-const talosResetsKey = "restarts"
+const talosResetsKey workflow.Key[resetHistory] = "restarts"
 
 // minTalosBootTimeout allows for Talos' first boot, which creates file systems and requests its config.
 const minTalosBootTimeout = 8 * time.Minute
@@ -253,22 +253,22 @@ const minTalosBootTimeout = 8 * time.Minute
 // escalateTalosBoot sends increasingly forceful resets to a machine that should boot Talos from its disk and shows no sign of
 // it. It returns a clause for the wait message and the time of the last reset.
 func (o *Operations) escalateTalosBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, hint fleet.Advice) (nextAction string, lastReset time.Time, err error) {
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil || state.Boot == fleet.BootKexec {
+	state, err := installStateKey.Get(run)
+	if err != nil || state.Boot == fleet.BootKexec {
 		return "", lastReset, err // its disk has nothing to boot yet
 	}
-	var boot rescueState
-	var rebootedAt time.Time
-	var history resetHistory
 
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return "", lastReset, err
 	}
-	if _, err := run.Get(rebootedAtKey, &rebootedAt); err != nil {
+	rebootedAt, err := rebootedAtKey.Get(run)
+	if err != nil {
 		return "", lastReset, err
 	}
 
-	if _, err := run.Get(talosResetsKey, &history); err != nil {
+	history, err := talosResetsKey.Get(run)
+	if err != nil {
 		return "", lastReset, err
 	}
 	if len(history.Attempts) == 0 {
@@ -279,17 +279,17 @@ func (o *Operations) escalateTalosBoot(ctx context.Context, run *workflow.Run, s
 	nextAction, err = o.escalateIfDue(ctx, run, s, driver, escalation{
 		awaited: "Talos", code: fleet.CodeTalosUnreachable, hint: hint, minTimeout: minTalosBootTimeout, history: history, hasDeadline: true,
 		saveAndReset: func(ctx context.Context, history resetHistory) error {
-			if err := run.Set(ctx, talosResetsKey, history); err != nil {
+			if err := talosResetsKey.Set(ctx, run, history); err != nil {
 				return err
 			}
 			err := o.ResetServer(ctx, s, driver, history.last().Kind)
 			if err != nil {
 				before := resetHistory{Attempts: history.Attempts[:len(history.Attempts)-1], Offered: history.Offered}
-				return cmp.Or(run.Set(ctx, talosResetsKey, before), err)
+				return cmp.Or(talosResetsKey.Set(ctx, run, before), err)
 			}
 			return nil
 		},
-		save: func(ctx context.Context, history resetHistory) error { return run.Set(ctx, talosResetsKey, history) },
+		save: func(ctx context.Context, history resetHistory) error { return talosResetsKey.Set(ctx, run, history) },
 	})
 
 	return nextAction, history.last().At, err

@@ -2,7 +2,6 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -144,10 +143,8 @@ func (o *Operations) nextProgressTime(ctx context.Context, op fleet.Operation) (
 	}
 	var boot rescueState
 	if op.Step == stepReach {
-		data, err := o.Store.OperationValue(ctx, op.ID, rescueStateKey)
-		if err == nil && len(data) > 0 {
-			err = json.Unmarshal(data, &boot)
-		}
+		var err error
+		boot, _, err = rescueStateKey.Read(ctx, o.Store, op.ID)
 		if err != nil {
 			return time.Time{}, err
 		}

@@ -36,8 +36,8 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 	if fleet.KindOf(problem) != fleet.Refused || !options.OverrideUUID || s.UUIDOverride != "" {
 		return problem
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 

@@ -28,8 +28,8 @@ func (o *Operations) withBootFilesForArchitecture(next func(context.Context, *wo
 		if err != nil {
 			return err
 		}
-		var state installState
-		if _, err := run.Get(installStateKey, &state); err != nil {
+		state, err := installStateKey.Get(run)
+		if err != nil {
 			return err
 		}
 		if state.Architecture == "" || state.Architecture == s.Architecture {
@@ -47,7 +47,7 @@ func (o *Operations) withBootFilesForArchitecture(next func(context.Context, *wo
 		if err := o.chooseBootFiles(ctx, run, s, rendered, options, &state); err != nil {
 			return err
 		}
-		if err := run.Set(ctx, installStateKey, state); err != nil {
+		if err := installStateKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 		return next(ctx, run)

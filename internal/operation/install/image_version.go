@@ -35,8 +35,8 @@ func (o *Operations) checkTalosVersion(ctx context.Context, s fleet.Server, self
 // checkPlannedVersion is the last version check before the disk is written. By now the boot method and the server's architecture
 // are known.
 func (o *Operations) checkPlannedVersion(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) error {
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, s)

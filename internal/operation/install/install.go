@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -166,12 +167,12 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return nil, err
 	}
 	steps := o.installSteps(bootMethod(options, state))
-	standalone, err := startsStandalone(run)
+	standalone, err := patches.StandaloneKey.Get(run)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +254,7 @@ type installState struct {
 	ConfirmedQuestion string                 `json:"agreed,omitempty"`
 }
 
-const installStateKey = "plan"
+const installStateKey workflow.Key[installState] = "plan"
 
 // isPlannedVersion reports whether tag is the Talos version being installed. Older releases stored the version as the user typed it.
 func (state *installState) isPlannedVersion(tag string) bool {
@@ -295,13 +296,13 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil { // from an earlier attempt, whose writes may be overwritten
+	state, err := installStateKey.Get(run)
+	if err != nil { // from an earlier attempt, whose writes may be overwritten
 		return err
 	}
 	if state.LegacyInstaller != "" { // this attempt plans its own upgrade
 		state.LegacyInstaller = ""
-		return cmp.Or[error](run.Set(ctx, installStateKey, state), workflow.Wait("the steps that follow", time.Millisecond))
+		return cmp.Or[error](installStateKey.Set(ctx, run, state), workflow.Wait("the steps that follow", time.Millisecond))
 	}
 	if decided, err := o.chooseBootMethod(ctx, run, s, options, &state); err != nil {
 		return err
@@ -321,7 +322,7 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 		}
 	}
 	state.AttemptID = fleet.NewID()
-	if err := run.Set(ctx, installStateKey, state); err != nil {
+	if err := installStateKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	return o.SetServerState(ctx, s, fleet.Installing)

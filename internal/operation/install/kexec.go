@@ -82,7 +82,7 @@ func (o *Operations) chooseBootMethod(ctx context.Context, run *workflow.Run, s 
 		return false, err
 	}
 	run.Log(ctx, "Talos will boot by %s: %s", state.Boot, why)
-	return true, run.Set(ctx, installStateKey, *state)
+	return true, installStateKey.Set(ctx, run, *state)
 }
 
 // restartReserve is how many restarts an account should keep for machines that hang. At or below it, kexec is preferred.
@@ -256,8 +256,8 @@ func (o *Operations) handleLoadFailure(ctx context.Context, run *workflow.Run, o
 
 // startKernel leaves the rescue system by starting the loaded kernel.
 func (o *Operations) startKernel(ctx context.Context, run *workflow.Run) error {
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	return o.leaveRescue(ctx, run, "starting Talos from the rescue system", func(session *rescue.Session) error {
@@ -268,12 +268,12 @@ func (o *Operations) startKernel(ctx context.Context, run *workflow.Run) error {
 // recordSelfInstallDisk records the install disk of a server in maintenance mode, so that its config tells Talos where to
 // install itself, and returns the updated server. An already installed Talos is not affected.
 func (o *Operations) recordSelfInstallDisk(ctx context.Context, run *workflow.Run, s fleet.Server) (fleet.Server, error) {
-	var boot rescueState
-	var state installState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.MaintenanceFingerprint == "" {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil || boot.MaintenanceFingerprint == "" {
 		return s, err
 	}
-	if _, err := run.Get(installStateKey, &state); err != nil || state.Disk.ID() == "" {
+	state, err := installStateKey.Get(run)
+	if err != nil || state.Disk.ID() == "" {
 		return s, err
 	}
 	if err := o.recordInstalled(ctx, s, state.Disk, fleet.BootKexec); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/balancer"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -72,8 +73,8 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	}
 	defer node.Close()
 
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.verifyAndRecordNode(ctx, run, node, s, state) })
@@ -81,7 +82,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
 		}
-		if standalone, err := startsStandalone(run); standalone || err != nil { // it is no node yet
+		if standalone, err := patches.StandaloneKey.Get(run); standalone || err != nil { // it is no node yet
 			return err
 		}
 		if err := o.syncEndpoint(ctx, run, s); err != nil {
@@ -131,8 +132,8 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	if delivery, err := o.deliveryMethod(run); err != nil || delivery != fleet.Push {
 		return false, err
 	}
-	var p pushState
-	if _, err := run.Get(pushKey, &p); err != nil || o.Now().Sub(p.SendingAt) < o.Paced(pushAcceptedAfter) {
+	p, err := pushKey.Get(run)
+	if err != nil || o.Now().Sub(p.SendingAt) < o.Paced(pushAcceptedAfter) {
 		return false, err
 	}
 
@@ -142,7 +143,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	}
 	if p.LostAt.IsZero() {
 		p.LostAt = o.Now()
-		if err := run.Set(ctx, pushKey, p); err != nil {
+		if err := pushKey.Set(ctx, run, p); err != nil {
 			return false, err
 		}
 	}
@@ -151,7 +152,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 		return false, err
 	}
 	run.Warn(ctx, "%s is in maintenance mode, without its config: the power may have been lost while Talos installed itself. It gets the config once more", s.Name)
-	if err := run.Set(ctx, pushKey, pushState{FirstSeenAt: o.Now(), Fingerprint: probe.Fingerprint}); err != nil {
+	if err := pushKey.Set(ctx, run, pushState{FirstSeenAt: o.Now(), Fingerprint: probe.Fingerprint}); err != nil {
 		return false, err
 	}
 
@@ -170,8 +171,8 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 	if err != nil {
 		return err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 

@@ -27,8 +27,8 @@ import (
 // instead. That Talos installs itself from the config's install section, or is upgraded later.
 func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		var boot rescueState
-		if _, err := run.Get(rescueStateKey, &boot); err != nil {
+		boot, err := rescueStateKey.Get(run)
+		if err != nil {
 			return err
 		}
 		if boot.MaintenanceFingerprint != "" {
@@ -62,17 +62,17 @@ type pushState struct {
 	LostAt      time.Time `json:"lost,omitzero"`    // when it was first found without its config again
 }
 
-const pushKey = "push"
+const pushKey workflow.Key[pushState] = "push"
 
 // pushConfig sends the config to the machine once. It first checks the result of an interrupted attempt: a machine that has a
 // config has left maintenance mode.
 func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
-	var p pushState
-	if _, err := run.Get(pushKey, &p); err != nil || p.Sent {
+	p, err := pushKey.Get(run)
+	if err != nil || p.Sent {
 		return err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -95,7 +95,7 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case p.Fingerprint == "":
 		if p.FirstSeenAt.IsZero() {
 			p.FirstSeenAt = o.Now()
-			if err := run.Set(ctx, pushKey, p); err != nil {
+			if err := pushKey.Set(ctx, run, p); err != nil {
 				return err
 			}
 		}
@@ -139,8 +139,8 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 
 // verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
 func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow.Run, s fleet.Server, fingerprint string, firstSeen time.Time) error {
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	version, facts, err := o.queryMaintenance(ctx, s, fingerprint)
@@ -158,8 +158,8 @@ func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow
 		}
 	}
 
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint == "" { // if nothing was written, any Talos installs the wanted one or is upgraded to it
@@ -226,7 +226,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 		run.Log(ctx, "%s", fleet.Push.Note())
 	}
 	p.SendingAt = o.Now()
-	if err := run.Set(ctx, pushKey, p); err != nil {
+	if err := pushKey.Set(ctx, run, p); err != nil {
 		return err
 	}
 	node, err := talos.OpenMaintenance(ctx, s.Address(), p.Fingerprint, o.ClientDialer())
@@ -248,7 +248,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	}
 
 	p.SendingAt = time.Time{}
-	if setErr := run.Set(ctx, pushKey, p); setErr != nil {
+	if setErr := pushKey.Set(ctx, run, p); setErr != nil {
 		return setErr
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
@@ -263,7 +263,7 @@ func (o *Operations) recordConfigSent(ctx context.Context, run *workflow.Run, s 
 	}
 	run.Log(ctx, "config handed over to UUID %s: %s", s.NodeUUID(), reply)
 	p.Sent = true
-	return run.Set(ctx, pushKey, p)
+	return pushKey.Set(ctx, run, p)
 }
 
 // readMaintenanceFacts reads the facts of a machine in maintenance mode and verifies that it is the server. An unknown machine

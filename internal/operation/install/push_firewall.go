@@ -22,12 +22,12 @@ func (o *Operations) limitMaintenanceMode(ctx context.Context, run *workflow.Run
 	if delivery, err := o.deliveryMethod(run); err != nil || delivery != fleet.Push {
 		return err
 	}
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
-	var source firewalls.PushSource
-	if _, err := run.Get(firewalls.PushSourceKey, &source); err != nil {
+	source, err := firewalls.PushSourceKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -37,7 +37,7 @@ func (o *Operations) limitMaintenanceMode(ctx context.Context, run *workflow.Run
 			return err
 		}
 		source = firewalls.PushSource{Address: address, AttemptID: state.AttemptID}
-		if err := run.Set(ctx, firewalls.PushSourceKey, source); err != nil {
+		if err := firewalls.PushSourceKey.Set(ctx, run, source); err != nil {
 			return err
 		}
 		run.Log(ctx, "limiting the Talos API to the manager (%s) until the server has its machine config", address)
@@ -63,8 +63,8 @@ func (o *Operations) findPushSource(ctx context.Context, run *workflow.Run, s fl
 
 // liftLimitIfLockedOut ends the limit if the server stays unreachable, as when a laptop wakes up in another network.
 func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var source firewalls.PushSource
-	if _, err := run.Get(firewalls.PushSourceKey, &source); err != nil || !source.Address.IsValid() {
+	source, err := firewalls.PushSourceKey.Get(run)
+	if err != nil || !source.Address.IsValid() {
 		return err
 	}
 	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(pushSourceTimeout) {
@@ -76,19 +76,19 @@ func (o *Operations) liftLimitIfLockedOut(ctx context.Context, run *workflow.Run
 
 	run.Warn(ctx, "%s is unreachable, and the manager's address may have changed: the Talos API is no longer limited to %s",
 		s.Name, source.Address)
-	if err := run.Set(ctx, firewalls.PushSourceKey, firewalls.PushSource{}); err != nil {
+	if err := firewalls.PushSourceKey.Set(ctx, run, firewalls.PushSource{}); err != nil {
 		return err
 	}
-	_, err := o.firewalls.StartUpdate(ctx, firewalls.Actor, s.Assignment.ClusterID)
+	_, err = o.firewalls.StartUpdate(ctx, firewalls.Actor, s.Assignment.ClusterID)
 	return err
 }
 
 // liftLimitIfPushed ends the limit of a stopped install whose server has left maintenance mode. It may become a node, and the
 // manager must be able to see that from any address.
 func liftLimitIfPushed(ctx context.Context, run *workflow.Run) error {
-	var p pushState
-	if _, err := run.Get(pushKey, &p); err != nil || p.SendingAt.IsZero() {
+	p, err := pushKey.Get(run)
+	if err != nil || p.SendingAt.IsZero() {
 		return err
 	}
-	return run.Set(ctx, firewalls.PushSourceKey, firewalls.PushSource{})
+	return firewalls.PushSourceKey.Set(ctx, run, firewalls.PushSource{})
 }

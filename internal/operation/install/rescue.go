@@ -65,9 +65,9 @@ func (o *Operations) rescueDefinition() operation.Definition {
 }
 
 // rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
-func (o *Operations) rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-	return func(ctx context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-		return v.RetryStep, operation.ValuesToClear(rescueStateKey, rebootedAtKey, talosResetsKey), o.checkRescuable(ctx, s)
+func (o *Operations) rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+	return func(ctx context.Context, _ fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+		return v.RetryStep, workflow.Clear(rescueStateKey, rebootedAtKey, talosResetsKey), o.checkRescuable(ctx, s)
 	}
 }
 
@@ -126,7 +126,7 @@ type rescueState struct {
 	missedRescue bool // the running system booted while no rescue system was armed
 }
 
-const rescueStateKey = "rescue"
+const rescueStateKey workflow.Key[rescueState] = "rescue"
 
 // armedRescueTTL is how long an armed rescue system is relied on. It expires after 60 minutes, and a restart may wait that long
 // for its budget.
@@ -146,8 +146,8 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	if reused, err := o.tryReuseRescue(ctx, run, s); reused || err != nil {
 		return err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if boot.ArmedAt.IsZero() { // arming makes Robot forget the running system's host keys
@@ -159,15 +159,9 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	return err
 }
 
-// reusesRescue reports whether the operation reuses an earlier attempt's rescue system.
-func reusesRescue(run *workflow.Run) (reuse bool, err error) {
-	_, err = run.Get(reuseRescueKey, &reuse)
-	return reuse, err
-}
-
 // tryReuseRescue reports whether the rescue system to reuse is still running. If not, it clears the state so that a new one is booted.
 func (o *Operations) tryReuseRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
-	reuse, err := reusesRescue(run)
+	reuse, err := reuseRescueKey.Get(run)
 	if err != nil || !reuse {
 		return false, err
 	}
@@ -176,10 +170,10 @@ func (o *Operations) tryReuseRescue(ctx context.Context, run *workflow.Run, s fl
 		run.Log(ctx, "the rescue system of the last attempt still runs: no restart is needed")
 		return true, session.Close()
 	}
-	if err := run.Set(ctx, reuseRescueKey, false); err != nil {
+	if err := reuseRescueKey.Set(ctx, run, false); err != nil {
 		return false, err
 	}
-	return false, run.Set(ctx, rescueStateKey, rescueState{})
+	return false, rescueStateKey.Set(ctx, run, rescueState{})
 }
 
 // runningRescueHostKeys returns the host keys of a dedicated server's rescue system if it is running and accepts our key.
@@ -212,7 +206,7 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	boot.ArmedAt, boot.BootReportedAt = o.Now(), time.Time{}
 	run.Log(ctx, "rescue system armed for the next boot")
-	return boot, run.Set(ctx, rescueStateKey, boot)
+	return boot, rescueStateKey.Set(ctx, run, boot)
 }
 
 func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
@@ -224,11 +218,11 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 		return o.waitForManualBoot(ctx, run, s)
 	}
 
-	if reuse, err := reusesRescue(run); reuse || err != nil {
+	if reuse, err := reuseRescueKey.Get(run); reuse || err != nil {
 		return run.NotNeeded(err)
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -260,7 +254,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	if kind == "" {
 		run.Warn(ctx, "%s cannot be restarted from here: boot its rescue system yourself. Its address is %s", s.Name, s.RescueAddress())
 		boot.ResetAt, boot.Resets.ManualOnly = o.Now(), true
-		return run.Set(ctx, rescueStateKey, boot)
+		return rescueStateKey.Set(ctx, run, boot)
 	}
 
 	if err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(kind, o.Now(), offered)); err != nil {
@@ -292,11 +286,11 @@ func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) er
 		return o.pinManualHostKey(ctx, run, s)
 	}
 
-	if reuse, err := reusesRescue(run); reuse || err != nil {
+	if reuse, err := reuseRescueKey.Get(run); reuse || err != nil {
 		return run.NotNeeded(err)
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -308,7 +302,7 @@ func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) er
 		if boot.UnconfirmedStep = ""; !sent {
 			boot = boot.withoutLastReset()
 		}
-		if err := run.Set(ctx, rescueStateKey, boot); err != nil {
+		if err := rescueStateKey.Set(ctx, run, boot); err != nil {
 			return err
 		}
 	}
@@ -348,7 +342,7 @@ func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run
 		boot.HostKeyMismatches++
 		boot.NeedsReset = boot.HostKeyMismatches >= maxHostKeyMismatches
 		run.Warn(ctx, "%v", err)
-		if err := run.Set(ctx, rescueStateKey, boot); err != nil {
+		if err := rescueStateKey.Set(ctx, run, boot); err != nil {
 			return err
 		}
 		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to present the host key that the provider publishes")
@@ -401,7 +395,7 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 func (o *Operations) saveHostKeys(ctx context.Context, run *workflow.Run, s fleet.Server, boot rescueState, session *rescue.Session, hostKeys []string) error {
 	boot.HostKeys = hostKeys
 	run.Log(ctx, "rescue system answers at %s with host key %s", s.RescueAddress(), session.HostKeyFingerprint)
-	return run.Set(ctx, rescueStateKey, boot)
+	return rescueStateKey.Set(ctx, run, boot)
 }
 
 // escalateRescueBoot returns a pause, after sending a more forceful reset if the earlier ones have timed out.
@@ -417,11 +411,11 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 			if err := o.resetIntoRescue(ctx, run, s, driver, boot, history); err != nil {
 				return err
 			}
-			return run.Set(ctx, rescueStateKey, rescueState{ResetAt: history.last().At, Resets: history})
+			return rescueStateKey.Set(ctx, run, rescueState{ResetAt: history.last().At, Resets: history})
 		},
 		save: func(ctx context.Context, history resetHistory) error {
 			boot.Resets = history
-			return run.Set(ctx, rescueStateKey, boot)
+			return rescueStateKey.Set(ctx, run, boot)
 		},
 	})
 	if err != nil {
@@ -445,8 +439,8 @@ func (o *Operations) rescueOptions(s fleet.Server, hostKeys []string) rescue.Opt
 
 // openPinnedRescue connects to the rescue system that this operation booted, and to no other.
 func (o *Operations) openPinnedRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (*rescue.Session, error) {
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return nil, err
 	}
 	if len(boot.HostKeys) == 0 {

@@ -20,8 +20,8 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 

@@ -32,10 +32,10 @@ func (o *Operations) waitForManualBoot(ctx context.Context, run *workflow.Run, s
 	switch p.Found {
 	case FoundRescue:
 		run.Log(ctx, "%s", p.Text)
-		return run.Set(ctx, rescueStateKey, rescueState{ResetAt: o.Now()})
+		return rescueStateKey.Set(ctx, run, rescueState{ResetAt: o.Now()})
 	case FoundMaintenance:
 		run.Log(ctx, "%s, with certificate %s", p.Text, p.Certificate)
-		return run.Set(ctx, rescueStateKey, rescueState{ResetAt: o.Now(), MaintenanceFingerprint: p.Certificate})
+		return rescueStateKey.Set(ctx, run, rescueState{ResetAt: o.Now(), MaintenanceFingerprint: p.Certificate})
 	}
 	return o.manualBootPause(run, s, p)
 }
@@ -52,8 +52,8 @@ func (o *Operations) manualBootPause(run *workflow.Run, s fleet.Server, p ProbeR
 
 // pinManualHostKey pins the rescue system's host key: the key that the operator gave, or else the first one presented.
 func (o *Operations) pinManualHostKey(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.MaintenanceFingerprint != "" {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil || boot.MaintenanceFingerprint != "" {
 		return err
 	}
 	p := o.probeSSH(ctx, s)
@@ -65,5 +65,5 @@ func (o *Operations) pinManualHostKey(ctx context.Context, run *workflow.Run, s 
 	}
 	run.Log(ctx, "rescue system answers at %s with host key %s", s.ProviderID, p.HostKey)
 	boot.HostKeys = []string{p.HostKey}
-	return run.Set(ctx, rescueStateKey, boot)
+	return rescueStateKey.Set(ctx, run, boot)
 }

@@ -34,14 +34,14 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 		}
 		boot.ArmedCheckedAt = o.Now()
 		if armed, err := driver.RescueArmed(ctx, s.ProviderID); err != nil || armed { // on error, the reset keeps its usual timeout
-			return boot, run.Set(ctx, rescueStateKey, boot)
+			return boot, rescueStateKey.Set(ctx, run, boot)
 		}
 		boot.BootReportedAt = o.Now()
 		boot.Booted, boot.NeedsReset = o.inspectRescueBoot(ctx, s, driver, boot)
 		if boot.NeedsReset {
 			run.Warn(ctx, "another boot of %s used up the rescue system that was armed, before our restart", s.Name)
 		}
-		return boot, run.Set(ctx, rescueStateKey, boot)
+		return boot, rescueStateKey.Set(ctx, run, boot)
 	}
 
 	switch {
@@ -53,7 +53,7 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 		return boot, nil
 	}
 	boot.NeedsReset = true
-	return boot, run.Set(ctx, rescueStateKey, boot)
+	return boot, rescueStateKey.Set(ctx, run, boot)
 }
 
 // inspectRescueBoot reports whether the used-up rescue system has booted, and whether that was too early to result from our

@@ -63,5 +63,5 @@ func (o *Operations) waitUntilSafeToReset(ctx context.Context, run *workflow.Run
 	if shutdown.BootID, err = o.BootID(ctx, s); err != nil {
 		return nil //nolint:nilerr // it has gone just now
 	}
-	return run.Set(ctx, operation.ShutdownKey, shutdown)
+	return operation.ShutdownKey.Set(ctx, run, shutdown)
 }

@@ -31,7 +31,7 @@ func (o *Operations) resetIntoRescue(ctx context.Context, run *workflow.Run, s f
 	}
 
 	history.Attempts[len(history.Attempts)-1].At = o.Now()
-	if err := run.Set(ctx, rescueStateKey, rescueState{ResetAt: o.Now(), Resets: history, RunningHostKeys: boot.RunningHostKeys, UnconfirmedStep: run.Operation().Step}); err != nil {
+	if err := rescueStateKey.Set(ctx, run, rescueState{ResetAt: o.Now(), Resets: history, RunningHostKeys: boot.RunningHostKeys, UnconfirmedStep: run.Operation().Step}); err != nil {
 		return err
 	}
 	kind := history.last().Kind
@@ -43,7 +43,7 @@ func (o *Operations) resetIntoRescue(ctx context.Context, run *workflow.Run, s f
 	if !operation.WasRejected(err) {
 		boot.ArmedAt = time.Time{}
 	}
-	if err := run.Set(ctx, rescueStateKey, boot); err != nil {
+	if err := rescueStateKey.Set(ctx, run, boot); err != nil {
 		return err
 	}
 	return o.waitForProvider(err, s)

@@ -13,15 +13,15 @@ import (
 )
 
 // reuseRescueKey is set to reuse the last attempt's rescue system if it still runs. Repairs made there are kept, and no restart is needed.
-const reuseRescueKey = "kept"
+const reuseRescueKey workflow.Key[bool] = "kept"
 
 // installOptions returns the install's options, including the changes made by a retry.
 func installOptions(run *workflow.Run) (options Options, err error) {
 	if err := run.Input(&options); err != nil {
 		return options, err
 	}
-	var change operation.RetryOptions
-	if _, err := run.Get(operation.RetryOptionsKey, &change); err != nil {
+	change, err := operation.RetryOptionsKey.Get(run)
+	if err != nil {
 		return options, err
 	}
 	return withRetryOptions(options, change), nil
@@ -44,30 +44,25 @@ func (o *Operations) SuspectChecksum(ctx context.Context, op fleet.Operation) (s
 	if err != nil {
 		return "", err
 	}
-	changed, err := o.Store.OperationValue(ctx, op.ID, operation.RetryOptionsKey)
+	change, _, err := operation.RetryOptionsKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", err
 	}
-	options, change := Options{}, operation.RetryOptions{}
+	var options Options
 	if err := json.Unmarshal(input, &options); err != nil {
 		return "", err
-	}
-	if changed != nil {
-		if err := json.Unmarshal(changed, &change); err != nil {
-			return "", err
-		}
 	}
 	return withRetryOptions(options, change).ImageSHA256, nil
 }
 
-func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error) {
+func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values []workflow.Edit, err error) {
 	if err := o.checkRetryable(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	values = operation.ValuesToClear(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey, operation.ShutdownKey, upgradeKey, operation.InstallerKey)
+	values = workflow.Clear(rebootedAtKey, talosResetsKey, pushKey, operation.ShutdownKey, upgradeKey, operation.InstallerKey)
 	switch op.Step {
 	case stepUpgrade, stepJoin:
-		return stepUpgrade, operation.ValuesToClear(operation.ShutdownKey, upgradeKey, operation.InstallerKey), o.clusters.EnsureBootstrap(ctx, op.Actor, s)
+		return stepUpgrade, workflow.Clear(operation.ShutdownKey, upgradeKey, operation.InstallerKey), o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.clusters.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
@@ -77,17 +72,16 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 	}
 
 	if verb.StoppedInRescue(op) { // if reusing it did not help last time, boot a new one
-		reused, err := o.Store.OperationValue(ctx, op.ID, reuseRescueKey)
+		reused, _, err := reuseRescueKey.Read(ctx, o.Store, op.ID)
 		if err != nil {
 			return "", nil, err
 		}
-		if reused == nil && s.Provider != fleet.Manual {
-			delete(values, rescueStateKey)
-			values[reuseRescueKey] = true
+		if !reused && s.Provider != fleet.Manual {
+			return "check the records", append(values, reuseRescueKey.To(true)), nil
 		}
 	}
 
-	return "check the records", values, nil
+	return "check the records", append(values, rescueStateKey.Cleared(), reuseRescueKey.Cleared()), nil
 }
 
 // checkRetryable refuses to retry an install that a later one has superseded, or whose server has been reassigned.

@@ -17,10 +17,8 @@ func (o *Operations) checkMayOverwrite(ctx context.Context, op fleet.Operation, 
 	}
 	var state installState
 	if op.State == fleet.Cancelled {
-		text, err := o.Store.OperationValue(ctx, op.ID, installStateKey)
-		if err == nil && len(text) > 0 {
-			err = json.Unmarshal(text, &state)
-		}
+		var err error
+		state, _, err = installStateKey.Read(ctx, o.Store, op.ID)
 		if err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package install
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 
 	"golang.org/x/crypto/ssh"
 
@@ -68,15 +67,8 @@ func (o *Operations) lastHostKeys(ctx context.Context, s fleet.Server) ([]string
 	}
 
 	for _, op := range all {
-		value, err := o.Store.OperationValue(ctx, op.ID, rescueStateKey)
+		boot, _, err := rescueStateKey.Read(ctx, o.Store, op.ID)
 		if err != nil {
-			return nil, err
-		}
-		var boot rescueState
-		if value == nil {
-			continue
-		}
-		if err := json.Unmarshal(value, &boot); err != nil {
 			return nil, err
 		}
 		if len(boot.HostKeys) > 0 {

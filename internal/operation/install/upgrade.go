@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/image/installer"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -31,7 +30,7 @@ const (
 )
 
 // upgradeKey names the installer.Spec of the upgrade. A retry chooses it again.
-const upgradeKey = "upgrade to"
+const upgradeKey workflow.Key[installer.Spec] = "upgrade to"
 
 const (
 	// upgradeCallTimeout is long because the node pulls the installer before it replies.
@@ -39,12 +38,6 @@ const (
 	// upgradeStartDelay is how long after the request a node may take to report that it is upgrading.
 	upgradeStartDelay = 30 * time.Second
 )
-
-// startsStandalone reports whether the install upgrades its node before the node joins.
-func startsStandalone(run *workflow.Run) (standalone bool, err error) {
-	_, err = run.Get(patches.StandaloneKey, &standalone)
-	return standalone, err
-}
 
 // withUpgradeSteps inserts the steps of a standalone node before the wait for Kubernetes.
 func (o *Operations) withUpgradeSteps(steps []workflow.Step) []workflow.Step {
@@ -74,7 +67,7 @@ func (o *Operations) readNewNode(ctx context.Context, run *workflow.Run) (n newN
 	if err := operation.CheckSameCluster(run.Operation(), n.server); err != nil {
 		return n, err
 	}
-	if _, err := run.Get(installStateKey, &n.state); err != nil {
+	if n.state, err = installStateKey.Get(run); err != nil {
 		return n, err
 	}
 	if !n.server.IsNode() { // it is Broken if this is a retry
@@ -124,8 +117,8 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	var shutdown operation.ShutdownRecord
-	if _, err := run.Get(operation.ShutdownKey, &shutdown); err != nil {
+	shutdown, err := operation.ShutdownKey.Get(run)
+	if err != nil {
 		return err
 	}
 
@@ -143,7 +136,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 
 // loadOrChooseInstaller chooses the installer once, so that a later change of the settings does not look like a failed upgrade.
 func (o *Operations) loadOrChooseInstaller(ctx context.Context, run *workflow.Run, n newNode) (spec installer.Spec, err error) {
-	if found, err := run.Get(upgradeKey, &spec); found || err != nil {
+	if spec, found, err := upgradeKey.Lookup(run); found || err != nil {
 		return spec, err
 	}
 	if spec, err = o.chooseInstaller(ctx, n.server, n.state, n.boot); err != nil {
@@ -152,7 +145,7 @@ func (o *Operations) loadOrChooseInstaller(ctx context.Context, run *workflow.Ru
 	if err := o.CheckExtensions(ctx, n.server, &n.boot, n.state.TalosVersion, spec.Extensions); err != nil {
 		return spec, err
 	}
-	return spec, run.Set(ctx, upgradeKey, spec)
+	return spec, upgradeKey.Set(ctx, run, spec)
 }
 
 func describeImage(b talos.BootInfo) string {
@@ -208,7 +201,7 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n ne
 // upgradeInOneCall asks Talos to install and reboot. It records the boot ID first, so that a repeated step does not ask again.
 func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, n newNode, node *talos.Node, image string, cold bool) error {
 	record := func() error {
-		return run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: n.boot.BootID, RequestedAt: o.Now()})
+		return operation.ShutdownKey.Set(ctx, run, operation.ShutdownRecord{BootID: n.boot.BootID, RequestedAt: o.Now()})
 	}
 	if err := record(); err != nil {
 		return err
@@ -221,19 +214,19 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, n 
 }
 
 // installerBootKey names the last boot in which an installer was started. A retry keeps it.
-const installerBootKey = "installer started in"
+const installerBootKey workflow.Key[string] = "installer started in"
 
 // installAndReboot runs an imported installer, and reboots. A second installer in one boot would overwrite the running Talos. So
 // after an installer that failed, or whose result was lost, it only reboots: the next boot shows whether another is needed.
 func (o *Operations) installAndReboot(ctx context.Context, run *workflow.Run, n newNode, node *talos.Node, image string, cold bool) error {
-	var startedIn string
-	if _, err := run.Get(installerBootKey, &startedIn); err != nil {
+	startedIn, err := installerBootKey.Get(run)
+	if err != nil {
 		return err
 	}
 
 	var shutdown operation.ShutdownRecord
 	if startedIn != n.boot.BootID {
-		if err := run.Set(ctx, installerBootKey, n.boot.BootID); err != nil {
+		if err := installerBootKey.Set(ctx, run, n.boot.BootID); err != nil {
 			return err
 		}
 		err := node.Install(ctx, image, func(line string) { run.Log(ctx, "installer: %s", line) })
@@ -249,7 +242,7 @@ func (o *Operations) installAndReboot(ctx context.Context, run *workflow.Run, n 
 	}
 
 	shutdown.RequestedAt = o.Now()
-	if err := run.Set(ctx, operation.ShutdownKey, shutdown); err != nil {
+	if err := operation.ShutdownKey.Set(ctx, run, shutdown); err != nil {
 		return err
 	}
 	if cold {
@@ -277,8 +270,8 @@ func (o *Operations) joinCluster(ctx context.Context, run *workflow.Run) error {
 }
 
 func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n newNode) error {
-	var spec installer.Spec
-	if _, err := run.Get(upgradeKey, &spec); err != nil {
+	spec, err := upgradeKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if !n.state.hasBooted(n.boot, spec, true) { // Talos reverts a control plane without etcd after its boot timeout of 70 minutes
@@ -314,8 +307,8 @@ func (o *Operations) applyWithoutReboot(ctx context.Context, s fleet.Server, con
 
 // warnIfExtensionsDiffer reports own extensions that were set or removed too late for the install.
 func (o *Operations) warnIfExtensionsDiffer(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var spec installer.Spec
-	if _, err := run.Get(upgradeKey, &spec); err != nil {
+	spec, err := upgradeKey.Get(run)
+	if err != nil {
 		return err
 	}
 	wanted, err := o.Store.ExtensionsOf(ctx, s)

@@ -17,8 +17,8 @@ func (o *Operations) finishLegacyUpgrade(ctx context.Context, run *workflow.Run)
 		return err
 	}
 	s := n.server
-	var shutdown operation.ShutdownRecord
-	if _, err := run.Get(operation.ShutdownKey, &shutdown); err != nil {
+	shutdown, err := operation.ShutdownKey.Get(run)
+	if err != nil {
 		return err
 	}
 	rebooted := shutdown.BootID != "" && n.boot.BootID != shutdown.BootID

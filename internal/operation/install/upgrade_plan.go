@@ -35,7 +35,7 @@ func (o *Operations) checkExtensions(ctx context.Context, s fleet.Server) error 
 
 // planUpgrade stores whether the node starts standalone. It returns a pause if that changes the list of steps.
 func (o *Operations) planUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) error {
-	stored, err := startsStandalone(run)
+	stored, err := patches.StandaloneKey.Get(run)
 	if err == nil && stored {
 		err = o.waitForCertificateIssuer(ctx, s)
 	}
@@ -46,11 +46,12 @@ func (o *Operations) planUpgrade(ctx context.Context, run *workflow.Run, s fleet
 	if err != nil || stored == needed {
 		return err
 	}
-	var value any
 	if needed {
-		value = true
+		err = patches.StandaloneKey.Set(ctx, run, true)
+	} else {
+		err = patches.StandaloneKey.Delete(ctx, run) // older releases take any value as true
 	}
-	if err := run.Set(ctx, patches.StandaloneKey, value); err != nil {
+	if err != nil {
 		return err
 	}
 	return workflow.Wait("the steps that follow", time.Millisecond)
@@ -76,8 +77,8 @@ func (o *Operations) waitForCertificateIssuer(ctx context.Context, s fleet.Serve
 // decideUpgrade reports whether the node needs an upgrade before it joins. It refuses one that would fail, while the disk is
 // unchanged and the machine has no config.
 func (o *Operations) decideUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) (bool, error) {
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
+	boot, err := rescueStateKey.Get(run)
+	if err != nil {
 		return false, err
 	}
 	all, err := o.Store.ExtensionsOf(ctx, s)

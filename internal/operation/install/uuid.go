@@ -137,7 +137,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Ref()))
 	case 1:
 		run.Log(ctx, "Talos is on disk %s", fleet.DescribeDisks(found))
-		return run.Set(ctx, installStateKey, installState{Disk: found[0], Firmware: s.Facts.Firmware})
+		return installStateKey.Set(ctx, run, installState{Disk: found[0], Firmware: s.Facts.Firmware})
 	}
 
 	return fleet.Errorf(fleet.Refused, "several disks of server %s have a Talos on them: %s", s.Name, fleet.DescribeDisks(found)).
@@ -156,8 +156,8 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 
-	var state installState
-	if _, err := run.Get(installStateKey, &state); err != nil {
+	state, err := installStateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	uuid := in.UUID

@@ -79,8 +79,8 @@ type batchLeader struct {
 }
 
 const (
-	batchLeaderKey = "turn"
-	movedKey       = "moved" // IDs of the operations whose servers have been moved
+	batchLeaderKey workflow.Key[batchLeader] = "turn"
+	movedKey       workflow.Key[[]string]    = "moved" // IDs of the operations whose servers have been moved
 )
 
 // vswitchStepTimeout allows for reading all vSwitches of an account. Robot needs one call for the members of each.
@@ -108,8 +108,8 @@ func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error
 		}
 	}
 
-	var leader batchLeader
-	if _, err := run.Get(batchLeaderKey, &leader); err != nil {
+	leader, err := batchLeaderKey.Get(run)
+	if err != nil {
 		return err
 	}
 	moved, err := o.wasMovedByLeader(ctx, run, leader)
@@ -131,12 +131,7 @@ func (o *Operations) wasMovedByLeader(ctx context.Context, run *workflow.Run, le
 	if leader.OperationID == "" || leader.OperationID == run.ID() {
 		return false, nil
 	}
-	value, err := o.Store.OperationValue(ctx, leader.OperationID, movedKey)
-	if err != nil || value == nil {
-		return false, err
-	}
-	var moved []string
-	err = json.Unmarshal(value, &moved)
+	moved, _, err := movedKey.Read(ctx, o.Store, leader.OperationID)
 	return slices.Contains(moved, run.ID()), err
 }
 
@@ -158,7 +153,7 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	if leader.OperationID != first.operationID {
 		leader = batchLeader{first.operationID, first.server.Name}
-		if err := run.Set(ctx, batchLeaderKey, leader); err != nil {
+		if err := batchLeaderKey.Set(ctx, run, leader); err != nil {
 			return false, err
 		}
 	}
@@ -188,7 +183,7 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 
 	if len(done) > 0 {
-		if err := run.Set(ctx, movedKey, done); err != nil {
+		if err := movedKey.Set(ctx, run, done); err != nil {
 			return false, err
 		}
 	}

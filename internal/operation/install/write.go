@@ -73,7 +73,7 @@ func (o *Operations) handleWriteFailure(ctx context.Context, run *workflow.Run, 
 	if diskUntouched {
 		state.WriteStarted = false
 	}
-	if err := run.Set(ctx, installStateKey, state); err != nil {
+	if err := installStateKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	if permanent || state.FailedWrites%maxWrites == 0 {
@@ -86,11 +86,11 @@ func (o *Operations) markWriting(ctx context.Context, run *workflow.Run) (state 
 	if options, err = installOptions(run); err != nil {
 		return state, options, err
 	}
-	if _, err := run.Get(installStateKey, &state); err != nil || state.WriteStarted {
+	if state, err = installStateKey.Get(run); err != nil || state.WriteStarted {
 		return state, options, err
 	}
 	state.WriteStarted = true
-	return state, options, run.Set(ctx, installStateKey, state)
+	return state, options, installStateKey.Set(ctx, run, state)
 }
 
 // startWrite verifies the chosen disk once more, because device names change between boots, and starts the write.

@@ -44,12 +44,13 @@ func (o *Operations) applyDefinition() operation.Definition {
 
 const (
 	compareStep         = "compare the configs"
-	applyKey            = "apply"
 	configEffectDelay   = 5 * time.Second // until addresses, routes and firewall rules are in effect
 	servicePollInterval = 2 * time.Second
 	nodeBusyTimeout     = 5 * time.Minute
 	serviceTimeout      = 10 * time.Minute
 )
+
+const applyKey workflow.Key[applyState] = "apply"
 
 // applyState is the stored progress of an apply. It holds no secrets.
 type applyState struct {
@@ -66,11 +67,6 @@ type applyState struct {
 	Manifests        bool      `json:"manifests,omitempty"` // the user's manifests change
 }
 
-func loadApplyState(run *workflow.Run) (state applyState, err error) {
-	_, err = run.Get(applyKey, &state)
-	return state, err
-}
-
 // checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
 // stops its pods.
 func (o *Operations) checkApplyAndNodeName(ctx context.Context, req operation.Request) error {
@@ -83,7 +79,7 @@ func (o *Operations) checkApplyAndNodeName(ctx context.Context, req operation.Re
 // onlyIfRebooting wraps a step so that it does nothing unless the apply reboots the node.
 func onlyIfRebooting(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		state, err := loadApplyState(run)
+		state, err := applyKey.Get(run)
 		if err != nil || !state.Reboots {
 			return run.NotNeeded(err)
 		}
@@ -128,11 +124,11 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	for _, w := range plan.warnings {
 		run.Warn(ctx, "%s", formatWithHint(w))
 	}
-	state, err := loadApplyState(run) // an earlier attempt may wait for components that this one does not change
+	state, err := applyKey.Get(run) // an earlier attempt may wait for components that this one does not change
 	if err != nil {
 		return err
 	}
-	return run.Set(ctx, applyKey, applyState{
+	return applyKey.Set(ctx, run, applyState{
 		Reboots: plan.reboots, ComparedHash: plan.WantedHash(), Summary: plan.summary(), Services: plan.Prediction.Services,
 		Components: state.Components, Manifests: state.Manifests, WasUnhealthy: req.Server.State != fleet.Ready,
 	})
@@ -144,12 +140,12 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	state, err := loadApplyState(run)
+	state, err := applyKey.Get(run)
 	if err != nil {
 		return err
 	}
-	var trial networkTrial
-	if _, err := run.Get(networkTrialKey, &trial); err != nil {
+	trial, err := networkTrialKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if !trial.RequestedAt.IsZero() {
@@ -191,7 +187,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		state.Components = lists.Union(state.Components, plan.components)
 		state.Manifests = state.Manifests || plan.changesManifests()
 	}
-	if err := run.Set(ctx, applyKey, state); err != nil {
+	if err := applyKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	switch {
@@ -273,15 +269,15 @@ func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run)
 }
 
 // applyRetryPoint starts over with the comparison, because the node may have the config by now or the settings may have changed.
-func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, compareStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	values := operation.ValuesToClear(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
-	values[operation.RetriedKey] = o.Now()
-	state, err := o.storedApplyState(ctx, op.ID)
+	values := workflow.Clear(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
+	values = append(values, operation.RetriedKey.To(o.Now()))
+	state, _, err := applyKey.Read(ctx, o.Store, op.ID)
 	if len(state.Components) > 0 || state.Manifests { // the retry must still verify them
-		values[applyKey] = applyState{Components: state.Components, Manifests: state.Manifests}
+		values = append(values, applyKey.To(applyState{Components: state.Components, Manifests: state.Manifests}))
 	}
 	return compareStep, values, err
 }

@@ -17,7 +17,7 @@ import (
 // connection succeeds once the change is in effect. Existing connections survive a new firewall and prove nothing; each call of
 // ConnectWith dials a new one.
 
-const networkTrialKey = "probation"
+const networkTrialKey workflow.Key[networkTrial] = "probation"
 
 // networkTrial is the stored state of such a trial. It holds no secrets.
 type networkTrial struct {
@@ -83,7 +83,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	}
 
 	trial := networkTrial{RequestedAt: o.Now(), PreviousChecksum: checksum(before), Changes: network.ChangeNames(), Patches: patchNames}
-	if err := run.Set(ctx, networkTrialKey, trial); err != nil {
+	if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 		return err
 	}
 	if err := o.recordTrialStart(ctx, run, req, plan); err != nil {
@@ -93,7 +93,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	case err == nil:
 		trial.AppliedAt = o.Now()
 		run.Log(ctx, "%s tries the config, because it changes the network", req.Server.Name)
-		if err := run.Set(ctx, networkTrialKey, trial); err != nil {
+		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
 	case fleet.KindOf(err) != fleet.Unavailable: // if unavailable, the address change may have cut off the reply
@@ -119,7 +119,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 	switch {
 	case fleet.KindOf(err) == fleet.Unavailable:
 		trial.WasUnreachable = true
-		if err := run.Set(ctx, networkTrialKey, trial); err != nil {
+		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
 		return workflow.Wait("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
@@ -131,7 +131,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		return o.handleRevertedTrial(ctx, run, req, trial, node, running, persistent)
 	case trial.AppliedAt.IsZero():
 		trial.AppliedAt = o.Now()
-		if err := run.Set(ctx, networkTrialKey, trial); err != nil {
+		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
 		return o.configEffectPause(req, configEffectDelay)
@@ -177,7 +177,7 @@ func (o *Operations) clearNetworkTrial(ctx context.Context, run *workflow.Run, r
 	if err := o.ClearTrial(ctx, req.Server.ID); err != nil {
 		return err
 	}
-	if err := run.Set(ctx, networkTrialKey, networkTrial{}); err != nil {
+	if err := networkTrialKey.Set(ctx, run, networkTrial{}); err != nil {
 		return err
 	}
 	return outcome

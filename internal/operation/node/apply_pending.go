@@ -20,7 +20,7 @@ func (plan *applyPlan) deferredSettings() []string {
 
 // recordPendingReboot records the deferred settings, because the node itself does not show them.
 func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	state, err := loadApplyState(run)
+	state, err := applyKey.Get(run)
 	if err != nil || len(state.DeferredSettings) == 0 {
 		return err
 	}

@@ -26,7 +26,7 @@ func (o *Operations) finishApply(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	state, err := loadApplyState(run)
+	state, err := applyKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 	if err != nil {
 		return err
 	}
-	state, err := loadApplyState(run)
+	state, err := applyKey.Get(run)
 	switch {
 	case err != nil:
 		return err
@@ -132,7 +132,7 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 	}
 	if state.Heartbeat.IsZero() {
 		state.Heartbeat = last
-		if err := run.Set(ctx, applyKey, state); err != nil {
+		if err := applyKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}

@@ -18,8 +18,9 @@ import (
 const (
 	inspectServerStep = "look at the server"
 	deleteServerStep  = "delete the server"
-	destroyPlanKey    = "destroy"
 )
+
+const destroyPlanKey workflow.Key[destroyPlan] = "destroy"
 
 // destroyDefinition returns the steps of a leave, with the deletion between etcd and Kubernetes: a kubelet that still ran would
 // register its node again.
@@ -66,16 +67,11 @@ func (p destroyPlan) isLiveNode() bool { return p.Node && !p.Gone }
 // wipes reports whether Talos resets the node. That is how a control plane leaves etcd; a worker's disk is deleted anyway.
 func (p destroyPlan) wipes() bool { return !p.Ours || p.ControlPlane }
 
-func loadDestroyPlan(run *workflow.Run) (p destroyPlan, err error) {
-	_, err = run.Get(destroyPlanKey, &p)
-	return p, err
-}
-
 // stepsIf makes steps do nothing unless the plan needs them.
 func stepsIf(needed func(destroyPlan) bool, steps []workflow.Step) []workflow.Step {
 	for i, step := range steps {
 		steps[i].Do = func(ctx context.Context, run *workflow.Run) error {
-			p, err := loadDestroyPlan(run)
+			p, err := destroyPlanKey.Get(run)
 			if err != nil || !needed(p) {
 				return err
 			}
@@ -212,7 +208,7 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 	}
-	earlier, err := loadDestroyPlan(run)
+	earlier, err := destroyPlanKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -224,7 +220,7 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
 		Name: s.Name, OrderID: own.order.ID, StateBefore: cmp.Or(earlier.StateBefore, own.order.State),
 		Ours: own.ours, Gone: own.gone, Node: s.IsNode(), ControlPlane: operation.HasVote(req), Stays: earlier.Stays,
 	}
-	if err := run.Set(ctx, destroyPlanKey, p); err != nil {
+	if err := destroyPlanKey.Set(ctx, run, p); err != nil {
 		return err
 	}
 	if err := o.saveOldEndpoint(ctx, run); err != nil {
@@ -236,7 +232,7 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
 // requestAfterLeave returns the request of the operation. Once a server is deleted, another one may answer at its address, so the
 // request then no longer declares it lost, which would have that address probed.
 func (o *Operations) requestAfterLeave(ctx context.Context, run *workflow.Run, deleted func(destroyPlan) bool) (operation.Request, error) {
-	p, err := loadDestroyPlan(run)
+	p, err := destroyPlanKey.Get(run)
 	if err != nil {
 		return operation.Request{}, err
 	}
@@ -265,7 +261,7 @@ func (o *Operations) deleteDestroyedNode(ctx context.Context, run *workflow.Run)
 
 // deleteServer notes what stays, which no longer names the server afterwards, and deletes the server.
 func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error {
-	p, err := loadDestroyPlan(run)
+	p, err := destroyPlanKey.Get(run)
 	if err != nil || !p.Ours {
 		return run.NotNeeded(err)
 	}
@@ -287,7 +283,7 @@ func (o *Operations) deleteServer(ctx context.Context, run *workflow.Run) error 
 			return err
 		}
 		p.Stays = unionOfResources(p.Stays, stays)
-		return run.Set(ctx, destroyPlanKey, p)
+		return destroyPlanKey.Set(ctx, run, p)
 	})
 }
 
@@ -298,7 +294,7 @@ func (o *Operations) unassignAndMoveEndpointIfAny(ctx context.Context, run *work
 	if err := o.unassignAndMoveEndpoint(ctx, run); err != nil {
 		return err
 	}
-	if p, err := loadDestroyPlan(run); err != nil || !p.ControlPlane {
+	if p, err := destroyPlanKey.Get(run); err != nil || !p.ControlPlane {
 		return err
 	}
 	balancer.Update(ctx, o.Runner, run, run.Operation().ClusterID) // somebody else may get the address of a lost one
@@ -307,7 +303,7 @@ func (o *Operations) unassignAndMoveEndpointIfAny(ctx context.Context, run *work
 
 // finishDestroy forgets a deleted server, and says what goes on costing money.
 func (o *Operations) finishDestroy(ctx context.Context, run *workflow.Run) error {
-	p, err := loadDestroyPlan(run)
+	p, err := destroyPlanKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -329,7 +325,7 @@ func (o *Operations) finishDestroy(ctx context.Context, run *workflow.Run) error
 
 // keepServer undoes what a stopped destruction can: a server that is neither wiped nor deleted counts again, and takes pods.
 func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
-	p, err := loadDestroyPlan(run)
+	p, err := destroyPlanKey.Get(run)
 	if err != nil || p.Name == "" || p.Gone {
 		return err
 	}
@@ -337,7 +333,7 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 	if err != nil || p.Ours && order.State != fleet.OrderLeaving && order.State != p.StateBefore {
 		return err
 	}
-	downtime, err := loadDowntimeState(run)
+	downtime, err := downtimeKey.Get(run)
 	if err == nil && downtime.RequestedAt.IsZero() {
 		err = o.moveOrder(ctx, p.OrderID, p.StateBefore, fleet.OrderLeaving)
 	}
@@ -347,7 +343,7 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 
 // destroyRetryPoint continues with a server that is wiped or deleted. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
-func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, inspectServerStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
@@ -355,12 +351,12 @@ func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, 
 	if err != nil {
 		return "", nil, err
 	}
-	downtime, err := o.downtimeStateOf(ctx, op.ID)
+	downtime, _, err := downtimeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
 
-	values := map[string]any{retryChildKey: true}
+	values := []workflow.Edit{retryChildKey.To(true)}
 	hasLeft := slices.ContainsFunc(o.afterLeaveSteps(), func(st workflow.Step) bool { return st.Name == op.Step })
 	mayHavePods := op.Step == deleteServerStep && order.State.IsOpen() && s.Assignment.Role != fleet.ControlPlane
 	switch {
@@ -371,6 +367,6 @@ func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, 
 			return waitWipedStep, nil, nil
 		}
 	}
-	values[downtimeKey], values[stuckPodsKey] = nil, nil
+	values = append(values, downtimeKey.Cleared(), stuckPodsKey.Cleared())
 	return inspectServerStep, values, nil
 }

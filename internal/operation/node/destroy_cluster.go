@@ -20,8 +20,8 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.DestroyCluster, Precheck: o.checkDestroyCluster, Confirmation: o.destroyClusterQuestion,
 		OnCancel: cancelChildren,
-		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-			return "", map[string]any{retryChildKey: true, restartedKey: nil}, nil
+		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+			return "", []workflow.Edit{retryChildKey.To(true), restartedKey.Cleared()}, nil
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			steps := []workflow.Step{
@@ -49,7 +49,7 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 
 // deleteServers deletes one server each time that it runs.
 func (o *Operations) deleteServers(ctx context.Context, run *workflow.Run) error {
-	d, err := loadDoomed(run)
+	d, err := doomedKey.Get(run)
 	if err != nil || d.Deleted == len(d.Servers) {
 		return err
 	}
@@ -58,7 +58,7 @@ func (o *Operations) deleteServers(ctx context.Context, run *workflow.Run) error
 	}
 	d.Deleted++
 	run.Progress(ctx, int64(d.Deleted), int64(len(d.Servers)), "servers")
-	if err := run.Set(ctx, destroyPlanKey, d); err != nil || d.Deleted == len(d.Servers) {
+	if err := doomedKey.Set(ctx, run, d); err != nil || d.Deleted == len(d.Servers) {
 		return err
 	}
 	return workflow.Wait("the next server's turn", o.Paced(100*time.Millisecond))
@@ -141,7 +141,7 @@ func (o *Operations) removeBalancerTargets(ctx context.Context, c fleet.Cluster)
 }
 
 func (o *Operations) finishDestroyCluster(ctx context.Context, run *workflow.Run) error {
-	d, err := loadDoomed(run)
+	d, err := doomedKey.Get(run)
 	if err != nil {
 		return err
 	}

@@ -29,10 +29,7 @@ type doomedServer struct {
 	OrderID string `json:"order"`
 }
 
-func loadDoomed(run *workflow.Run) (d doomedCluster, err error) {
-	_, err = run.Get(destroyPlanKey, &d)
-	return d, err
-}
+const doomedKey workflow.Key[doomedCluster] = "destroy"
 
 func (o *Operations) checkDestroyCluster(ctx context.Context, req operation.Request) error {
 	_, err := o.findAndCheckDoomed(ctx, req)
@@ -51,7 +48,7 @@ func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run) 
 	if d.Stays, err = o.findStaying(ctx, req.Cluster, d); err != nil {
 		return err
 	}
-	return run.Set(ctx, destroyPlanKey, d)
+	return doomedKey.Set(ctx, run, d)
 }
 
 func (o *Operations) findAndCheckDoomed(ctx context.Context, req operation.Request) (d doomedCluster, err error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // restartedKey holds the IDs of the unreachable nodes that were restarted.
-const restartedKey = "restarted"
+const restartedKey workflow.Key[[]string] = "restarted"
 
 // wipeNeed is what a member needs before it can be unassigned.
 type wipeNeed int
@@ -88,7 +88,7 @@ func unwipeableError(s fleet.Server, reason string) error {
 
 // reachNodesToWipe restarts the nodes that are hung or off, and waits for them. It unassigns the servers that need no reset.
 func (o *Operations) reachNodesToWipe(ctx context.Context, run *workflow.Run) error {
-	d, err := loadDoomed(run)
+	d, err := doomedKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -142,8 +142,8 @@ func (o *Operations) restartDoomedControlPlanes(ctx context.Context, run *workfl
 
 // restartOnce leaves a server alone if any Talos answers on it: it may be starting, or belong to another cluster by now.
 func (o *Operations) restartOnce(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var restarted []string
-	if _, err := run.Get(restartedKey, &restarted); err != nil {
+	restarted, err := restartedKey.Get(run)
+	if err != nil {
 		return err
 	}
 	if slices.Contains(restarted, s.ID) || o.ProbeTalos(ctx, s).Err == nil {
@@ -165,12 +165,12 @@ func (o *Operations) restartOnce(ctx context.Context, run *workflow.Run, s fleet
 	if err := o.sendProviderReset(ctx, run, s, driver, kind); err != nil {
 		return err
 	}
-	return run.Set(ctx, restartedKey, append(restarted, s.ID))
+	return restartedKey.Set(ctx, run, append(restarted, s.ID))
 }
 
 // wipeNodes resets and unassigns all workers at once, and then the control planes one by one.
 func (o *Operations) wipeNodes(ctx context.Context, run *workflow.Run) error {
-	d, err := loadDoomed(run)
+	d, err := doomedKey.Get(run)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (o *Operations) withDowntimeSteps(drain bool, action ...workflow.Step) []wo
 }
 
 func (o *Operations) uncordonIfCordoned(ctx context.Context, run *workflow.Run) error {
-	if state, err := loadDowntimeState(run); err != nil || state.Node == "" {
+	if state, err := downtimeKey.Get(run); err != nil || state.Node == "" {
 		return run.NotNeeded(err)
 	}
 	return o.releaseCordon(ctx, run)
@@ -76,12 +76,7 @@ type downtimeState struct {
 	KeepCordon      bool   `json:"leaves,omitempty"`  // our cordon is, or is about to become, permanent
 }
 
-const downtimeKey = operation.ShutdownKey
-
-func loadDowntimeState(run *workflow.Run) (state downtimeState, err error) {
-	_, err = run.Get(downtimeKey, &state)
-	return state, err
-}
+const downtimeKey = workflow.Key[downtimeState](operation.ShutdownKey)
 
 // askAboutBlockedPods asks a person about pods that can never be evicted, before anything is changed.
 func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run) error {
@@ -146,7 +141,7 @@ func (o *Operations) waitUntilMayGoDown(ctx context.Context, run *workflow.Run, 
 // requestShutdownOnce calls request, which reboots or stops the node, unless the node has already gone down or is about to. It
 // records the boot ID first, so that a repeated step does not restart the node twice.
 func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run, req operation.Request, hard bool, request func() error) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -180,12 +175,12 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 
 	previous := state
 	state.BootID, state.RequestedAt = boot, o.Now()
-	if err := run.Set(ctx, downtimeKey, state); err != nil {
+	if err := downtimeKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	switch err = request(); {
 	case operation.WasRejected(err) || talos.IsRejectedByNode(err):
-		return cmp.Or(run.Set(ctx, downtimeKey, previous), err)
+		return cmp.Or(downtimeKey.Set(ctx, run, previous), err)
 	case hard: // the provider may have accepted it; wait and see before sending it again
 		return workflow.Retry(err, o.Paced(providerActionDelay))
 	}
@@ -210,7 +205,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 	if !s.IsNode() {
 		return run.NotNeeded(nil)
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -225,7 +220,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		state.NewBootID = boot
-		return run.Set(ctx, downtimeKey, state)
+		return downtimeKey.Set(ctx, run, state)
 	}
 	what := "Talos on " + s.Name + " to answer after its reboot"
 	if err == nil {
@@ -243,7 +238,7 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 	if err != nil || !req.Server.IsNode() || req.Cluster.BootstrappedAt.IsZero() {
 		return run.NotNeeded(err)
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -272,15 +267,15 @@ func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run) 
 
 // downtimeRetryPoint resumes after the action if the node has come back in the meantime. Otherwise it starts over, because the
 // node was uncordoned when the operation stopped.
-func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	retryValues := operation.ValuesToClear(downtimeKey, stuckPodsKey)
+	retryValues := workflow.Clear(downtimeKey, stuckPodsKey)
 	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOffStep, "uncordon the node"}, op.Step) {
 		return inspectNodeStep, retryValues, nil
 	}
-	state, err := o.downtimeStateOf(ctx, op.ID)
+	state, _, err := downtimeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}

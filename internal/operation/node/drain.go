@@ -46,12 +46,12 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run)
 	if err != nil {
 		return err
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
 	state.KeepCordon = !state.CordonedByOther // a cancellation from now on removes that cordon too
-	if err := run.Set(ctx, downtimeKey, state); err != nil {
+	if err := downtimeKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {

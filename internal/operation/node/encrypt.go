@@ -41,8 +41,9 @@ func (o *Operations) encryptDefinition() operation.Definition {
 const (
 	compareDisksStep    = "compare the disks"
 	recreateVolumesStep = "make the volumes anew"
-	encryptStateKey     = "disks"
 )
+
+const encryptStateKey workflow.Key[encryptState] = "disks"
 
 // encryptState is the stored progress of an encryption change. It holds no secrets.
 type encryptState struct {
@@ -56,15 +57,10 @@ type encryptState struct {
 	PushedAt time.Time `json:"pushed,omitzero"`
 }
 
-func loadEncryptState(run *workflow.Run) (progress encryptState, err error) {
-	_, err = run.Get(encryptStateKey, &progress)
-	return progress, err
-}
-
 // onlyIfDisksDiffer wraps a step so that it does nothing if the disks already match the settings.
 func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if progress, err := loadEncryptState(run); err != nil || !progress.DisksDiffer {
+		if progress, err := encryptStateKey.Get(run); err != nil || !progress.DisksDiffer {
 			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
@@ -89,7 +85,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 	}
 	progress := encryptState{DisksDiffer: true, VolumesToRecreate: plan.volumesToRecreate(), KeyChangesNeeded: plan.countKeyChanges(), KeysOnDisk: plan.hasKeysOnDisk()}
 	run.Log(ctx, "%s", plan.describe())
-	return run.Set(ctx, encryptStateKey, progress)
+	return encryptStateKey.Set(ctx, run, progress)
 }
 
 // checkEncrypt refuses a change that the node would not come back from.
@@ -144,7 +140,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	progress, err := loadEncryptState(run)
+	progress, err := encryptStateKey.Get(run)
 	if err != nil || !progress.DisksDiffer {
 		return run.NotNeeded(err)
 	}
@@ -176,18 +172,18 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 }
 
 // encryptRetryPoint starts over with the comparison. A node that has lost its machine config gets it first.
-func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, compareDisksStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	state, err := o.downtimeStateOf(ctx, op.ID)
+	state, _, err := downtimeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
 	if _, bootErr := o.BootID(ctx, s); bootErr != nil && !state.RequestedAt.IsZero() && operation.HasReachedStep(op, recreateVolumesStep) { // it is restarting
 		return "", nil, nil
 	}
-	return compareDisksStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, encryptStateKey), nil
+	return compareDisksStep, workflow.Clear(downtimeKey, stuckPodsKey, encryptStateKey), nil
 }
 
 // groupDiskChanges groups the volumes that get the same change.

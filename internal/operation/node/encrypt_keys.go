@@ -20,7 +20,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	progress, err := loadEncryptState(run)
+	progress, err := encryptStateKey.Get(run)
 	if err != nil || progress.KeyChangesNeeded == 0 {
 		return run.NotNeeded(err)
 	}
@@ -86,7 +86,7 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 		mode = talos.ApplyStaged
 	}
 	progress.KeyChangesSent, progress.KeysOnDisk, progress.NeedsExtraBoot = progress.KeyChangesSent+1, false, needsReboot
-	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+	if err := encryptStateKey.Set(ctx, run, *progress); err != nil {
 		return err
 	}
 	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
@@ -97,7 +97,7 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 
 // waitForKeyReboot waits for the node and its etcd if a reboot was requested.
 func (o *Operations) waitForKeyReboot(ctx context.Context, run *workflow.Run, req operation.Request, progress *encryptState) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || state.RequestedAt.IsZero() {
 		return err
 	}
@@ -111,12 +111,12 @@ func (o *Operations) waitForKeyReboot(ctx context.Context, run *workflow.Run, re
 		return err
 	}
 	progress.KeysOnDisk, progress.NeedsExtraBoot = !progress.NeedsExtraBoot, false
-	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+	if err := encryptStateKey.Set(ctx, run, *progress); err != nil {
 		return err
 	}
-	if state, err = loadDowntimeState(run); err != nil {
+	if state, err = downtimeKey.Get(run); err != nil {
 		return err
 	}
 	state.ShutdownRecord = operation.ShutdownRecord{}
-	return run.Set(ctx, downtimeKey, state)
+	return downtimeKey.Set(ctx, run, state)
 }

@@ -22,11 +22,11 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	progress, err := loadEncryptState(run)
+	progress, err := encryptStateKey.Get(run)
 	if err != nil || len(progress.VolumesToRecreate) == 0 {
 		return run.NotNeeded(err)
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -39,14 +39,14 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 			return o.waitIfUnavailable(req, err)
 		}
 		if progress.VolumesToRecreate = plan.volumesToRecreate(); len(progress.VolumesToRecreate) == 0 {
-			return run.Set(ctx, encryptStateKey, progress)
+			return encryptStateKey.Set(ctx, run, progress)
 		}
 		if slices.Contains(progress.VolumesToRecreate, stateVolume) && plan.configSource != "" {
 			if err := o.issueConfigCode(ctx, run, req.Server, plan.configSource); err != nil {
 				return err
 			}
 		}
-		if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+		if err := encryptStateKey.Set(ctx, run, progress); err != nil {
 			return err
 		}
 	}
@@ -146,11 +146,11 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	progress, err := loadEncryptState(run)
+	progress, err := encryptStateKey.Get(run)
 	if err != nil || !slices.Contains(progress.VolumesToRecreate, stateVolume) {
 		return run.NotNeeded(err)
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 					return err
 				}
 				progress.PushedAt = o.Now()
-				if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+				if err := encryptStateKey.Set(ctx, run, progress); err != nil {
 					return err
 				}
 			}

@@ -37,8 +37,8 @@ func (o *Operations) moveEndpointStep() workflow.Step {
 }
 
 func (o *Operations) saveOldEndpoint(ctx context.Context, run *workflow.Run) error {
-	var state replaceState
-	if _, err := run.Get(replaceStateKey, &state); err != nil || state.OldEndpoint != "" {
+	state, err := replaceStateKey.Get(run)
+	if err != nil || state.OldEndpoint != "" {
 		return err
 	}
 	req, err := o.RequestOf(ctx, run)
@@ -46,7 +46,7 @@ func (o *Operations) saveOldEndpoint(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 	state.recordEndpoint(req)
-	return run.Set(ctx, replaceStateKey, state)
+	return replaceStateKey.Set(ctx, run, state)
 }
 
 // moveEndpoint moves the endpoint to another control plane if it points to the old server.
@@ -69,7 +69,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 			return err
 		}
 		state.NewEndpoint = retargetEndpoint(state.OldEndpoint, to, state.EndpointIsPrivate)
-		if err := run.Set(ctx, replaceStateKey, state); err != nil {
+		if err := replaceStateKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,12 +69,12 @@ func (o *Operations) cordonIfDraining(ctx context.Context, run *workflow.Run) er
 
 // cordonForOperation cordons the node in the operation's name. It records the node first, so that the cordon can always be released.
 func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
 	state.Node = req.Server.Hostname()
-	if err := run.Set(ctx, downtimeKey, state); err != nil {
+	if err := downtimeKey.Set(ctx, run, state); err != nil {
 		return err
 	}
 
@@ -86,7 +85,7 @@ func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, 
 		}
 		if state.CordonedByOther = !held; state.CordonedByOther {
 			run.Log(ctx, "node %s was cordoned before, and stays so", state.Node)
-			return run.Set(ctx, downtimeKey, state)
+			return downtimeKey.Set(ctx, run, state)
 		}
 		run.Log(ctx, "node %s takes no new pods", state.Node)
 		return nil
@@ -95,7 +94,7 @@ func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, 
 
 // releaseCordon removes the cordon that this operation has set.
 func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || state.Node == "" {
 		return err
 	}
@@ -191,13 +190,13 @@ type stuckPodsState struct {
 	Staying   []string  `json:"stay,omitempty"` // pods that stay until the node stops
 }
 
-const stuckPodsKey = "stuck pods"
+const stuckPodsKey workflow.Key[stuckPodsState] = "stuck pods"
 
 // handleStuckPods waits for pods that cannot be evicted, then asks a person what to do. The wait restarts whenever one of them
 // leaves. A nil result means that the remaining pods stay until the node stops.
 func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req operation.Request, stuck []kube.DrainPod) error {
-	var state stuckPodsState
-	if _, err := run.Get(stuckPodsKey, &state); err != nil {
+	state, err := stuckPodsKey.Get(run)
+	if err != nil {
 		return err
 	}
 	keepWaiting := false
@@ -226,7 +225,7 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 	due := len(stuck) > 0 && !o.Now().Before(state.AskAt)
 	if due && !req.Options.(disruptionOptions).LeavesStuckPods() {
 		state.Asked = true
-		if err := run.SetBuffered(stuckPodsKey, state); err != nil { // saved with the question, so that an earlier answer does not count
+		if err := stuckPodsKey.SetBuffered(run, state); err != nil { // saved with the question, so that an earlier answer does not count
 			return err
 		}
 		return workflow.Ask(stuckPodsQuestion(req, stuck))
@@ -234,7 +233,7 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 	if due {
 		state.markStaying(ctx, run, stuck)
 	}
-	if err := run.Set(ctx, stuckPodsKey, state); err != nil || due || len(stuck) == 0 {
+	if err := stuckPodsKey.Set(ctx, run, state); err != nil || due || len(stuck) == 0 {
 		return err
 	}
 	return workflow.Wait(formatPodsWithReasons(stuck), o.Paced(drainPollInterval))
@@ -414,14 +413,4 @@ func describeDrain(pods []kube.DrainPod, stayingIntro string) string {
 		text = append(text, "These cannot leave now: "+formatPodsWithReasons(blocked)+".")
 	}
 	return strings.Join(text, " ")
-}
-
-// downtimeStateOf reads the downtime state of the operation with the given ID.
-func (o *Operations) downtimeStateOf(ctx context.Context, operationID string) (state downtimeState, err error) {
-	data, err := o.Store.OperationValue(ctx, operationID, downtimeKey)
-	if err != nil || len(data) == 0 {
-		return state, err
-	}
-	err = json.Unmarshal(data, &state)
-	return state, err
 }

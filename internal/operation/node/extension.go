@@ -77,7 +77,7 @@ func (o *Operations) recordExtensionUpgrade(ctx context.Context, run *workflow.R
 	} else {
 		run.Log(ctx, "%s", describeUnchanged(req))
 	}
-	return run.Set(ctx, upgradeKey, upgradePlan{UpToDate: true})
+	return upgradeKey.Set(ctx, run, upgradePlan{UpToDate: true})
 }
 
 // withSavedExtension puts the step that saves the setting before steps. Each of them saves it too, unless that is done: a retry may
@@ -98,8 +98,7 @@ func (o *Operations) withSavedExtension(check func(context.Context, operation.Re
 
 // saveExtension checks the change once more and saves it. It records the previous setting first, for restoreExtension.
 func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check func(context.Context, operation.Request) error) error {
-	var saved operation.SavedExtension
-	begun, err := run.Get(operation.SavedExtensionKey, &saved)
+	saved, begun, err := operation.SavedExtensionKey.Lookup(run)
 	if err != nil || saved.Complete {
 		return err
 	}
@@ -125,7 +124,7 @@ func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check
 			return err
 		}
 		saved = operation.SavedExtension{Name: c.name, From: extensionID(c.from), To: extensionID(c.to)}
-		if err := run.Set(ctx, operation.SavedExtensionKey, saved); err != nil {
+		if err := operation.SavedExtensionKey.Set(ctx, run, saved); err != nil {
 			return err
 		}
 	}
@@ -133,19 +132,19 @@ func (o *Operations) saveExtension(ctx context.Context, run *workflow.Run, check
 		return err
 	}
 	saved.Complete = true
-	return run.Set(ctx, operation.SavedExtensionKey, saved)
+	return operation.SavedExtensionKey.Set(ctx, run, saved)
 }
 
 // restoreExtension undoes saveExtension unless a node has finished booting with the change. Otherwise new nodes and automatic
 // upgrades would get an extension that may be faulty. For the same reason it never undoes a removal.
 func (o *Operations) restoreExtension(ctx context.Context, run *workflow.Run) error {
-	var saved operation.SavedExtension
-	if begun, err := run.Get(operation.SavedExtensionKey, &saved); err != nil || !begun {
+	saved, begun, err := operation.SavedExtensionKey.Lookup(run)
+	if err != nil || !begun {
 		return err
 	}
 	if saved.To == "" {
 		saved.Complete = false // a retry saves it again, without the check that the extension is still there
-		return run.Set(ctx, operation.SavedExtensionKey, saved)
+		return operation.SavedExtensionKey.Set(ctx, run, saved)
 	}
 	proven, err := o.HasProvenImage(ctx, run.ID())
 	if err != nil {
@@ -157,7 +156,7 @@ func (o *Operations) restoreExtension(ctx context.Context, run *workflow.Run) er
 			return err
 		}
 	}
-	return run.Set(ctx, operation.SavedExtensionKey, nil)
+	return operation.SavedExtensionKey.Delete(ctx, run)
 }
 
 func (o *Operations) revertExtension(ctx context.Context, run *workflow.Run, saved operation.SavedExtension) error {

@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -58,10 +58,9 @@ func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run) erro
 		return nil
 	}
 
-	var t trialPatch
-	data, err := o.Store.OperationValue(ctx, trial.OperationID, trialPatchKey)
-	if err == nil {
-		err = json.Unmarshal(data, &t)
+	t, found, err := trialPatchKey.Read(ctx, o.Store, trial.OperationID)
+	if err == nil && !found {
+		err = errors.New("it is not recorded")
 	}
 	if err != nil {
 		return fmt.Errorf("read the patch that %s tries: %w", req.Server.Name, err)

@@ -40,11 +40,14 @@ func (o *Operations) upgradeKubernetesDefinition() operation.Definition {
 }
 
 const (
-	recordVersionStep    = "note the version"
-	kubeletsStep         = "upgrade the kubelets"
-	kubernetesKey        = "kubernetes"
-	componentKey         = "part"
-	finishedComponentKey = "rolled" // the last component that has reached all nodes
+	recordVersionStep = "note the version"
+	kubeletsStep      = "upgrade the kubelets"
+)
+
+const (
+	kubernetesKey        workflow.Key[kubernetesUpgrade] = "kubernetes"
+	componentKey         workflow.Key[string]            = "part"
+	finishedComponentKey workflow.Key[string]            = "rolled" // the last component that has reached all nodes
 )
 
 type kubernetesUpgrade struct {
@@ -73,7 +76,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 	if err != nil {
 		return err
 	}
-	if err := run.Set(ctx, kubernetesKey, u); err != nil {
+	if err := kubernetesKey.Set(ctx, run, u); err != nil {
 		return err
 	}
 	c := req.Cluster
@@ -100,11 +103,11 @@ func (o *Operations) upgradeComponentFunc(component string) func(context.Context
 		if err != nil {
 			return err
 		}
-		started, finished := "", ""
-		if _, err := run.Get(finishedComponentKey, &finished); err != nil || finished == component {
+		if finished, err := finishedComponentKey.Get(run); err != nil || finished == component {
 			return err
 		}
-		if _, err := run.Get(componentKey, &started); err != nil {
+		started, err := componentKey.Get(run)
+		if err != nil {
 			return err
 		}
 		if started != component {
@@ -115,7 +118,7 @@ func (o *Operations) upgradeComponentFunc(component string) func(context.Context
 		if err := o.rollouts.Advance(ctx, run, o.kubernetesSeries()); err != nil {
 			return err
 		}
-		return run.Set(ctx, finishedComponentKey, component)
+		return finishedComponentKey.Set(ctx, run, component)
 	}
 }
 
@@ -143,10 +146,10 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 	if len(due) > 0 {
 		o.logComponentRollout(ctx, run, req.Cluster, component, u.To, rollout.ServerNames(due))
 	}
-	if err := run.Set(ctx, rollout.StateKey, r); err != nil {
+	if err := rollout.StateKey.Set(ctx, run, r); err != nil {
 		return err
 	}
-	return run.Set(ctx, componentKey, component)
+	return componentKey.Set(ctx, run, component)
 }
 
 // planComponent returns the nodes that need a component. Unreachable nodes can be skipped only for the kubelet.
@@ -276,8 +279,8 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 
 // waitForKubelets waits until Kubernetes reports the version for each server that was not skipped.
 func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, servers []fleet.Server, nodes []kube.Node, version string) error {
-	var state rollout.State
-	if _, err := run.Get(rollout.StateKey, &state); err != nil {
+	state, err := rollout.StateKey.Get(run)
+	if err != nil {
 		return err
 	}
 	for _, s := range servers {
@@ -292,7 +295,7 @@ func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, s
 }
 
 // kubernetesRetryPoint resumes with the component at which the upgrade stopped, and scans the nodes again.
-func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, recordVersionStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
@@ -304,5 +307,5 @@ func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operatio
 	if operation.HasReachedStep(op, kubeletsStep) && op.Step != kubeletsStep { // the last check needs to know the skipped nodes
 		return "", nil, o.rollouts.ClearPauseAndStop(ctx, op.ID)
 	}
-	return "", operation.ValuesToClear(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
+	return "", workflow.Clear(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 }

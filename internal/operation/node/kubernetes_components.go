@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"time"
 
@@ -32,18 +31,9 @@ func changedComponents(running, wanted []byte) (components []string, err error) 
 	return components, err
 }
 
-// storedApplyState returns the progress of a stopped apply.
-func (o *Operations) storedApplyState(ctx context.Context, operationID string) (state applyState, err error) {
-	data, err := o.Store.OperationValue(ctx, operationID, applyKey)
-	if err == nil && len(data) > 0 {
-		err = json.Unmarshal(data, &state)
-	}
-	return state, err
-}
-
 // waitForComponents waits until the components whose version changed run the new version.
 func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	state, err := loadApplyState(run)
+	state, err := applyKey.Get(run)
 	if err != nil || len(state.Components) == 0 || req.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}

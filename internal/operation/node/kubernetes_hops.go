@@ -19,8 +19,9 @@ import (
 
 // kubernetesPhase is the series of Kubernetes hops before or after the Talos upgrade.
 type kubernetesPhase struct {
-	step, key string
-	target    func(o *Operations, ctx context.Context, in operation.Request) (string, error) // returns "" if there is nothing to do
+	step   string
+	key    workflow.Key[hop]
+	target func(o *Operations, ctx context.Context, in operation.Request) (string, error) // returns "" if there is nothing to do
 }
 
 var (
@@ -172,8 +173,8 @@ func (o *Operations) describeLaterHops(from, to string) string {
 
 // runKubernetesHops upgrades Kubernetes one minor at a time.
 func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, phase kubernetesPhase) error {
-	var h hop
-	if _, err := run.Get(phase.key, &h); err != nil {
+	h, err := phase.key.Get(run)
+	if err != nil {
 		return err
 	}
 	for {
@@ -193,7 +194,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 				return err
 			}
 			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, ChildKey: fleet.NewID()}
-			if err := run.Set(ctx, phase.key, h); err != nil {
+			if err := phase.key.Set(ctx, run, h); err != nil {
 				return err
 			}
 		}
@@ -204,7 +205,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 			return nil
 		}
 		h = hop{}
-		if err := run.Set(ctx, phase.key, h); err != nil {
+		if err := phase.key.Set(ctx, run, h); err != nil {
 			return err
 		}
 	}

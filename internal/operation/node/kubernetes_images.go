@@ -16,8 +16,9 @@ import (
 const (
 	pullPollInterval = 3 * time.Second
 	pullTimeout      = 30 * time.Minute // for all nodes
-	fetchedKey       = "fetched"
 )
+
+const fetchedKey workflow.Key[[]string] = "fetched"
 
 // pullKubernetesImages has every node pull the new images before anything restarts. That reveals a version that does not exist,
 // and later steps rarely wait for a registry. Talos does delete the kubelet image if it is still unused after an hour, and pulls
@@ -31,8 +32,8 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	var fetched []string // server IDs
-	if _, err := run.Get(fetchedKey, &fetched); err != nil {
+	fetched, err := fetchedKey.Get(run) // server IDs
+	if err != nil {
 		return err
 	}
 
@@ -60,7 +61,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		}
 	}
 	run.Progress(ctx, int64(len(fetched)), int64(len(servers)), "nodes")
-	if err := run.Set(ctx, fetchedKey, fetched); err != nil {
+	if err := fetchedKey.Set(ctx, run, fetched); err != nil {
 		return err
 	}
 	if len(missing) == 0 {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -19,7 +18,7 @@ func (o *Operations) loadKubernetesUpgrade(ctx context.Context, run *workflow.Ru
 	if req, err = o.RequestOf(ctx, run); err != nil {
 		return req, u, err
 	}
-	known, err := run.Get(kubernetesKey, &u)
+	u, known, err := kubernetesKey.Lookup(run)
 	if err != nil {
 		return req, u, err
 	}
@@ -31,12 +30,8 @@ func (o *Operations) loadKubernetesUpgrade(ctx context.Context, run *workflow.Ru
 
 // checkKubernetesStillWanted refuses to retry a Kubernetes upgrade that was abandoned after it stopped.
 func (o *Operations) checkKubernetesStillWanted(ctx context.Context, op fleet.Operation) error {
-	data, err := o.Store.OperationValue(ctx, op.ID, kubernetesKey)
-	if err != nil || len(data) == 0 {
-		return err
-	}
-	var u kubernetesUpgrade
-	if err := json.Unmarshal(data, &u); err != nil {
+	u, found, err := kubernetesKey.Read(ctx, o.Store, op.ID)
+	if err != nil || !found {
 		return err
 	}
 	c, err := o.Store.Cluster(ctx, op.ClusterID)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -203,12 +202,12 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 
 // leaveRetryPoint continues with a server that is already wiped or lost. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
-func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	retryValues := map[string]any{retryChildKey: true}
+func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+	retryValues := []workflow.Edit{retryChildKey.To(true)}
 	if slices.ContainsFunc(append(o.removeAndUnassignSteps(), o.moveEndpointStep()), func(st workflow.Step) bool { return st.Name == op.Step }) {
 		return "", retryValues, nil
 	}
-	state, err := o.downtimeStateOf(ctx, op.ID)
+	state, _, err := downtimeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
@@ -216,6 +215,6 @@ func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s 
 		return waitWipedStep, nil, nil
 	}
 	step, values, err := o.downtimeRetryPoint(ctx, op, s)
-	maps.Copy(retryValues, values)
+	retryValues = append(retryValues, values...)
 	return step, retryValues, err
 }

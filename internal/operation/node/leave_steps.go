@@ -142,7 +142,7 @@ func (o *Operations) unassignServer(ctx context.Context, run *workflow.Run) erro
 // releaseCordonUnlessWiping uncordons a node that was not wiped. A node that is going down keeps our cordon, because Kubernetes
 // considers it Ready for most of a minute and would schedule pods on it. Package reconcile removes that cordon later.
 func (o *Operations) releaseCordonUnlessWiping(ctx context.Context, run *workflow.Run) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || state.Node == "" {
 		return err
 	}

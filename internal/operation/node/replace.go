@@ -165,8 +165,8 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 }
 
 // replaceRetryPoint resumes where the replacement stopped: at the new server's install, or at the old server as a leave would.
-func (o *Operations) replaceRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	retryValues := map[string]any{retryChildKey: true}
+func (o *Operations) replaceRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+	retryValues := []workflow.Edit{retryChildKey.To(true)}
 	hasLeft := s.Assignment.ClusterID != op.ClusterID
 	isLeaving := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
 	if hasLeft || !isLeaving {

@@ -32,7 +32,7 @@ func (o *Operations) reserveSuccessor(ctx context.Context, run *workflow.Run) er
 	}
 	run.Log(ctx, "%s is assigned to the cluster", s.Name)
 	state.InstallHeld = true
-	return run.Set(ctx, replaceStateKey, state)
+	return replaceStateKey.Set(ctx, run, state)
 }
 
 // waitForSuccessorPrepared waits until the new server's install has nothing left to ask or refuse.

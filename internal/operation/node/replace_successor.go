@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	replaceStateKey = "succession"
-	retryChildKey   = "again" // set to retry a child operation that has stopped
+	replaceStateKey workflow.Key[replaceState] = "succession"
+	retryChildKey   workflow.Key[bool]         = "again" // set to retry a child operation that has stopped
 )
 
 // replaceState stores what was decided when both servers were inspected. The old server's assignment is gone before the new one needs it.
@@ -74,12 +74,12 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 	for _, text := range replacement.Warnings {
 		run.Warn(ctx, "%s", text)
 	}
-	return run.Set(ctx, replaceStateKey, state)
+	return replaceStateKey.Set(ctx, run, state)
 }
 
 // loadSuccessor returns the stored state and the new server, which is zero if the old one only leaves.
 func (o *Operations) loadSuccessor(ctx context.Context, run *workflow.Run) (state replaceState, s fleet.Server, err error) {
-	if _, err := run.Get(replaceStateKey, &state); err != nil || state.NewServerID == "" {
+	if state, err = replaceStateKey.Get(run); err != nil || state.NewServerID == "" {
 		return state, s, err
 	}
 	s, err = o.Store.Server(ctx, state.NewServerID)
@@ -143,7 +143,7 @@ func (o *Operations) forwardInstallQuestion(ctx context.Context, run *workflow.R
 	if state.ForwardedQuestion != install.ID+install.Question.Title {
 		state.ForwardedQuestion = install.ID + install.Question.Title
 		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, install.Question.Text, fleet.Command("operation approve", install.ID))
-		if err := run.Set(ctx, replaceStateKey, state); err != nil {
+		if err := replaceStateKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}
@@ -198,15 +198,15 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child w
 		return op, err
 	}
 
-	retry := false
-	if _, err := run.Get(retryChildKey, &retry); err != nil {
+	retry, err := retryChildKey.Get(run)
+	if err != nil {
 		return op, err
 	}
 	if retry {
 		if err := o.Retry(ctx, run.Operation().Actor, id); err != nil {
 			return op, err
 		}
-		if err := run.Set(ctx, retryChildKey, nil); err != nil {
+		if err := retryChildKey.Delete(ctx, run); err != nil {
 			return op, err
 		}
 		return o.Store.Operation(ctx, id)

@@ -134,12 +134,12 @@ func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
 }
 
 // resetRetryPoint continues with a server that is already wiped, and otherwise starts over.
-func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if err := o.checkNotSuperseded(ctx, op, s); err != nil {
 		return "", nil, err
 	}
 	if op.Step == verifyVolumesStep { // it came back with its data
-		return inspectNodeStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
+		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
 	if err != nil {
@@ -153,7 +153,7 @@ func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s 
 		return o.leaveRetryPoint(ctx, op, s)
 	}
 
-	state, err := o.downtimeStateOf(ctx, op.ID)
+	state, _, err := downtimeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}

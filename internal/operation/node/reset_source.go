@@ -87,7 +87,7 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 		what = "to show that it is wiped (" + doubt + ")"
 	}
 	if before.RefusedProbes != previous {
-		if err := run.Set(ctx, preResetKey, before); err != nil {
+		if err := preResetKey.Set(ctx, run, before); err != nil {
 			return err
 		}
 	}

@@ -22,8 +22,8 @@ import (
 //	it loses its whole disk            it is off
 
 const (
-	volumeFingerprintsKey = "wiped" // fingerprints of the deleted volumes, by name
-	preResetKey           = "before-reset"
+	volumeFingerprintsKey workflow.Key[map[string]string] = "wiped" // fingerprints of the deleted volumes, by name
+	preResetKey           workflow.Key[preResetState]     = "before-reset"
 )
 
 // preResetState holds what is recorded about a node right before its reset, besides its volume fingerprints. Operations of
@@ -34,11 +34,6 @@ type preResetState struct {
 	ConfigHost     string   `json:"source,omitempty"`     // see externalConfigHost
 	PartitionUUIDs []string `json:"partitions,omitempty"` // on the other disks that are wiped
 	RefusedProbes  int      `json:"refusals,omitempty"`   // consecutive probes since the reset that found its port closed
-}
-
-func loadPreResetState(run *workflow.Run) (state preResetState, err error) {
-	_, err = run.Get(preResetKey, &state)
-	return state, err
 }
 
 // recordPreResetState records what is needed to verify the reset afterwards.
@@ -60,10 +55,10 @@ func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run,
 		fingerprints[name] = v.Fingerprint()
 	}
 
-	if err := run.Set(ctx, preResetKey, before); err != nil {
+	if err := preResetKey.Set(ctx, run, before); err != nil {
 		return err
 	}
-	if err := run.Set(ctx, volumeFingerprintsKey, fingerprints); err != nil {
+	if err := volumeFingerprintsKey.Set(ctx, run, fingerprints); err != nil {
 		return err
 	}
 	return o.watchConfigRequests(ctx, run, req.Server)
@@ -77,8 +72,8 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 	if err != nil {
 		return err
 	}
-	var fingerprints map[string]string
-	if _, err := run.Get(volumeFingerprintsKey, &fingerprints); err != nil {
+	fingerprints, err := volumeFingerprintsKey.Get(run)
+	if err != nil {
 		return err
 	}
 	all, err := o.fetchVolumes(ctx, req.Server) // a user volume may not have reappeared yet
@@ -127,7 +122,7 @@ func (o *Operations) fetchVolumes(ctx context.Context, s fleet.Server) (all []ta
 
 // survivingPartitions returns the old partitions that remain on disks which the reset should have wiped.
 func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run, s fleet.Server) (old []string, err error) {
-	before, err := loadPreResetState(run)
+	before, err := preResetKey.Get(run)
 	if err != nil || len(before.PartitionUUIDs) == 0 {
 		return nil, err
 	}
@@ -183,7 +178,7 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) erro
 	if options, ok := req.Options.(verb.ResetOptions); ok && options.WholeDisk {
 		return o.waitForOffAfterWipe(ctx, run, s)
 	}
-	before, err := loadPreResetState(run)
+	before, err := preResetKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -211,7 +206,7 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) erro
 
 // waitUntilNodeGone waits until the server stops answering as a node. It fails if the node answers again after a reboot.
 func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	downtime, err := loadDowntimeState(run)
+	downtime, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -223,8 +218,8 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 		return o.wipePause(run, s, "to stop what runs on it", bootPollInterval)
 	}
 
-	var fingerprints map[string]string
-	if _, err := run.Get(volumeFingerprintsKey, &fingerprints); err != nil {
+	fingerprints, err := volumeFingerprintsKey.Get(run)
+	if err != nil {
 		return err
 	}
 	all, err := o.fetchVolumes(ctx, s)

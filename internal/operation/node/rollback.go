@@ -30,7 +30,7 @@ func (o *Operations) rollbackDefinition() operation.Definition {
 	}
 }
 
-const rollbackKey = "rollback"
+const rollbackKey workflow.Key[rollbackVersions] = "rollback"
 
 // rollbackVersions holds the Talos version that a node runs (From) and the version that a rollback would boot (To). To is "" if unknown.
 type rollbackVersions struct {
@@ -280,7 +280,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	if state.RequestedAt.IsZero() {
 		versions, err := o.planRollback(ctx, req)
 		if err == nil {
-			err = run.Set(ctx, rollbackKey, versions)
+			err = rollbackKey.Set(ctx, run, versions)
 		}
 		if err != nil {
 			return err
@@ -321,8 +321,8 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	var versions rollbackVersions
-	if _, err := run.Get(rollbackKey, &versions); err != nil {
+	versions, err := rollbackKey.Get(run)
+	if err != nil {
 		return err
 	}
 	b, err := o.BootInfo(ctx, req.Server)
@@ -361,9 +361,9 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 }
 
 // rollbackRetryPoint resumes after the reboot if the node has rebooted by now, and otherwise starts over.
-func (o *Operations) rollbackRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) rollbackRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if op.Step == "check the Talos before" {
-		return inspectNodeStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, rollbackKey), nil
+		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, rollbackKey), nil
 	}
 	return o.downtimeRetryPoint(ctx, op, s)
 }

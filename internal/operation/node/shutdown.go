@@ -113,11 +113,10 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 		return o.RecordPower(ctx, s, power)
 	}
 
-	var unreachableSince time.Time
-	known, err := run.Get(unreachableSinceKey, &unreachableSince)
+	unreachableSince, known, err := unreachableSinceKey.Lookup(run)
 	if err == nil && (!known || unreachableSince.Before(run.StepStarted())) {
 		unreachableSince = o.Now()
-		err = run.Set(ctx, unreachableSinceKey, unreachableSince)
+		err = unreachableSinceKey.Set(ctx, run, unreachableSince)
 	}
 	if err != nil {
 		return err
@@ -129,16 +128,15 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 	return nil
 }
 
-const (
-	unreachableSinceKey = "silent since"
-	// unmountDelay is how long Talos may keep running after its API has stopped. Nine seconds were seen on a real node.
-	unmountDelay = 30 * time.Second
-)
+// unmountDelay is how long Talos may keep running after its API has stopped. Nine seconds were seen on a real node.
+const unmountDelay = 30 * time.Second
+
+const unreachableSinceKey workflow.Key[time.Time] = "silent since"
 
 // uncordonAfterShutdown uncordons the node so that it takes pods once it is on again. It waits until the node is NotReady, or
 // pods would be scheduled on it now. If the API is down, package reconcile does it later.
 func (o *Operations) uncordonAfterShutdown(ctx context.Context, run *workflow.Run) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || state.Node == "" {
 		return run.NotNeeded(err)
 	}

@@ -15,7 +15,7 @@ import (
 // A node tries a machine config for a minute (see verb.ApplyTry) and then reverts it, unless it is kept. The patch on trial may
 // be unsaved, in which case it is saved before the node keeps it.
 
-const trialPatchKey = "tried"
+const trialPatchKey workflow.Key[trialPatch] = "tried"
 
 // trialPatch is a patch that is tried before it is saved.
 type trialPatch struct {
@@ -73,7 +73,7 @@ func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, re
 			layer.Owner = req.Server.Ref()
 		}
 		trial.Patch, trial.Layer = t.Name, layer.Name()
-		if err := run.Set(ctx, trialPatchKey, t); err != nil {
+		if err := trialPatchKey.Set(ctx, run, t); err != nil {
 			return err
 		}
 	}

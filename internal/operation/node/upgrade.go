@@ -53,7 +53,7 @@ func stepIndex(steps []workflow.Step, name string) int {
 // unlessUpgraded wraps a step so that it does nothing if the node already runs the wanted Talos.
 func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if u, err := loadUpgradePlan(run); err != nil || u.UpToDate {
+		if u, err := upgradeKey.Get(run); err != nil || u.UpToDate {
 			return run.NotNeeded(err)
 		}
 		return do(ctx, run)
@@ -138,7 +138,7 @@ func (o *Operations) recordUpgradePlan(ctx context.Context, run *workflow.Run) e
 	}
 	if u.UpToDate {
 		run.Log(ctx, "%s", u.upToDateMessage(req))
-		return run.Set(ctx, upgradeKey, u)
+		return upgradeKey.Set(ctx, run, u)
 	}
 	if run.Operation().ParentID == "" { // a roll-out may have begun while it waited for its confirmation
 		if err := o.CheckExtensionsProven(ctx, req.Server, u.Own); err != nil {
@@ -151,15 +151,15 @@ func (o *Operations) recordUpgradePlan(ctx context.Context, run *workflow.Run) e
 		}
 	}
 	run.Log(ctx, "from Talos %s to %s, with %s", u.From, u.To, u.Image)
-	return run.Set(ctx, upgradeKey, u)
+	return upgradeKey.Set(ctx, run, u)
 }
 
 // upgradeRetryPoint resumes after the reboot if the node runs the new Talos by now, and otherwise starts over.
-func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, chooseTalosStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	u, err := o.upgradePlanOf(ctx, op.ID)
+	u, _, err := upgradeKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
@@ -168,7 +168,7 @@ func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, 
 			return "", nil, nil
 		}
 	}
-	return chooseTalosStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, upgradeKey, operation.InstallerKey), nil
+	return chooseTalosStep, workflow.Clear(downtimeKey, stuckPodsKey, upgradeKey, operation.InstallerKey), nil
 }
 
 // cleanUpUpgrade uncordons the node, and warns if a new Talos is staged on it.

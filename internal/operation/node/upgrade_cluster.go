@@ -19,12 +19,12 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	series := o.upgradeRollout()
 	return operation.Definition{
 		Verb: verb.UpgradeCluster, OnCancel: cancelChildren, TextChanges: o.previewClusterManifestChanges,
-		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 			if op.Step == phaseBeforeTalos.step || op.Step == phaseAfterTalos.step {
 				if err := o.checkHopStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.ValuesToClear(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
+				return "", workflow.Clear(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 			}
 			return o.rollouts.RetryPointFunc(series)(ctx, op, s)
 		},

@@ -68,7 +68,7 @@ func (o *Operations) checkExtensionsFitTarget(ctx context.Context, req operation
 
 // runsNewImage reports whether a node has booted the image of an upgrade.
 func (o *Operations) runsNewImage(ctx context.Context, upgrade fleet.Operation, s fleet.Server) (bool, error) {
-	u, err := o.upgradePlanOf(ctx, upgrade.ID)
+	u, _, err := upgradeKey.Read(ctx, o.Store, upgrade.ID)
 	if err != nil {
 		return false, err
 	}
@@ -96,7 +96,7 @@ func (o *Operations) sendOwnInstaller(ctx context.Context, run *workflow.Run, s 
 		return err
 	}
 	u.Image, u.InstallerPulled = name, true
-	return run.Set(ctx, upgradeKey, u)
+	return upgradeKey.Set(ctx, run, *u)
 }
 
 // ownExtensionChanges is the difference between the own extensions of two images, as phrases for people.

@@ -25,7 +25,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil || u.InstallerPulled {
 		return err
 	}
@@ -48,7 +48,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	if u.InstallerPulled = true; !u.InOneCall { // Talos' own upgrade call pulls it again, and needs the original name
 		u.Image = name
 	}
-	return run.Set(ctx, upgradeKey, u)
+	return upgradeKey.Set(ctx, run, u)
 }
 
 func (o *Operations) pollInstallerPull(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan) (pulledImage string, done bool, err error) {
@@ -63,7 +63,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil || u.InOneCall {
 		return err
 	}
@@ -212,7 +212,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 
 // hasRebootedSinceInstall reports whether the node has rebooted by itself since the install, and so already runs the new Talos.
 func (o *Operations) hasRebootedSinceInstall(ctx context.Context, run *workflow.Run, req operation.Request) (bool, error) {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || !state.RequestedAt.IsZero() {
 		return false, err
 	}
@@ -252,7 +252,7 @@ func (o *Operations) hasRebootedSinceInstall(ctx context.Context, run *workflow.
 		return false, nil // requestShutdownOnce reports any problem
 	}
 	state.BootID, state.RequestedAt = installer.BootID, o.Now()
-	return true, run.Set(ctx, downtimeKey, state)
+	return true, downtimeKey.Set(ctx, run, state)
 }
 
 // upgradeInOneCall has Talos install and reboot in one call. Talos replies once it has pulled the installer again; the upgrade
@@ -261,7 +261,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 	if err := o.cordonForTalosUpgrade(ctx, run, req); err != nil {
 		return err
 	}
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 			return err
 		}
 		state.BootID, state.RequestedAt = b.BootID, o.Now()
-		if err := run.Set(ctx, downtimeKey, state); err != nil {
+		if err := downtimeKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}
@@ -293,7 +293,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 	switch {
 	case err != nil:
 		state.BootID, state.RequestedAt = "", time.Time{}
-		if err := run.Set(ctx, downtimeKey, state); err != nil {
+		if err := downtimeKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When that is fixed: %s", operation.RetryCommand(run))
@@ -308,7 +308,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 // minute, and its own cordon is rejected if the config also has a taint or label that a worker may not set (talos
 // controllers/k8s/node_apply.go).
 func (o *Operations) cordonForTalosUpgrade(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	state, err := loadDowntimeState(run)
+	state, err := downtimeKey.Get(run)
 	if err != nil || !state.RequestedAt.IsZero() || o.needsDrain(req) || req.Server.Assignment.Role != fleet.Worker || req.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}

@@ -37,7 +37,7 @@ func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -50,21 +49,7 @@ type upgradePlan struct {
 	schematicYAML  string  // in the form that the factory accepts
 }
 
-const upgradeKey = "upgrade"
-
-func loadUpgradePlan(run *workflow.Run) (u upgradePlan, err error) {
-	_, err = run.Get(upgradeKey, &u)
-	return u, err
-}
-
-func (o *Operations) upgradePlanOf(ctx context.Context, operationID string) (u upgradePlan, err error) {
-	data, err := o.Store.OperationValue(ctx, operationID, upgradeKey)
-	if err != nil || len(data) == 0 {
-		return u, err
-	}
-	err = json.Unmarshal(data, &u)
-	return u, err
-}
+const upgradeKey workflow.Key[upgradePlan] = "upgrade"
 
 func (u *upgradePlan) upToDateMessage(req operation.Request) string {
 	return fmt.Sprintf("%s runs Talos %s already", req.Server.Name, u.To)

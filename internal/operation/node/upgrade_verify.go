@@ -26,7 +26,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
-	u, err := loadUpgradePlan(run)
+	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) er
 	run.Log(ctx, "Talos on %s has no machine config any more: it needs no reset", s.Name)
 	probe := o.ProbeTalos(ctx, s)
 	if probe.Err != nil { // it is not in maintenance mode, so the next step must see its port stay closed
-		return run.Set(ctx, preResetKey, preResetState{ConfigHost: urlHost(o.URL)})
+		return preResetKey.Set(ctx, run, preResetState{ConfigHost: urlHost(o.URL)})
 	}
 
 	var facts fleet.Facts

@@ -112,7 +112,7 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) e
 	answer, ok := sc.run.Answer()
 	if !ok || sc.state.AskingAbout != gateKey(result.Gate) {
 		sc.state.AskingAbout = gateKey(result.Gate)
-		if err := sc.run.SetBuffered(StateKey, sc.state); err != nil {
+		if err := StateKey.SetBuffered(sc.run, sc.state); err != nil {
 			return err
 		}
 		return workflow.Ask(sc.gateQuestion(result))

@@ -292,7 +292,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	} else {
 		run.Log(ctx, "these are next, in this order: %s", strings.Join(state.Names(pending), ", "))
 	}
-	return run.Set(ctx, StateKey, state)
+	return StateKey.Set(ctx, run, state)
 }
 
 const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."

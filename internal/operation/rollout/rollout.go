@@ -43,8 +43,8 @@ func (c *Controller) Steps(spec Spec, advanceStep string) []workflow.Step {
 }
 
 // RetryPointFunc returns the function that resumes a stopped roll-out with its remaining nodes.
-func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
-	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 		if !operation.HasReachedStep(op, spec.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
 		}
@@ -59,12 +59,12 @@ func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Opera
 			return "", nil, err
 		}
 		if spec.RecompareOnRetry || len(state.Nodes) == 0 {
-			return spec.CompareStep, operation.ValuesToClear(StateKey), nil
+			return spec.CompareStep, workflow.Clear(StateKey), nil
 		}
 		state.Round, state.AskingAbout, state.Gates = fleet.NewID(), "", GateState{UnreadyBefore: state.Gates.UnreadyBefore, PodsCounted: state.Gates.PodsCounted}
 		for _, i := range state.IndexesWithStatus(NodeActive, NodeFailed) {
 			state.Nodes[i].Status, state.Nodes[i].OperationID, state.Nodes[i].Reason = NodePending, "", ""
 		}
-		return "", map[string]any{StateKey: state}, nil
+		return "", []workflow.Edit{StateKey.To(state)}, nil
 	}
 }

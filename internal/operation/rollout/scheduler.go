@@ -34,7 +34,8 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) 
 	if sc.req, err = c.ops.RequestOf(ctx, run); err != nil {
 		return err
 	}
-	if known, err := run.Get(StateKey, &sc.state); err != nil || !known {
+	var known bool
+	if sc.state, known, err = StateKey.Lookup(run); err != nil || !known {
 		return fleet.Errorf(fleet.Refused, "the remaining nodes are not recorded").WithHint("%s", operation.RetryCommand(run))
 	}
 	if sc.control, err = c.ControlOf(ctx, run.ID()); err != nil {
@@ -104,7 +105,7 @@ func (sc *scheduler) pause(active []int) error {
 	return workflow.Wait(sc.waitingFor, cmp.Or(sc.pollInterval, sc.c.ops.Paced(operation.ChildPollInterval)))
 }
 
-func (sc *scheduler) save(ctx context.Context) error { return sc.run.Set(ctx, StateKey, sc.state) }
+func (sc *scheduler) save(ctx context.Context) error { return StateKey.Set(ctx, sc.run, sc.state) }
 
 // refreshNodes updates the started nodes from their child operations.
 func (sc *scheduler) refreshNodes(ctx context.Context) error {
@@ -261,7 +262,7 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 	answer, ok := sc.run.Answer()
 	if !ok || sc.state.AskingAbout != n.OperationID {
 		sc.state.AskingAbout = n.OperationID
-		if err := sc.run.SetBuffered(StateKey, sc.state); err != nil {
+		if err := StateKey.SetBuffered(sc.run, sc.state); err != nil {
 			return err
 		}
 		return workflow.Ask(sc.failedNodeQuestion(ctx, n))

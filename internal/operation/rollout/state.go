@@ -2,9 +2,10 @@ package rollout
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // Node is a node of a roll-out and its progress.
@@ -42,7 +43,7 @@ const (
 )
 
 // StateKey is the key of the operation value that holds a roll-out's State.
-const StateKey = "nodes"
+const StateKey workflow.Key[State] = "nodes"
 
 // State is the stored progress of a roll-out.
 type State struct {
@@ -99,11 +100,8 @@ func (s *State) Names(indexes []int) (names []string) {
 }
 
 // State reads a roll-out's progress. It is empty if the roll-out has not started, or the operation is not a roll-out.
-func (c *Controller) State(ctx context.Context, id string) (state State, err error) {
-	data, err := c.ops.Store.OperationValue(ctx, id, StateKey)
-	if err != nil || len(data) == 0 {
-		return state, err
-	}
-	err = json.Unmarshal(data, &state)
+func (c *Controller) State(ctx context.Context, id string) (State, error) {
+	state, _, err := StateKey.Read(ctx, c.ops.Store, id)
+	return state, err
 	return state, err
 }

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	missingKey          = "missing"
 	missingTimeout      = 5 * time.Minute // until the rollout asks
 	missingPollInterval = 5 * time.Second
 	unreachableReason   = "it was unreachable"
 )
+
+const missingKey workflow.Key[missingNodes] = "missing"
 
 // missingNodes is a rollout's stored wait for nodes that were confirmed, and have become unreachable since.
 type missingNodes struct {
@@ -45,7 +46,7 @@ func (c *Controller) PlanConfirmed(ctx context.Context, run *workflow.Run, req o
 	case len(missing) > 0:
 		return nil, nil, c.waitOrAsk(ctx, run, m, missing)
 	case !m.Since.IsZero():
-		err = run.Set(ctx, missingKey, missingNodes{Skipped: m.Skipped})
+		err = missingKey.Set(ctx, run, missingNodes{Skipped: m.Skipped})
 	}
 	return planned, unreachable, err
 }
@@ -56,8 +57,8 @@ func (c *Controller) findMissing(ctx context.Context, run *workflow.Run, unreach
 	if err != nil {
 		return nil, err
 	}
-	var state State
-	if _, err := run.Get(StateKey, &state); err != nil {
+	state, err := StateKey.Get(run)
+	if err != nil {
 		return nil, err
 	}
 	control, err := c.ControlOf(ctx, run.ID())
@@ -79,7 +80,7 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 		m.Since = c.ops.Now()
 	}
 	if c.ops.Now().Sub(m.Since) < c.ops.PacedTimeout(missingTimeout) {
-		return cmp.Or[error](run.Set(ctx, missingKey, m), workflow.Wait(names+" to be reachable", c.ops.Paced(missingPollInterval)))
+		return cmp.Or[error](missingKey.Set(ctx, run, m), workflow.Wait(names+" to be reachable", c.ops.Paced(missingPollInterval)))
 	}
 
 	q := fleet.Question{
@@ -94,7 +95,7 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 	q.Text = q.Title + " " + q.Detail + " Answer retry to keep waiting, skip to continue with the others, or stop to end the rollout."
 	m.Asked = missing
 	// This is stored with the question, which clears an earlier answer.
-	if err := run.SetBuffered(missingKey, m); err != nil {
+	if err := missingKey.SetBuffered(run, m); err != nil {
 		return err
 	}
 	return workflow.Ask(q)
@@ -102,7 +103,7 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 
 // takeMissingAnswer returns the stored wait, after applying the answer to its question if there is one.
 func takeMissingAnswer(ctx context.Context, run *workflow.Run) (m missingNodes, err error) {
-	if _, err := run.Get(missingKey, &m); err != nil || len(m.Asked) == 0 {
+	if m, err = missingKey.Get(run); err != nil || len(m.Asked) == 0 {
 		return m, err
 	}
 	next := missingNodes{Skipped: m.Skipped}
@@ -113,7 +114,7 @@ func takeMissingAnswer(ctx context.Context, run *workflow.Run) (m missingNodes, 
 		return m, fleet.Errorf(fleet.Refused, "stopped at unreachable nodes: %s", fleet.JoinTruncated(m.Asked, maxNamesInSentence)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: m.Asked}).WithHint("%s", operation.RetryCommand(run))
 	}
-	return next, run.Set(ctx, missingKey, next)
+	return next, missingKey.Set(ctx, run, next)
 }
 
 // SkipUnreachable lists nodes as skipped, also if they finished an earlier round.

@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -33,7 +32,7 @@ func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nod
 		}
 		r.Nodes = append(r.Nodes, n)
 	}
-	text, err := json.Marshal(r)
+	values, err := workflow.Encode(rollout.StateKey.To(r))
 	must(t, err)
 	begun := time.Now().Add(-20 * time.Minute)
 	op := fleet.Operation{ID: id, Kind: "cluster.upgrade", ClusterID: cluster.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}
@@ -42,7 +41,7 @@ func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nod
 	l.updateOperation(t, op.ID, workflow.Change{
 		State: fleet.Waiting, Step: ptr(step), WaitingFor: ptr("web-3 to be done"), WaitUntil: ptr(time.Now().Add(time.Hour)), Release: true,
 		Steps:  []fleet.OperationStep{{Name: "choose the nodes", State: fleet.Succeeded, Attempts: 1, StartedAt: begun, FinishedAt: begun.Add(time.Second)}, {Name: step, State: fleet.Waiting, Attempts: 1, StartedAt: begun.Add(time.Second)}},
-		Values: map[string][]byte{rollout.StateKey: text}, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),
+		Values: values, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),
 	})
 	return id, child
 }
