@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 )
 
 // listRule defines how the elements of a list are identified and whether their order matters to Talos. The zero value is a plain
@@ -200,17 +202,18 @@ func (c *comparer) compareSequence(elem, s *shape, loc location, a, b *value) {
 		return
 	}
 	i, j := 0, 0
-	for _, pair := range append(commonElements(elem, a.items, b.items), [2]int{len(a.items), len(b.items)}) {
-		for ; i < pair[0] && j < pair[1]; i, j = i+1, j+1 {
+	end := linediff.Pair{Old: len(a.items), New: len(b.items)}
+	for _, pair := range append(commonElements(elem, a.items, b.items), end) {
+		for ; i < pair.Old && j < pair.New; i, j = i+1, j+1 {
 			c.compareValue(elem, loc.item(strconv.Itoa(j), s), a.items[i], b.items[j])
 		}
-		for ; i < pair[0]; i++ {
+		for ; i < pair.Old; i++ {
 			c.record(elem, loc.item(strconv.Itoa(i), s), a.items[i], nil)
 		}
-		for ; j < pair[1]; j++ {
+		for ; j < pair.New; j++ {
 			c.record(elem, loc.item(strconv.Itoa(j), s), nil, b.items[j])
 		}
-		i, j = pair[0]+1, pair[1]+1
+		i, j = pair.Old+1, pair.New+1
 	}
 }
 
@@ -219,40 +222,9 @@ func allScalars(v *value) bool {
 }
 
 // commonElements returns the index pairs of the longest common subsequence of a and b.
-func commonElements(elem *shape, a, b []*value) [][2]int {
+func commonElements(elem *shape, a, b []*value) []linediff.Pair {
 	if len(a)*len(b) > maxElementPairs {
 		return nil
 	}
-	return longestCommonSubsequence(len(a), len(b), func(i, j int) bool { return equal(elem, a[i], b[j]) })
-}
-
-// longestCommonSubsequence returns the matching index pairs of two sequences of n and m elements.
-func longestCommonSubsequence(n, m int, same func(i, j int) bool) [][2]int {
-	eq := make([]bool, n*m)
-	length := make([]int32, (n+1)*(m+1))
-	for i := n - 1; i >= 0; i-- {
-		for j := m - 1; j >= 0; j-- {
-			cell := i*(m+1) + j
-			if same(i, j) {
-				eq[i*m+j], length[cell] = true, length[cell+m+2]+1
-				continue
-			}
-			length[cell] = max(length[cell+1], length[cell+m+1])
-		}
-	}
-
-	var out [][2]int
-	for i, j := 0, 0; i < n && j < m; {
-		switch {
-		case eq[i*m+j]:
-			out = append(out, [2]int{i, j})
-			i, j = i+1, j+1
-		case length[(i+1)*(m+1)+j] >= length[i*(m+1)+j+1]:
-			i++
-		default:
-			j++
-		}
-	}
-
-	return out
+	return linediff.LongestCommonSubsequence(len(a), len(b), func(i, j int) bool { return equal(elem, a[i], b[j]) })
 }

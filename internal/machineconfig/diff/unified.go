@@ -9,7 +9,12 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/textdiff"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 )
+
+// maxLinePairs is the size above which Unified uses Talos' diff, which needs no table of all pairs of lines.
+const maxLinePairs = 1_000_000
 
 // Unified compares two machine configs like diff -u. It first normalizes both: it sorts documents and fields, and drops comments
 // and unset values. Secrets are replaced with numbered labels, so that changes remain visible. The result is "" if both configs
@@ -40,7 +45,7 @@ func Unified(old, new []byte) (string, error) {
 	if strings.Count(before, "\n")*strings.Count(after, "\n") > maxLinePairs {
 		return textdiff.Diff(before, after)
 	}
-	return formatUnified(splitLines(before), splitLines(after)), nil
+	return linediff.Unified(before, after)
 }
 
 // normalizer writes configs in a canonical form, so that equivalent configs have the same text.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -47,16 +48,14 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]client.PatchBlame,
 func advanceBlame(old fleet.Contents, previous map[string][]store.LayerRevision, entry store.LayerHistoryEntry) map[string][]store.LayerRevision {
 	next := map[string][]store.LayerRevision{}
 	for _, p := range entry.Contents.Patches {
-		lines := splitLines(p.Text)
+		lines := linediff.Split(p.Text)
 		origins := make([]store.LayerRevision, len(lines))
 		for i := range origins {
 			origins[i] = entry.LayerRevision
 		}
 		if before := previousName(old, entry.Contents, p); before != "" {
-			for _, s := range alignLines(splitLines(old.PatchText(before)), lines) {
-				if s.a >= 0 && s.b >= 0 {
-					origins[s.b] = previous[before][s.a]
-				}
+			for _, s := range linediff.Common(linediff.Split(old.PatchText(before)), lines) {
+				origins[s.New] = previous[before][s.Old]
 			}
 		}
 		next[p.Name] = origins
@@ -70,18 +69,14 @@ func previousName(old, current fleet.Contents, p fleet.Patch) (name string) {
 	if old.PatchIndex(p.Name) >= 0 {
 		return p.Name
 	}
-	lines := splitLines(p.Text)
+	lines := linediff.Split(p.Text)
 	best := 0
 	for _, o := range old.Patches {
 		if current.PatchIndex(o.Name) >= 0 {
 			continue
 		}
-		common, before := 0, splitLines(o.Text)
-		for _, s := range alignLines(before, lines) {
-			if s.a >= 0 && s.b >= 0 {
-				common++
-			}
-		}
+		before := linediff.Split(o.Text)
+		common := len(linediff.Common(before, lines))
 		if common > best && 2*common >= max(len(before), len(lines)) {
 			name, best = o.Name, common
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -60,7 +61,7 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explanation,
 		return out, err
 	}
 
-	for i, line := range splitLines(string(redact.Config(e.YAML, text, cfg.Input.Variables))) {
+	for i, line := range linediff.Split(string(redact.Config(e.YAML, text, cfg.Input.Variables))) {
 		out.Lines = append(out.Lines, ExplainedLine{line, origins[i]})
 	}
 	out.Config, out.Schematic = cfg.Config, cfg.Schematic

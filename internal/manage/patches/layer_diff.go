@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
@@ -105,14 +106,14 @@ func DescribePosition(i int, p fleet.Patch) string {
 func diffLines(redactor *diff.Redactor, a, b string) []client.LineDiff {
 	var out []client.LineDiff
 	from, to := redactLines(redactor, a), redactLines(redactor, b)
-	for _, s := range alignLines(splitLines(a), splitLines(b)) {
+	for _, s := range linediff.Align(linediff.Split(a), linediff.Split(b)) {
 		switch {
-		case s.b < 0:
-			out = append(out, client.LineDiff{Op: string(diff.Removed), Text: from[s.a]})
-		case s.a < 0:
-			out = append(out, client.LineDiff{Op: string(diff.Added), Text: to[s.b]})
+		case s.New < 0:
+			out = append(out, client.LineDiff{Op: string(diff.Removed), Text: from[s.Old]})
+		case s.Old < 0:
+			out = append(out, client.LineDiff{Op: string(diff.Added), Text: to[s.New]})
 		default:
-			out = append(out, client.LineDiff{Text: to[s.b]})
+			out = append(out, client.LineDiff{Text: to[s.New]})
 		}
 	}
 	return out
@@ -134,5 +135,5 @@ func (snap *snapshot) layerRedactor(layer resolvedLayer, all ...fleet.Contents) 
 
 // redactLines splits text into lines and redacts them, preserving line numbers.
 func redactLines(redactor *diff.Redactor, text string) []string {
-	return redactor.Lines(splitLines(text))
+	return redactor.Lines(linediff.Split(text))
 }

@@ -3,6 +3,7 @@ package configs
 import (
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/linediff"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -14,22 +15,19 @@ type diffRow struct {
 	Skipped         int // if set, the row stands for this many hidden common lines
 }
 
-// maxLCSCells limits the size of the comparison table. For larger texts, all lines count as changed.
-const maxLCSCells = 1 << 20
-
 // sideBySide aligns two texts so that equal lines share a row.
 func sideBySide(old, new string) []diffRow {
 	a, b := splitLines(old), splitLines(new)
 	var out []diffRow
 	i, j := 0, 0
-	for _, p := range append(commonLines(a, b), [2]int{len(a), len(b)}) {
-		for i < p[0] || j < p[1] {
+	for _, p := range append(linediff.Common(a, b), linediff.Pair{Old: len(a), New: len(b)}) {
+		for i < p.Old || j < p.New {
 			var l diffRow
-			if i < p[0] {
+			if i < p.Old {
 				l.Left, l.LeftNo = a[i], i+1
 				i++
 			}
-			if j < p[1] {
+			if j < p.New {
 				l.Right, l.RightNo = b[j], j+1
 				j++
 			}
@@ -97,39 +95,7 @@ func diffPatches(before, after fleet.Contents, oldName, name string) (all []patc
 	return all
 }
 
-// commonLines returns the index pairs of the longest common subsequence of a and b.
-func commonLines(a, b []string) (pairs [][2]int) {
-	if len(a)*len(b) > maxLCSCells {
-		return nil
-	}
-	table := make([][]int, len(a)+1)
-	for i := range table {
-		table[i] = make([]int, len(b)+1)
-	}
-
-	for i := len(a) - 1; i >= 0; i-- {
-		for j := len(b) - 1; j >= 0; j-- {
-			if table[i][j] = max(table[i+1][j], table[i][j+1]); a[i] == b[j] {
-				table[i][j] = table[i+1][j+1] + 1
-			}
-		}
-	}
-
-	for i, j := 0, 0; i < len(a) && j < len(b); {
-		switch {
-		case a[i] == b[j]:
-			pairs = append(pairs, [2]int{i, j})
-			i, j = i+1, j+1
-		case table[i+1][j] >= table[i][j+1]:
-			i++
-		default:
-			j++
-		}
-	}
-
-	return pairs
-}
-
+// splitLines ignores trailing empty lines.
 func splitLines(text string) []string {
 	if strings.TrimSpace(text) == "" {
 		return nil
