@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -91,7 +92,7 @@ func (p *program) suggestRotation(all []client.RemainingAccess) {
 	if len(rotatable) < len(all) {
 		p.Notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/security.md")
 	}
-	for _, cluster := range slices.Compact(mapSlice(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
+	for _, cluster := range slices.Compact(lists.Map(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
 		p.Notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))
 	}
 }

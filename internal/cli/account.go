@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
@@ -48,7 +49,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		if err != nil {
 			return err
 		}
-		p.Notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, term.FormatCount(a.Servers, "server"), a.Name)
+		p.Notef("account %s added, with %s; list them: talos-manager server list --account %s", a.Name, fleet.FormatCount(a.Servers, "server"), a.Name)
 		return accountList.showOne(p, a)
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")

@@ -198,11 +198,3 @@ func tokenNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Tokens(ctx)
 	return lists.Map(l.Items, func(v client.Token) string { return v.Name }), err
 }
-
-func mapSlice[T, U any](all []T, f func(T) U) []U {
-	out := make([]U, 0, len(all))
-	for _, v := range all {
-		out = append(out, f(v))
-	}
-	return out
-}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) etcdCommand() *cobra.Command {
@@ -61,7 +62,7 @@ func (p *program) etcdStatus() *cobra.Command {
 						t.Row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "no answer"), formatVote(m), "", "", "", "")
 						continue
 					}
-					t.Row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), term.FormatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
+					t.Row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), fleet.FormatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
 				}
 			})
 		}),

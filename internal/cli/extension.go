@@ -202,7 +202,7 @@ func (p *program) showBuiltImages(images *extension.Images) error {
 		t.Row("IMAGE", "PLATFORM", "DIGEST", "SIZE")
 		name := images.Name + ":" + images.Version
 		for _, i := range images.PerArch {
-			t.Row(name, "linux/"+i.Architecture, i.Digest, term.FormatBytes(i.Size))
+			t.Row(name, "linux/"+i.Architecture, i.Digest, fleet.FormatBytes(i.Size))
 		}
 		t.Row(name, "all", index.String(), "")
 	})

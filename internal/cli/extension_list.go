@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -29,13 +30,13 @@ func writeExtensions(t *term.Table, all []client.OwnExtension) {
 	t.Header("ID", "VERSION", "AGE", "NODES", "USED BY")
 	for _, e := range all {
 		users := slices.Concat(
-			mapSlice(e.Clusters, func(c client.Ref) string { return "cluster/" + c.Name }),
-			mapSlice(e.Servers, func(s client.Ref) string { return "server/" + s.Name }))
+			lists.Map(e.Clusters, func(c client.Ref) string { return "cluster/" + c.Name }),
+			lists.Map(e.Servers, func(s client.Ref) string { return "server/" + s.Name }))
 		t.Row(e.ID, e.Version, t.Age(e.CreatedAt), fmt.Sprint(len(e.Nodes)), fleet.JoinTruncated(users, maxUsersShown))
 	}
 }
 
 func uploadedExtensionNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.OwnExtensions(ctx)
-	return slices.Compact(mapSlice(l.Items, func(e client.OwnExtension) string { return e.Name })), err
+	return slices.Compact(lists.Map(l.Items, func(e client.OwnExtension) string { return e.Name })), err
 }

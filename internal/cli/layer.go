@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -112,7 +113,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 func (p *program) printOutdatedNodes(l client.Layer) {
 	const maxNames = 20
 	p.printPendingUpgrades(l.Upgrades)
-	names := mapSlice(l.NotOn, client.Ref.Arg)
+	names := lists.Map(l.NotOn, client.Ref.Arg)
 	switch {
 	case len(names) == 1:
 		p.Notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])

@@ -8,7 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) serverAdd() *cobra.Command {
@@ -66,8 +68,8 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 		if f := found.Facts; f != nil {
 			t.Field("UUID", f.UUID)
 			writeMachineFacts(t, *f)
-			t.Block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
-				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), term.FormatBytes(d.SizeBytes), d.Model}
+			t.Block("disks", alignColumns(lists.Map(f.Disks, func(d client.Disk) []string {
+				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), fleet.FormatBytes(d.SizeBytes), d.Model}
 			})))
 		}
 		if found.Hint != "" {

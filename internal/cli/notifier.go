@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -133,5 +134,5 @@ var notifierRemove = removeCommand{
 
 func notifierNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Notifiers(ctx)
-	return mapSlice(l.Items, func(n client.Notifier) string { return n.Name }), err
+	return lists.Map(l.Items, func(n client.Notifier) string { return n.Name }), err
 }

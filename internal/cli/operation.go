@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -211,7 +212,7 @@ func formatProgress(o client.Operation) string {
 	}
 	done, total := fmt.Sprint(pr.Done), fmt.Sprint(pr.Total)
 	if pr.Unit == "bytes" {
-		done, total = term.FormatBytes(pr.Done), term.FormatBytes(pr.Total)
+		done, total = fleet.FormatBytes(pr.Done), fleet.FormatBytes(pr.Total)
 	}
 	text := done
 	if pr.Total > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -23,7 +24,7 @@ func (p *program) personCommand() *cobra.Command {
 
 func personNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.People(ctx)
-	return mapSlice(l.Items, func(v client.Person) string { return v.Name }), err
+	return lists.Map(l.Items, func(v client.Person) string { return v.Name }), err
 }
 
 func (p *program) personAdd() *cobra.Command {

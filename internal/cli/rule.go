@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -53,7 +54,7 @@ func parseLabelsAndTaints(labels, taints []string) (map[string]string, []client.
 		return nil, nil, err
 	}
 	t, err := fleet.ParseTaints(strings.Join(taints, "\n"))
-	return l, mapSlice(t, func(t fleet.Taint) client.Taint { return client.Taint(t) }), err
+	return l, lists.Map(t, func(t fleet.Taint) client.Taint { return client.Taint(t) }), err
 }
 
 func (p *program) ruleUpdate() *cobra.Command {
@@ -137,7 +138,7 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 	return p.show(v, func(t *term.Table) {
 		t.Header("ID", "NAME", "MATCH", "CLUSTER", "LABELS", "TAINTS", "STATE", "AGE")
 		for _, r := range l.Items {
-			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
+			taints := lists.Map(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
 			t.Row(r.ID, r.Name, r.Match, cmp.Or(term.RefName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), ruleState(r), t.Age(r.CreatedAt))
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -73,7 +74,7 @@ var schematicList = listCommand[client.Schematic]{
 		for _, s := range all {
 			var extensions []string
 			if s.Parts != nil {
-				extensions = mapSlice(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
+				extensions = lists.Map(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
 			}
 			t.Row(s.Name, s.FactoryID, strings.Join(extensions, ","), strings.Join(s.SameAs, ","), t.Age(s.CreatedAt))
 		}
@@ -219,7 +220,7 @@ func missingPartsError(name string, all []client.SchematicReport) error {
 		if len(r.Missing) == 0 {
 			continue
 		}
-		names := mapSlice(r.Missing, func(m client.MissingPart) string { return m.Kind + " " + m.Name })
+		names := lists.Map(r.Missing, func(m client.MissingPart) string { return m.Kind + " " + m.Name })
 		return &client.Error{
 			Kind: client.Invalid, Message: fmt.Sprintf("schematic %s: Talos %s has no %s", name, r.TalosVersion, strings.Join(names, ", ")),
 			Hint: "talos-manager schematic update " + name + " --remove-extension NAME, or keep a Talos version that has it",

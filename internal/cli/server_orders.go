@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -37,7 +38,7 @@ created once it has one, and joined when that is a node.
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.completeFlag(cmd, "drop", func(ctx context.Context, c *client.Client) ([]string, error) {
 		l, err := c.Orders(ctx, "")
-		return mapSlice(l.Items, func(o client.Order) string { return o.Name }), err
+		return lists.Map(l.Items, func(o client.Order) string { return o.Name }), err
 	})
 	return cmd
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -76,7 +77,7 @@ var groupRemove = removeCommand{
 
 func groupNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Groups(ctx)
-	return mapSlice(l.Items, func(g client.Group) string { return g.Name }), err
+	return lists.Map(l.Items, func(g client.Group) string { return g.Name }), err
 }
 
 func (p *program) identityCommand() *cobra.Command {

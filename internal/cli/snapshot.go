@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
@@ -37,7 +38,7 @@ func (p *program) etcdSnapshots() *cobra.Command {
 			return p.show(l, func(t *term.Table) {
 				t.Header("ID", t.TimeHeader("MADE"), "OF", "REVISION", "SIZE")
 				for _, s := range l.Items {
-					t.Row(s.ID, term.FormatLocalTime(s.MadeAt, t.Now, term.LayoutToMinute), s.Source, fmt.Sprint(s.Revision), term.FormatBytes(s.Size))
+					t.Row(s.ID, term.FormatLocalTime(s.MadeAt, t.Now, term.LayoutToMinute), s.Source, fmt.Sprint(s.Revision), fleet.FormatBytes(s.Size))
 				}
 			})
 		}),

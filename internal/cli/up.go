@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -254,7 +255,7 @@ func chooseCluster(all []client.Cluster, name string) client.Cluster {
 
 func (u *upRun) listClusters(all client.List[client.Cluster]) error {
 	if u.flags.addsServers() {
-		names := mapSlice(all.Items, func(c client.Cluster) string { return c.Name })
+		names := lists.Map(all.Items, func(c client.Cluster) string { return c.Name })
 		return &term.UsageError{Text: "up: which cluster? There are " + term.SummarizeNames(names), Hint: u.commandLineWith("CLUSTER")}
 	}
 	defer u.Notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
@@ -285,7 +286,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 			state = "installed"
 		}
 		fmt.Fprintf(t, "Cluster %s is %s: %s, Kubernetes %s.\n",
-			u.cluster.Name, state, term.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
+			u.cluster.Name, state, fleet.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
 		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
 		fmt.Fprintf(t, "  look at it\t%s\n", u.client.URL())
 		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))

@@ -1,6 +1,10 @@
 package fleet
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+)
 
 // Customization is the content of a schematic, in the terms of the image factory.
 type Customization struct {
@@ -34,8 +38,8 @@ type SecureBoot struct {
 
 // Merge returns c combined with more. Lists are extended; META values and single values are replaced.
 func (c Customization) Merge(more Customization) Customization {
-	c.Extensions = union(c.Extensions, more.Extensions)
-	c.KernelArgs = union(c.KernelArgs, more.KernelArgs)
+	c.Extensions = lists.Union(c.Extensions, more.Extensions)
+	c.KernelArgs = lists.Union(c.KernelArgs, more.KernelArgs)
 	c.Meta = slices.Clone(c.Meta)
 	for _, m := range more.Meta {
 		c.Meta = append(slices.DeleteFunc(c.Meta, func(have MetaValue) bool { return have.Key == m.Key }), m)
@@ -60,16 +64,6 @@ func (c Customization) Merge(more Customization) Customization {
 		c.MachineConfig = more.MachineConfig
 	}
 	return c
-}
-
-func union(have, more []string) []string {
-	all := slices.Clone(have)
-	for _, v := range more {
-		if !slices.Contains(all, v) {
-			all = append(all, v)
-		}
-	}
-	return all
 }
 
 // VanillaSchematic is the ID of the empty schematic. It is a hash of the content, so it is the same at every image factory.

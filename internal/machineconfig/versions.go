@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/blang/semver/v4"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/compatibility"
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -20,14 +19,6 @@ func NewestTalos() string { return gendata.VersionTag }
 
 // DefaultKubernetes returns the default Kubernetes version of the newest Talos.
 func DefaultKubernetes() string { return "v" + constants.DefaultKubernetesVersion }
-
-// ReleaseTag is like NormalizeVersion, but completes a minor version to its first release: v1.14 becomes v1.14.0.
-func ReleaseTag(version string) string {
-	if v, err := semver.ParseTolerant(version); err == nil && strings.Count(version, ".") < 2 {
-		return "v" + v.String()
-	}
-	return fleet.NormalizeVersion(version)
-}
 
 // CheckVersions rejects a Kubernetes version that the Talos version does not support, according to Siderolabs' compatibility table.
 func CheckVersions(talos, kubernetes string) error {
@@ -109,16 +100,6 @@ func CheckUpgrade(from, to string) error {
 		return fleet.Errorf(fleet.Invalid, "Talos %s is older than %s, the version before the upgrade", to, from).WithHint("name the older one first")
 	}
 	return nil
-}
-
-// IsNewerMinor reports whether a has a newer minor version than b. It returns false if either is invalid.
-func IsNewerMinor(a, b string) bool {
-	x, err := parseContract(a)
-	if err != nil {
-		return false
-	}
-	y, err := parseContract(b)
-	return err == nil && x.Greater(y)
 }
 
 // checkVersionFormats rejects versions that do not parse, and Talos versions before v1.6.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/remote/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -208,7 +207,7 @@ func (m *Manager) checkClusterBuildable(ctx context.Context, ref string, change 
 		schematics = map[string]string{*change.Schematic: "cluster " + c.Name}
 	}
 	if change.TalosVersion != nil {
-		c.TalosVersion = machineconfig.ReleaseTag(*change.TalosVersion)
+		c.TalosVersion = fleet.ReleaseTag(*change.TalosVersion)
 		servers, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
 		if err != nil {
 			return err

@@ -46,19 +46,6 @@ func FormatDuration(d time.Duration) string {
 	}
 }
 
-// FormatBytes formats a size in decimal units, as disks are sold.
-func FormatBytes(n int64) string {
-	units := []string{"B", "kB", "MB", "GB", "TB"}
-	f, i := float64(n), 0
-	for f >= 1000 && i < len(units)-1 {
-		f, i = f/1000, i+1
-	}
-	if f >= 100 || i == 0 {
-		return fmt.Sprintf("%.0f %s", f, units[i])
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") + " " + units[i]
-}
-
 // RefName returns a reference's name, or else its ID. It returns "" for nil.
 func RefName(r *client.Ref) string {
 	switch {
@@ -68,14 +55,6 @@ func RefName(r *client.Ref) string {
 		return r.ID
 	}
 	return r.Name
-}
-
-// FormatCount formats a number with its noun, such as "1 node" or "3 nodes".
-func FormatCount(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // SummarizeNames joins names. A list of more than four becomes the first three and a count.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
@@ -69,7 +70,7 @@ func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
 	}
 
 	w.changes = append(w.changes, client.FieldRewrite{
-		Line: op.Line, Path: w.vars.unmask(path), To: []string{"v1alpha1"}, Since: formatMinor(minorMultiDocument),
+		Line: op.Line, Path: w.vars.unmask(path), To: []string{"v1alpha1"}, Since: fleet.FormatMinor(minorMultiDocument),
 		Why: "RFC 6902 cannot patch a config of more than one document",
 	})
 }

@@ -173,12 +173,10 @@ func (w *rewriter) deletesKind(kind string) bool {
 func (w *rewriter) recordChange(f legacyField, reason string, since int) {
 	w.current.touched = true
 	w.changes = append(w.changes, client.FieldRewrite{
-		Line: f.line, Path: w.vars.unmask(f.path), To: w.writtenDocs, Why: w.vars.unmask(reason), Since: formatMinor(since),
+		Line: f.line, Path: w.vars.unmask(f.path), To: w.writtenDocs, Why: w.vars.unmask(reason), Since: fleet.FormatMinor(since),
 	})
 	w.writtenDocs = nil
 }
-
-func formatMinor(minor int) string { return fmt.Sprintf("v1.%d", minor) }
 
 // removeField removes a field and any parents that become empty. Their comments move to the returned key.
 func (w *rewriter) removeField(path []string) (key, val *yaml.Node) {

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/blang/semver/v4"
-
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -62,7 +60,7 @@ func (c *Client) Versions(ctx context.Context) ([]string, error) {
 
 // LatestRelease returns the newest stable version that the factory builds and that is not above upTo.
 func (c *Client) LatestRelease(ctx context.Context, upTo string) (string, error) {
-	limit, err := semver.ParseTolerant(upTo)
+	limit, err := fleet.ParseVersion(upTo)
 	if err != nil {
 		return "", checkVersion(upTo)
 	}
@@ -70,16 +68,17 @@ func (c *Client) LatestRelease(ctx context.Context, upTo string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	var newest semver.Version
+	var newest fleet.Version
 	for _, text := range versions {
-		if v, err := semver.ParseTolerant(text); err == nil && len(v.Pre) == 0 && v.LTE(limit) && v.GT(newest) {
+		v, err := fleet.ParseVersion(text)
+		if err == nil && v.IsStable() && !limit.Before(v) && newest.Before(v) {
 			newest = v
 		}
 	}
-	if newest.EQ(semver.Version{}) {
+	if newest.IsZero() {
 		return "", fleet.Errorf(fleet.NotFound, "image factory: it builds no release up to %s", upTo).WithHint("is %s an image factory?", c.base)
 	}
-	return "v" + newest.String(), nil
+	return newest.String(), nil
 }
 
 // Extensions lists the official extensions for a Talos version.

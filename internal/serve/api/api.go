@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/image/mirror"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
@@ -142,11 +143,7 @@ func respond[T any](v T, err error) (*body[T], error) {
 }
 
 func toList[T, U any](all []T, convert func(T) U) client.List[U] {
-	out := client.List[U]{Items: make([]U, 0, len(all))}
-	for _, v := range all {
-		out.Items = append(out.Items, convert(v))
-	}
-	return out
+	return client.List[U]{Items: lists.Map(all, convert)}
 }
 
 // listOf returns a list that is encoded as [], not null, if it is empty.

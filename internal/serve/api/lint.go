@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
@@ -49,12 +50,12 @@ func (a *api) lintCluster(ctx context.Context, in *struct {
 ) (*body[client.UpgradeLint], error) {
 	l, err := a.Manager.LintUpgrade(ctx, in.Ref, in.TalosVersion)
 	return respond(client.UpgradeLint{
-		Cluster: client.Ref{ID: l.Cluster.ID, Name: l.Cluster.Name}, From: l.From, To: l.To, Form: l.Form, Broken: convertSlice(l.Broken, toBrokenServers),
+		Cluster: client.Ref{ID: l.Cluster.ID, Name: l.Cluster.Name}, From: l.From, To: l.To, Form: l.Form, Broken: lists.Map(l.Broken, toBrokenServers),
 		Warnings: convertSliceOrNil(l.Warnings, toBrokenServers),
-		Patches: convertSlice(l.Patches, func(p patches.PatchLint) client.PatchLint {
+		Patches: lists.Map(l.Patches, func(p patches.PatchLint) client.PatchLint {
 			return client.PatchLint{
 				Layer: toLayerRef(p.Layer), Patch: p.Patch, Servers: p.Servers, Modernise: string(p.Modernise), Problem: p.Problem,
-				Findings: convertSlice(p.Findings, func(f patches.PatchFinding) client.UpgradeFinding {
+				Findings: lists.Map(p.Findings, func(f patches.PatchFinding) client.UpgradeFinding {
 					return client.UpgradeFinding{Finding: toFinding(f.Finding), Before: f.Preexisting}
 				}),
 			}
@@ -80,10 +81,10 @@ func toRewriting(r *modernise.Result) client.Rewriting {
 		KernelArgs: r.Schematic.KernelArguments, Extensions: r.Schematic.Extensions,
 		Verdict: string(r.Proof.Verdict), Against: r.Proof.Against, Problem: r.Proof.Problem,
 		Changes: r.Changes,
-		Notes: convertSlice(r.Notes, func(n modernise.Note) client.RewriteNote {
+		Notes: lists.Map(r.Notes, func(n modernise.Note) client.RewriteNote {
 			return client.RewriteNote{Kind: string(n.Kind), Line: n.Line, Path: n.Path, Text: n.Text}
 		}),
-		Differences: convertSlice(r.Proof.Differences, func(d modernise.Difference) client.RewriteChange {
+		Differences: lists.Map(r.Proof.Differences, func(d modernise.Difference) client.RewriteChange {
 			return client.RewriteChange{Role: string(d.Role), Path: d.Path, Old: d.Old, New: d.New, Why: d.Reason}
 		}),
 	}

@@ -77,8 +77,6 @@ func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
 	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: toPlaces(b.Locations)}
 }
 
-func convertSlice[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
-
 func toConfigDiff(d *diff.Diff, prediction *diff.Prediction) client.ConfigDiff {
 	out := client.ConfigDiff{Text: diff.Format(d, prediction), Documents: lists.Map(d.Documents, func(doc diff.Document) client.DocumentDiff {
 		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: lists.Map(doc.Changes, toConfigChange)}

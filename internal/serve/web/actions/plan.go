@@ -105,15 +105,15 @@ func (s *Site) loadPlan(ctx context.Context, req request, dryRun *operation.DryR
 func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 	switch missing := req.missingChoice(); {
 	case missing != nil:
-		p.Verdict = page.Capitalize(missing.Error())
+		p.Verdict = fleet.Capitalize(missing.Error())
 	case dryRun == nil:
 		p.Checking = true
 	case dryRun.Problem != nil:
 		notice := page.ErrorNotice(rewriteHint(req, dryRun.Problem))
-		notice.Hint = page.Capitalize(notice.Hint)
+		notice.Hint = fleet.Capitalize(notice.Hint)
 		p.Verdict, p.Problem = "Checked just now: it cannot start", &notice
 	case len(dryRun.Plan.Unreachable) > 0:
-		p.Verdict = "Checked just now: " + page.FormatCount(len(dryRun.Plan.Unreachable), "node") + " cannot take part"
+		p.Verdict = "Checked just now: " + fleet.FormatCount(len(dryRun.Plan.Unreachable), "node") + " cannot take part"
 	case dryRun.Question.Text == "" && dryRun.Question.Title != "":
 		p.Verdict = "Checked just now: there is nothing to do"
 	case len(p.WarningKeys) > 0:

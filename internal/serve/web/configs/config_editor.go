@@ -287,7 +287,7 @@ func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic
 
 func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []diagnostic) {
 	for _, g := range groups {
-		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.MaxPlanNames), g.Locations, edited)
+		p := newDiagnostic(g.Reason, g.Hint, fleet.JoinTruncated(g.Servers, records.MaxPlanNames), g.Locations, edited)
 		p.Severity = string(severity)
 		all = append(all, p)
 	}
@@ -296,14 +296,14 @@ func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, ed
 
 // newDiagnostic returns an error diagnostic at the first of the given locations.
 func newDiagnostic(text, hint, servers string, locations []fleet.PatchLocation, edited page.EditedPatch) diagnostic {
-	p := diagnostic{Severity: string(schema.Error), Message: page.Capitalize(text), Suggestion: hint, Servers: servers}
+	p := diagnostic{Severity: string(schema.Error), Message: fleet.Capitalize(text), Suggestion: hint, Servers: servers}
 	if len(locations) == 0 || locations[0].Line == 0 {
 		return p
 	}
 	loc := locations[0]
 	p.Message = loc.Message()
 	if !edited.Contains(loc) {
-		p.Patch, p.Location, p.Href = loc.Patch, page.Capitalize(loc.String()), page.PatchLineURL(loc)
+		p.Patch, p.Location, p.Href = loc.Patch, fleet.Capitalize(loc.String()), page.PatchLineURL(loc)
 		return p
 	}
 	p.Line, p.Column = loc.Line, loc.Column

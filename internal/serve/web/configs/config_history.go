@@ -165,7 +165,7 @@ func patchDiffLines(p client.PatchDiff) []records.DiffLine {
 	omitted := 0
 	flushOmitted := func() {
 		if omitted > 0 {
-			out = append(out, records.DiffLine{Class: "note", Text: "… " + page.FormatCount(omitted, "line") + " the same"})
+			out = append(out, records.DiffLine{Class: "note", Text: "… " + fleet.FormatCount(omitted, "line") + " the same"})
 		}
 		omitted = 0
 	}

@@ -138,7 +138,7 @@ func (d *schematicData) fetchReports(ctx context.Context, m *manage.Manager) {
 func (d *schematicData) newestUsedVersion() string {
 	newest := ""
 	for _, c := range d.Clusters {
-		if newest == "" || machineconfig.IsNewerMinor(c.TalosVersion, newest) {
+		if newest == "" || fleet.IsNewerMinor(c.TalosVersion, newest) {
 			newest = c.TalosVersion
 		}
 	}
@@ -211,9 +211,9 @@ func (d schematicData) extraFacts() [][2]string {
 func reportStatus(r client.SchematicReport) page.Status {
 	switch {
 	case len(r.Missing) > 0:
-		return page.Status{Tone: page.Broken, Label: "Lacks " + page.FormatCount(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
+		return page.Status{Tone: page.Broken, Label: "Lacks " + fleet.FormatCount(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
 	case len(r.Renamed) > 0:
-		return page.Status{Tone: page.Ok, Label: "Has all", Detail: page.FormatCount(len(r.Renamed), "extension") + " by another name"}
+		return page.Status{Tone: page.Ok, Label: "Has all", Detail: fleet.FormatCount(len(r.Renamed), "extension") + " by another name"}
 	}
 	return page.Status{Tone: page.Ok, Label: "Has all", Detail: ""}
 }

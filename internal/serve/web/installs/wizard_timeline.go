@@ -120,7 +120,7 @@ func (d planData) alternativeURL(a install.Alternative) string {
 
 // describeBudget says how much of a provider's rate limit a plan uses.
 func describeBudget(p install.Plan, b install.PlannedBudget) string {
-	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.FormatCount(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
+	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, fleet.FormatCount(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
 	if back := b.RestoredAt.Sub(p.At); b.Used > 0 && back > 0 {
 		text += ", all back in " + page.FormatDuration(back)
 	}

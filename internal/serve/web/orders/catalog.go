@@ -181,8 +181,3 @@ func checkTypeAndLocation(form url.Values) error {
 	}
 	return nil
 }
-
-// splitList returns the values of a flag such as --location, which may be separated by commas.
-func splitList(values []string) []string {
-	return strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' })
-}

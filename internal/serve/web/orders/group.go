@@ -115,6 +115,7 @@ func (s *Site) loadGroupChoices(ctx context.Context, c fleet.Cluster, groups []c
 
 // propose returns the form's first values: the group's settings, changed by flags.
 func (d groupData) propose(flags url.Values, groups []client.WorkerGroup) url.Values {
+	list := func(flag string) []string { return fleet.SplitList(strings.Join(flags[flag], ","), ",") }
 	g := d.Group
 	if g.Name == "" {
 		g = client.WorkerGroup{Name: fleet.DefaultGroup, Count: 3, ReplaceAfter: "30m", Locations: d.Catalog.Locations[:min(1, len(d.Catalog.Locations))]}
@@ -123,12 +124,12 @@ func (d groupData) propose(flags url.Values, groups []client.WorkerGroup) url.Va
 		}
 	}
 	if flags.Has("location") {
-		g.Locations = splitList(flags["location"])
+		g.Locations = list("location")
 	}
 	return url.Values{
 		"group": {cmp.Or(flags.Get("group"), g.Name)}, "count": {cmp.Or(flags.Get("count"), strconv.Itoa(g.Count))}, "type": {cmp.Or(flags.Get("type"), g.Type)},
 		"location": g.Locations, "replaceAfter": {cmp.Or(flags.Get("replace-after"), g.ReplaceAfter)},
-		"add": splitList(flags["add"]), "remove": splitList(flags["remove"]), "end": flags["end"],
+		"add": list("add"), "remove": list("remove"), "end": flags["end"],
 	}
 }
 

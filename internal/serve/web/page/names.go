@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/a-h/templ"
-
-	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Names maps record ids to names.
@@ -29,9 +27,6 @@ func BuildOptions[T any](first []Option, all []T, convert func(T) Option) []Opti
 	}
 	return out
 }
-
-// JoinTruncated joins the first limit names and appends the number of omitted ones.
-func JoinTruncated(names []string, limit int) string { return fleet.JoinTruncated(names, limit) }
 
 // WrapAtColons lets an address wrap after each colon. It adds no spaces, so the text can still be copied.
 func WrapAtColons(address string) templ.Component {

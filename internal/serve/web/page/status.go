@@ -129,24 +129,8 @@ func FormatDuration(d time.Duration) string {
 	return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
 }
 
-// formatBytes formats n in powers of unit: 1000 for disks, 1024 for memory.
-func formatBytes(n int64, unit int64, names ...string) string {
-	v, i := float64(n), 0
-	for v >= float64(unit) && i < len(names)-1 {
-		v, i = v/float64(unit), i+1
-	}
-	if v >= 100 || i == 0 || v == float64(int64(v)) {
-		return fmt.Sprintf("%.0f %s", v, names[i])
-	}
-	return fmt.Sprintf("%.1f %s", v, names[i])
-}
-
 // FormatLocation returns a location in upper case. Robot writes FSN1-DC2, and the Cloud writes fsn1 for the same site.
 func FormatLocation(location string) string { return strings.ToUpper(location) }
-
-func FormatDiskSize(n int64) string { return formatBytes(n, 1000, "B", "kB", "MB", "GB", "TB", "PB") }
-
-func FormatMemorySize(n int64) string { return formatBytes(n, 1024, "B", "KiB", "MiB", "GiB", "TiB") }
 
 // FormatProgress formats the progress of the current step, e.g. "1 GB of 4 GB".
 func FormatProgress(op fleet.Operation) string {
@@ -162,15 +146,4 @@ func FormatProgress(op fleet.Operation) string {
 	return formatAmount(op.Done)
 }
 
-// Capitalize upper-cases the first letter. Errors and step names are written in lower case.
-func Capitalize(s string) string { return fleet.Capitalize(s) }
-
 func Quote(s string) string { return "“" + s + "”" }
-
-// FormatCount returns n followed by noun, with a plural s unless n is 1.
-func FormatCount(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}

@@ -270,20 +270,20 @@ func (s *Site) ServeLogLines(w http.ResponseWriter, r *http.Request) error {
 // logsWarnings returns notices about lost, dropped or rejected lines.
 func logsWarnings(s logs.Status) (all []page.Notice) {
 	if s.Lost > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
 	}
 	if s.Dropped > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
 	}
 	if f := s.Forward; f != nil && f.Problem != "" {
-		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: fleet.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
 	}
 	if s.Rejected > 0 {
 		from := s.RejectedSenders[0].Address
 		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Rejected), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: fleet.FormatCount(int(s.Rejected), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
 	}
 	return all
 }
@@ -331,7 +331,7 @@ func levelLabel(level string) (word, class string) {
 
 // describeLogStorage summarizes the senders, the space used and the age of the stored logs.
 func describeLogStorage(s logs.Status) string {
-	text := page.FormatCount(len(s.Nodes), "node") + ", " + page.FormatDiskSize(s.Bytes) + " of " + page.FormatDiskSize(s.MaxBytes)
+	text := fleet.FormatCount(len(s.Nodes), "node") + ", " + fleet.FormatBytes(s.Bytes) + " of " + fleet.FormatBytes(s.MaxBytes)
 	if !s.Oldest.IsZero() {
 		text += ", back to " + page.FormatTimestamp(s.Oldest)
 	}

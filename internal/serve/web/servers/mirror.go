@@ -62,9 +62,9 @@ func (d mirrorData) rejectedClientsNotice() page.Notice {
 
 // trafficSummary describes the disk usage and the bytes served and fetched.
 func (d mirrorData) trafficSummary() string {
-	text := page.FormatDiskSize(d.Bytes) + " of " + page.FormatDiskSize(d.MaxBytes) + " on disk"
+	text := fleet.FormatBytes(d.Bytes) + " of " + fleet.FormatBytes(d.MaxBytes) + " on disk"
 	if d.Given > 0 {
-		text += ". Nodes got " + page.FormatDiskSize(d.Given) + "; " + page.FormatDiskSize(d.Fetched) + " came from registries"
+		text += ". Nodes got " + fleet.FormatBytes(d.Given) + "; " + fleet.FormatBytes(d.Fetched) + " came from registries"
 	}
 	return text + "."
 }

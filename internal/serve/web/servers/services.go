@@ -229,7 +229,7 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 	case talos.PartProcesses:
 		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
 		for _, p := range details.Processes[:min(maxProcessRows, len(details.Processes))] {
-			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), page.FormatMemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
+			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), fleet.FormatBinaryBytes(p.Memory), fmt.Sprint(p.PID))
 		}
 	case talos.PartDisks:
 		t.Columns = []string{"Volume", "Where", "Size", "Used", "State"}
@@ -241,10 +241,10 @@ func newDetailsTable(section talos.Part, details client.NodeInside) (t detailsTa
 			if v.Encrypted {
 				state += ", encrypted"
 			}
-			add(v.Name, strings.TrimSpace(v.At+" "+v.Mounted), page.FormatDiskSize(int64(v.Size)), used, state) //nolint:gosec // bytes of a disk
+			add(v.Name, strings.TrimSpace(v.At+" "+v.Mounted), fleet.FormatBytes(v.Size), used, state)
 		}
 		for _, d := range details.Disks {
-			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, page.FormatDiskSize(int64(d.Size)), "", strings.TrimSpace(d.Transport+" "+d.Serial)) //nolint:gosec // bytes of a disk
+			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, fleet.FormatBytes(d.Size), "", strings.TrimSpace(d.Transport+" "+d.Serial))
 		}
 	case talos.PartNetwork:
 		t.Columns = []string{"Link", "State", "Addresses", "MAC", "MTU"}
