@@ -10,7 +10,7 @@ func FormatBytes[N int64 | uint64](n N) string {
 	return formatSize(float64(n), 1000, "B", "kB", "MB", "GB", "TB", "PB")
 }
 
-// FormatBinaryBytes formats a size in binary units, as for memory and Talos volumes: "64 GiB".
+// FormatBinaryBytes formats a size in binary units, as for memory: "64 GiB".
 func FormatBinaryBytes[N int64 | uint64](n N) string {
 	return formatSize(float64(n), 1024, "B", "KiB", "MiB", "GiB", "TiB")
 }

@@ -1,6 +1,7 @@
 package machineconfig
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -161,7 +162,7 @@ func (l *diskLayout) singleFault(v volume, reason, hint fleet.Message) []volumeF
 func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 	size, err := v.ResolveMaxSize(d.free)
 	if err != nil {
-		return l.singleFault(v, fleet.Messagef("its maxSize keeps %s free, and %s has less", fleet.FormatBinaryBytes(v.MaxSize), d), "write a maxSize that keeps less free")
+		return l.singleFault(v, fleet.Messagef("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
 	}
 	if size == 0 || size >= d.free {
 		size, d.filledBy = d.free, &v
@@ -199,7 +200,7 @@ func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDi
 func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults []volumeFault) {
 	d := slices.MaxFunc(candidates, func(a, b *layoutDisk) int { return int(int64(a.capacity) - int64(b.capacity)) })
 	if d.capacity < v.MinSize {
-		reason := fleet.Messagef("it needs %s (minSize), and no disk that it may be on has more than %s", fleet.FormatBinaryBytes(v.MinSize), fleet.FormatBinaryBytes(d.capacity))
+		reason := fleet.Messagef("it needs %s (minSize), and no disk that it may be on has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
 		faults = l.singleFault(v, reason, "ask for less, or "+otherDiskHint)
 	}
 
@@ -222,7 +223,7 @@ func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults [
 	case d.hasUnpartitionedData():
 		return l.singleFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data can go")
 	}
-	reason := fleet.Messagef("it needs %s (minSize), and the other volumes on %s leave less", fleet.FormatBinaryBytes(v.MinSize), d)
+	reason := fleet.Messagef("it needs %s (minSize), and the other volumes on %s leave less", formatSize(v.MinSize), d)
 	return l.singleFault(v, reason, "ask for less, give the other volumes a smaller maxSize, or select another disk")
 }
 
@@ -257,4 +258,12 @@ func (l *diskLayout) shrinkHint(v volume, needsSize bool) fleet.Message {
 			fleet.Messagef("then talos-manager server reset NAME --volumes %s", v.Label))
 	}
 	return fleet.JoinMessages(steps, "; ")
+}
+
+// formatSize is more precise than fleet.FormatBinaryBytes, because a volume may exceed its disk by very little.
+func formatSize(bytes uint64) string {
+	if bytes < gib {
+		return fmt.Sprintf("%d MiB", bytes/mib)
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", float64(bytes)/gib), ".0") + " GiB"
 }

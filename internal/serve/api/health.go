@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -30,7 +31,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 
 	etcdHealth := report.EtcdHealth()
 	return respond(client.ClusterHealth{
-		At: report.At, Problems: report.Problems(), Causes: toList(causes, toClusterCause).Items, Notes: report.Notes(),
+		At: report.At, Problems: report.Problems(), Causes: lists.Map(causes, toClusterCause), Notes: report.Notes(),
 		Nodes: toList(report.Nodes, func(v operation.NodeReport) client.NodeHealth {
 			return client.NodeHealth{
 				Server: n.ref(v.Server.ID), Hostname: v.Server.Hostname(), Role: string(v.Server.Assignment.Role),
@@ -39,7 +40,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 		}).Items,
 		Etcd: client.EtcdHealth{
 			Voters: etcdHealth.Voters, Running: etcdHealth.Running, Quorum: etcdHealth.Quorum, Split: etcdHealth.Split,
-			Members: toList(report.Members, func(m etcd.Member) client.EtcdMember { return toEtcdMember(m, n) }).Items,
+			Members: lists.Map(report.Members, func(m etcd.Member) client.EtcdMember { return toEtcdMember(m, n) }),
 		},
 		Kubernetes: client.KubernetesHealth{
 			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,

@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -96,7 +97,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.InstallPlan], error) {
 	p, err := a.InstallOps.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	return respond(client.InstallPlan{
-		At: p.At, End: p.End, AtOnce: p.Concurrency, DeliveryNote: p.DeliveryNote(), Servers: toList(p.Servers, toPlannedInstall).Items,
+		At: p.At, End: p.End, AtOnce: p.Concurrency, DeliveryNote: p.DeliveryNote(), Servers: lists.Map(p.Servers, toPlannedInstall),
 		Budgets: convertSliceOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
 			return client.PlannedBudget{
 				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.RestoredAt, Needed: b.Needed, Last: b.LastUse,
@@ -128,5 +129,5 @@ func convertSliceOrNil[T, U any](all []T, f func(T) U) []U {
 	if len(all) == 0 {
 		return nil
 	}
-	return toList(all, f).Items
+	return lists.Map(all, f)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/httpd"
@@ -73,7 +74,7 @@ func (a *api) searchLogs(ctx context.Context, in *client.NodeLogFilter) (*body[c
 		return nil, err
 	}
 	convert, err := a.newLineConverter(ctx)
-	return respond(client.NodeLines{Items: toList(found.Lines, convert).Items, More: found.More}, err)
+	return respond(client.NodeLines{Items: lists.Map(found.Lines, convert), More: found.More}, err)
 }
 
 // newLineConverter returns a function that converts log lines using the current server names.

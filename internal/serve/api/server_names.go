@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -28,7 +29,7 @@ func (a *api) resolveServers(ctx context.Context, in *body[client.ServerNames]) 
 }
 
 func toResolvedName(name string, servers []fleet.Candidate) client.ResolvedName {
-	return client.ResolvedName{Name: name, Servers: toList(servers, func(c fleet.Candidate) client.Candidate { return client.Candidate(c) }).Items}
+	return client.ResolvedName{Name: name, Servers: lists.Map(servers, func(c fleet.Candidate) client.Candidate { return client.Candidate(c) })}
 }
 
 func toServerRef(s fleet.Server) client.Ref {

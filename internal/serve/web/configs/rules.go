@@ -64,7 +64,7 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	d := rulesData{Draft: parseRuleDraft(formValues(r), servers)}
+	d := rulesData{Draft: parseRuleDraft(page.RequestValues(r), servers)}
 	if d.Rows, err = s.ruleRows(ctx, servers); err != nil {
 		return page.View{}, err
 	}
@@ -83,14 +83,6 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 			{Label: "Delete one", CLI: "rule delete NAME", API: "DELETE /api/v1/rules/NAME"},
 		},
 	}, nil
-}
-
-// formValues returns the posted form of a POST, and the URL query otherwise.
-func formValues(r *http.Request) url.Values {
-	if r.Method == http.MethodPost {
-		return r.PostForm
-	}
-	return r.URL.Query()
 }
 
 type ruleData struct {
@@ -117,7 +109,7 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	form := formValues(r)
+	form := page.RequestValues(r)
 	if !form.Has("match") {
 		form = url.Values{"name": {v.Name}, "match": {v.Match}, "cluster": {v.ClusterID}, "labels": {strings.Join(labelLines(v.Labels), "\n")}, "taints": {strings.Join(taintLines(v.Taints), "\n")}}
 	}

@@ -164,14 +164,6 @@ func serversURL(path string, refs []string) string {
 	return page.WithQuery(path, url.Values{"server": refs})
 }
 
-// requestValues returns the posted form, or the query of any other request.
-func requestValues(r *http.Request) url.Values {
-	if r.Method == http.MethodPost {
-		return r.PostForm
-	}
-	return r.URL.Query()
-}
-
 // withRowErrors attaches the errors of single servers to r, so that the rejected page shows them in their rows.
 func withRowErrors(r *http.Request, byServer map[string]page.Notice) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), page.RowErrorsKey{}, byServer))

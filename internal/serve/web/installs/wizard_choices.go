@@ -23,7 +23,7 @@ type planChoices struct {
 const diskFieldPrefix = "disk-"
 
 func parsePlanChoices(r *http.Request) planChoices {
-	q := requestValues(r)
+	q := page.RequestValues(r)
 	c := planChoices{Refs: page.SelectedServers(r), Disks: map[string]string{}, DryRun: q.Get("dry"), Started: q["started"]}
 	c.Options = install.Options{
 		DiskPolicy: fleet.DiskPolicy(q.Get("policy")), Delivery: fleet.Delivery(q.Get("delivery")), Boot: fleet.BootMethod(q.Get("boot")),

@@ -41,7 +41,7 @@ const maxUnfiltered = 12
 
 // LoadServersPage loads the wizard's first page.
 func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
-	ctx, q := r.Context(), requestValues(r)
+	ctx, q := r.Context(), page.RequestValues(r)
 	refs := page.SelectedServers(r)
 	filter, err := url.ParseQuery(q.Get("list"))
 	switch {

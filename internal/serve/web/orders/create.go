@@ -44,7 +44,7 @@ func (s *Site) LoadCreatePage(r *http.Request) (page.View, error) {
 	if wantsPreview(r, createForm) {
 		return s.loadQuotePage(r)
 	}
-	ctx, given := r.Context(), requestValues(r)
+	ctx, given := r.Context(), page.RequestValues(r)
 	d := createData{Form: page.ActionForm{
 		Name: createForm, Title: "Create Cloud servers", Post: page.CreateServersPath, Back: "/servers", Button: "Show the price", Hint: "Nothing is ordered yet.",
 		Summary: "The manager orders them at Hetzner, installs Talos, and adds them to the cluster.",

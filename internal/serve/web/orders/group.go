@@ -38,7 +38,7 @@ func groupPath(c fleet.Cluster) string { return "/clusters/" + c.ID + "/workers"
 // LoadGroupPage loads the form of the group that the address names, or its preview. With ?new=true, or if there is no such
 // group, it is the form for a new one. Other parameters are the flags of `cluster workers`, and prefill the form.
 func (s *Site) LoadGroupPage(r *http.Request) (page.View, error) {
-	ctx, given := r.Context(), requestValues(r)
+	ctx, given := r.Context(), page.RequestValues(r)
 	c, err := s.Store.Cluster(ctx, r.PathValue("ref"))
 	if err != nil {
 		return page.View{}, err

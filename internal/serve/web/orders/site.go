@@ -27,14 +27,6 @@ const (
 	confirmField = "confirm"
 )
 
-// requestValues returns the posted form, or the query of any other request.
-func requestValues(r *http.Request) url.Values {
-	if r.Method == http.MethodPost {
-		return r.PostForm
-	}
-	return r.URL.Query()
-}
-
 // choicesOf returns the fields of a form without those that its preview adds.
 func choicesOf(form url.Values) url.Values {
 	form = maps.Clone(form)

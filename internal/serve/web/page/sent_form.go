@@ -318,3 +318,11 @@ type CreatedToken struct {
 
 	NeedsSSOLogin bool `json:"NeedsSSOLogin,omitempty"` // its owner has no refresh token
 }
+
+// RequestValues returns the form of a POST request, and the query of any other.
+func RequestValues(r *http.Request) url.Values {
+	if r.Method == http.MethodPost {
+		return r.PostForm
+	}
+	return r.URL.Query()
+}
