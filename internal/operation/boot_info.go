@@ -9,12 +9,7 @@ import (
 
 // BootInfo queries the node for its current boot.
 func (r *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo, err error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return b, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		b, err = node.BootInfo(ctx)
 		return err
 	})

@@ -22,12 +22,7 @@ func (r *Runner) CertificateExpiry(ctx context.Context, s fleet.Server, port str
 	if until, known = r.servedCertificateExpiry(ctx, s, port); known || port != KubeletPort {
 		return until, known
 	}
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return until, false
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err := r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		until, err = node.KubeletCertificateExpiry(ctx)
 		return err
 	})

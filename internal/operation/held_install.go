@@ -39,7 +39,7 @@ func (r *Runner) waitForRelease(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if parent.State.IsFinal() {
-		return workflow.Wait("replacement "+parent.ID+", which has stopped, to be tried again", r.Paced(WakeFallbackInterval))
+		return r.Wait("replacement "+parent.ID+", which has stopped, to be tried again", WakeFallbackInterval)
 	}
-	return workflow.Wait("the old server to leave the cluster", r.Paced(holdPollInterval))
+	return r.Wait("the old server to leave the cluster", holdPollInterval)
 }

@@ -65,12 +65,7 @@ func (r *Runner) WaitsForConfig(ctx context.Context, s fleet.Server, probe Talos
 
 // RunsAsNode reports whether the server runs Talos with its cluster's certificates, regardless of the records.
 func (r *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return false
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	return r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		id, err := node.Identity(ctx)
 		if err == nil && id.UUID != s.NodeUUID() {
 			return fleet.Errorf(fleet.Refused, "another machine answers")

@@ -73,12 +73,7 @@ func InstallerID(spec installer.Spec) string {
 }
 
 func (r *Runner) hasInstaller(ctx context.Context, s fleet.Server, name string) (has bool, err error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return false, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		has, err = node.HasInstaller(ctx, name)
 		return err
 	})
@@ -96,7 +91,7 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	case err != nil:
 		return transferError(ctx, run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
 	case !done:
-		return workflow.Wait("the installer with the own extensions to be built", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout))
+		return r.WaitAtMost("the installer with the own extensions to be built", transferPollInterval, transferTimeout)
 	}
 
 	run.Log(ctx, "built an installer from %s with %s", spec.Base, strings.Join(fleet.ExtensionIDs(spec.Extensions), ", "))
@@ -137,7 +132,7 @@ func (r *Runner) pollTransfer(ctx context.Context, run *workflow.Run, s fleet.Se
 	case err != nil:
 		return "", transferError(ctx, run, err, fleet.CodeImageUnreachable, "the node must stay reachable while the installer is sent")
 	case !done:
-		return "", workflow.Wait(s.Name+" to receive the installer", r.Paced(transferPollInterval)).WithTimeout(r.Paced(transferTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return "", r.WaitAtMost(s.Name+" to receive the installer", transferPollInterval, transferTimeout).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	t.Name = name
 	return name, InstallerKey.Set(ctx, run, t)

@@ -10,13 +10,8 @@ import (
 // KubeletFailureSuffix explains why the server's kubelet does not start, as a clause to append to a wait message. It returns "" if the
 // kubelet has not failed or Talos does not answer.
 func (r *Runner) KubeletFailureSuffix(ctx context.Context, s fleet.Server) string {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return ""
-	}
-	defer node.Close()
 	why := ""
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err := r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		why, err = node.LastServiceError(ctx, "kubelet")
 		return err
 	})

@@ -65,13 +65,8 @@ func (r *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 }
 
 func (r *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
-	node, err := r.ConnectWith(ctx, cluster, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
 	var config []byte
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err := r.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) (err error) {
 		config, err = node.Kubeconfig(ctx)
 		return err
 	})

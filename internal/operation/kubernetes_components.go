@@ -16,14 +16,9 @@ import (
 // that the API server and the kubelet report. On a control plane the other components must be ready too, because a kubelet
 // restart restarts them.
 func (r *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Cluster, s fleet.Server, components []string) (why string, err error) {
-	node, err := r.ConnectWith(ctx, &cluster, s)
-	if err != nil {
-		return "", err
-	}
-	defer node.Close()
 	var config []byte
 	var pods []talos.StaticPod
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = r.WithClusterNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) (err error) {
 		if config, err = node.MachineConfig(ctx); err == nil && s.Assignment.Role == fleet.ControlPlane {
 			pods, err = node.StaticPods(ctx)
 		}

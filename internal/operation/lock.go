@@ -69,8 +69,8 @@ func (r *Runner) waitForNodeLeftDown(ctx context.Context, run *workflow.Run, pre
 	if why == "" {
 		return nil
 	}
-	return workflow.Wait(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(previous.Kind).Noun), r.Paced(lockPollInterval)).
-		WithNote("To continue without it, cancel this and start it again").WithTimeout(r.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
+	return r.WaitAtMost(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(previous.Kind).Noun), lockPollInterval, failedNodeTimeout).
+		WithNote("To continue without it, cancel this and start it again").WithHint("%s", RetryCommand(run))
 }
 
 // failedNodeTimeout is how long a person has to repair a node that a failed operation left down.
@@ -90,7 +90,7 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 	if last != nil && last.ID != run.ID() {
 		if !last.State.IsFinal() { // it may take long: a CA rotation waits for people
 			wait := lockWait{Holder: last.ID, Reason: fmt.Sprintf("%s: operation %s (%s) goes first", waitingFor, last.ID, verb.ByKind(last.Kind).Noun)}
-			return cmp.Or[error](lockWaitKey.SetBuffered(run, wait), workflow.Wait(wait.Reason, r.Paced(lockPollInterval)))
+			return cmp.Or[error](lockWaitKey.SetBuffered(run, wait), r.Wait(wait.Reason, lockPollInterval))
 		}
 		if err := checkPrevious(*last); err != nil {
 			return err
@@ -99,7 +99,7 @@ func (r *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 	if acquired, err := r.Store.CompareAndSwapSetting(ctx, lockKey, oldValue, run.ID()+" "+fleet.NewID()); acquired || err != nil {
 		return err
 	}
-	return workflow.Wait(waitingFor, r.Paced(lockPollInterval))
+	return r.Wait(waitingFor, lockPollInterval)
 }
 
 // lockWait is an operation's last wait for a lock. It lasts as long as the operation waits for this reason.

@@ -51,7 +51,7 @@ func (r *Runner) waitingForConfigsLock(steps []workflow.Step) []workflow.Step {
 				return err
 			}
 			if holder != nil && holder.ID != run.ID() && holder.State == fleet.Running {
-				return workflow.Wait("the firewall to finish with some nodes", r.Paced(configsLockInterval))
+				return r.Wait("the firewall to finish with some nodes", configsLockInterval)
 			}
 			return step.Do(ctx, run)
 		}

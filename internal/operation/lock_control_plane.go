@@ -20,7 +20,7 @@ func (r *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluste
 	return r.acquireLock(ctx, run, "control-plane-away."+cluster.ID, waitingFor, func(last fleet.Operation) error {
 		pending, err := r.isShutdownPending(ctx, last)
 		if err == nil && pending {
-			return workflow.Wait(waitingFor, r.Paced(lockPollInterval))
+			return r.Wait(waitingFor, lockPollInterval)
 		}
 		return err
 	})
@@ -61,12 +61,7 @@ const maxShutdownDelay = 5 * time.Minute
 
 // BootID queries the ID of the node's current boot.
 func (r *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return "", err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		id, err = node.BootID(ctx)
 		return err
 	})

@@ -129,11 +129,6 @@ func (r *Runner) NotifySoon() {
 
 func (r *Runner) SetEngine(engine *workflow.Engine) { r.Engine = engine }
 
-// Paced returns d divided by Env.Pace.
-func (r *Runner) Paced(d time.Duration) time.Duration {
-	return time.Duration(float64(d) / r.Pace)
-}
-
 // Cancel stops an operation. Changes to the machine are not undone; the log shows how far it got.
 func (r *Runner) Cancel(ctx context.Context, actor, id string) error {
 	if err := r.Engine.Cancel(ctx, id, actor); err != nil {
@@ -204,6 +199,28 @@ func (r *Runner) Connect(ctx context.Context, s fleet.Server) (*talos.Node, erro
 		return nil, err
 	}
 	return r.ConnectWith(ctx, &cluster, s)
+}
+
+// NodeFunc makes calls to the Talos API of a node.
+type NodeFunc func(context.Context, *talos.Node) error
+
+// WithNode connects to a server as Connect does, calls do within talos.WithProbeTimeout, and closes the connection.
+func (r *Runner) WithNode(ctx context.Context, s fleet.Server, do NodeFunc) error {
+	cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
+	if err != nil {
+		return err
+	}
+	return r.WithClusterNode(ctx, &cluster, s, do)
+}
+
+// WithClusterNode is like WithNode, using the certificates of the given cluster.
+func (r *Runner) WithClusterNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server, do NodeFunc) error {
+	node, err := r.ConnectWith(ctx, cluster, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
 // ImageCache serves images to machines from the manager's disk.

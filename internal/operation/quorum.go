@@ -151,7 +151,7 @@ func (r *Runner) waitForHealthyMembers(req Request, view etcd.View, waitingFor s
 	if why == "" {
 		return nil
 	}
-	return workflow.Wait("etcd of "+req.Cluster.Name+" "+waitingFor+": "+why, r.Paced(lockPollInterval)).WithTimeout(r.Paced(etcdHealthyTimeout)).
+	return r.WaitAtMost("etcd of "+req.Cluster.Name+" "+waitingFor+": "+why, lockPollInterval, etcdHealthyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 

@@ -61,7 +61,7 @@ const BusyTimeout = 15 * time.Minute
 // errors unchanged.
 func (r *Runner) WaitIfBusy(err error, waitingFor string) error {
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait(waitingFor+" ("+err.Error()+")", r.Paced(5*time.Second)).WithTimeout(r.Paced(BusyTimeout)).
+		return r.WaitAtMost(waitingFor+" ("+err.Error()+")", 5*time.Second, BusyTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return err

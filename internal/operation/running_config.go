@@ -51,12 +51,9 @@ type nodeConfigs struct {
 }
 
 func (r *Runner) fetchNodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return n, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return n.read(ctx, node) })
+	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
+		return n.read(ctx, node)
+	})
 	return n, err
 }
 
@@ -109,14 +106,9 @@ func (r *Runner) recheckDrift(ctx context.Context, s fleet.Server) {
 // RunningConfig reads the node's running machine config, secrets included, and records its image. Plans compare with both; see
 // patches.RunningConfigFunc.
 func (r *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
 	var config []byte
 	var image fleet.NodeImage
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err := r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		if config, err = node.MachineConfig(ctx); err == nil {
 			image, err = node.Image(ctx)
 		}

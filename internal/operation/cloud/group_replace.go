@@ -148,7 +148,7 @@ func (o *Operations) waitAfterReset(ctx context.Context, run *workflow.Run, s de
 		return leaveAlone(ctx, run, s.Name+" is Ready again after its reset")
 	}
 	if o.Now().Sub(run.StepStarted()) < o.Paced(resetGrace) {
-		return workflow.Wait(s.Name+" to come back", o.Paced(replacePoll))
+		return o.Wait(s.Name+" to come back", replacePoll)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	if o.PresentsCertificate(ctx, s.Server) { // the decision may be from before a restart of the manager
 		return leaveAlone(ctx, run, describeAlive(s.Name))
 	}
-	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), workflow.Wait(s.Name+" to be off", o.Paced(replacePoll)).WithTimeout(o.Paced(operation.BusyTimeout)))
+	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), o.WaitAtMost(s.Name+" to be off", replacePoll, operation.BusyTimeout))
 }
 
 // powerOf asks the provider. A server that is deleted is off.
@@ -227,7 +227,7 @@ func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, s 
 		return err
 	}
 	if ready := len(f.inState(client.MemberReady)); ready < f.group.Count {
-		return workflow.Wait(fmt.Sprintf("group %s to have %d Ready workers", f.group.Name, f.group.Count), o.Paced(replacePoll))
+		return o.Wait(fmt.Sprintf("group %s to have %d Ready workers", f.group.Name, f.group.Count), replacePoll)
 	}
 	run.Log(ctx, "group %s has %d Ready workers again", f.group.Name, f.group.Count)
 	return nil
@@ -248,7 +248,7 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 	}
 	volumes, err := o.LocalVolumes(ctx, s.Assignment.ClusterID)
 	if err != nil {
-		return workflow.Wait("Kubernetes to list its volumes", o.Paced(replacePoll))
+		return o.Wait("Kubernetes to list its volumes", replacePoll)
 	}
 
 	q := fleet.Question{Title: "Destroy the dead server " + s.Name + "?", Answers: []string{keepAnswer, s.Name}}
@@ -282,7 +282,7 @@ func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s
 		return o.WaitIfBusy(err, "the other operation on "+s.Name)
 	}
 	run.Log(ctx, "%s is destroyed by operation %s", s.Name, id)
-	return workflow.Wait("the dead server to be destroyed", o.Paced(replacePoll))
+	return o.Wait("the dead server to be destroyed", replacePoll)
 }
 
 func (o *Operations) waitForDestroy(ctx context.Context, run *workflow.Run, child fleet.Operation) error {
@@ -297,5 +297,5 @@ func (o *Operations) waitForDestroy(ctx context.Context, run *workflow.Run, chil
 			return err
 		}
 	}
-	return workflow.Wait("the dead server to be destroyed", o.Paced(replacePoll))
+	return o.Wait("the dead server to be destroyed", replacePoll)
 }

@@ -162,12 +162,12 @@ func (o *Operations) waitForOrders(ctx context.Context, run *workflow.Run, order
 	}
 	switch {
 	case len(creating) > 0:
-		return workflow.Wait("Hetzner to create "+fleet.JoinTruncated(creating, 2), o.Paced(orderPollInterval))
+		return o.Wait("Hetzner to create "+fleet.JoinTruncated(creating, 2), orderPollInterval)
 	case len(installing) == 0:
 		return nil
 	}
 
-	pause := workflow.Wait(fleet.JoinTruncated(installing, 2)+" to be installed", o.Paced(operation.ChildPollInterval))
+	pause := o.Wait(fleet.JoinTruncated(installing, 2)+" to be installed", operation.ChildPollInterval)
 	asking, err := o.Store.Operations(ctx, store.OperationFilter{ParentID: run.ID(), States: []fleet.OperationState{fleet.Asking}, Limit: 1})
 	if err != nil {
 		return err

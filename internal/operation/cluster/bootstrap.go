@@ -226,7 +226,7 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 			waitingFor = "etcd on " + s.Name + " to start"
 		}
 	}
-	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(etcdStartTimeout)).
+	return o.WaitAtMost(waitingFor, bootstrapPollInterval, etcdStartTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
@@ -307,7 +307,9 @@ func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s
 	if err := o.Store.SetSetting(ctx, bootstrapCalledKey(cluster), s.ID); err != nil {
 		return err
 	}
-	err := o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.Bootstrap) })
+	err := o.WithClusterNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) error {
+		return node.Bootstrap(ctx)
+	})
 	if fleet.KindOf(err) == fleet.Conflict { // etcd has just got data
 		return nil
 	}
@@ -323,7 +325,7 @@ func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, waitingFor 
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+	return o.WaitAtMost(waitingFor, bootstrapPollInterval, controlPlaneTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
 		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }
@@ -348,7 +350,7 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) 
 	case state.State == "Running" && state.Healthy:
 		return nil
 	}
-	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+	return o.WaitAtMost(waitingFor, bootstrapPollInterval, controlPlaneTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
@@ -368,7 +370,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 		return err
 	})
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
-		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		return o.WaitAtMost("the Kubernetes API of "+cluster.Name+" to answer", bootstrapPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s shows the state of the nodes. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
@@ -383,7 +385,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 		if !lost && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(endpointGracePeriod) { // the endpoint may be a control plane that joins later
-			return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", o.Paced(bootstrapPollInterval))
+			return o.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", bootstrapPollInterval)
 		}
 		run.Warn(ctx, "%s", why)
 	}

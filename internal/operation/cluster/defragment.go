@@ -113,7 +113,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		if why := status.UnhealthyReason(); why != "" {
-			return workflow.Wait("etcd of "+req.Cluster.Name+" to be healthy: "+why, o.Paced(defragmentPollInterval)).WithTimeout(o.Paced(2*defragmentTimeout)).
+			return o.WaitAtMost("etcd of "+req.Cluster.Name+" to be healthy: "+why, defragmentPollInterval, 2*defragmentTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(state.Remaining) == 0 {
@@ -137,7 +137,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 
 // defragmentMember sends the request only once, because the member keeps working even if the call is cut off.
 func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, status etcd.Status, m etcd.Member, state *defragmentState) error {
-	busy := workflow.Wait(m.Name()+" to be done", o.Paced(defragmentPollInterval))
+	busy := o.Wait(m.Name()+" to be done", defragmentPollInterval)
 
 	if state.RequestedAt.IsZero() {
 		state.RequestedAt, state.SizeBefore = o.Now(), m.Size

@@ -87,7 +87,7 @@ func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run)
 		}
 	}
 
-	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+	return o.WaitAtMost("a control plane of "+cluster.Name+" to answer ("+why+")", endpointPollInterval, controlPlaneTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 }
 
@@ -102,12 +102,7 @@ func (o *Operations) loadEndpointInput(ctx context.Context, run *workflow.Run) (
 // fetchSettledConfig returns the node's running config. It refuses a node with a staged or trial config, which applying a third
 // one would lose.
 func (o *Operations) fetchSettledConfig(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (running []byte, err error) {
-	node, err := o.ConnectWith(ctx, cluster, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
 		running, err = readSettledConfig(ctx, node, s)
 		return err
 	})
@@ -186,7 +181,7 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 		if why, err := o.apiServerPendingReason(ctx, run, cluster, s); err != nil {
 			return err
 		} else if why != "" {
-			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+			return o.WaitAtMost("the API server of "+s.Name+" to be back: "+why, endpointPollInterval, controlPlaneTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
 				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 		}
@@ -250,7 +245,7 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 	slices.SortFunc(names, fleet.CompareNames)
 	list := strings.Join(names, ", ")
 	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(unreachableNodeTimeout) {
-		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointPollInterval))
+		return o.Wait("Talos on "+list+" to answer", endpointPollInterval)
 	}
 	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)
 	run.SetOutcome("Endpoint changed, some nodes skipped")
@@ -259,12 +254,7 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 
 // ApplyEndpoint sets the cluster's recorded endpoint in the node's config, unless the node already has it.
 func (o *Operations) ApplyEndpoint(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (changed bool, err error) {
-	node, err := o.ConnectWith(ctx, cluster, s)
-	if err != nil {
-		return false, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
 		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err
@@ -297,7 +287,7 @@ func (o *Operations) waitForEndpoint(ctx context.Context, run *workflow.Run) err
 		}
 	}
 	if err != nil {
-		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		return o.WaitAtMost("the Kubernetes API to answer at "+cluster.Endpoint, endpointPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}

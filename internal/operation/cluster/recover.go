@@ -161,7 +161,10 @@ func (o *Operations) recoveryServers(ctx context.Context, r recoveryState) (all 
 	return all, nil
 }
 
-func (o *Operations) withNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server, do func(context.Context, *talos.Node) error) error {
+// withNodeNoTimeout is like WithClusterNode for calls that may take as long as the step.
+func (o *Operations) withNodeNoTimeout(
+	ctx context.Context, cluster fleet.Cluster, s fleet.Server, do operation.NodeFunc,
+) error {
 	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return err
@@ -215,7 +218,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 	if err := recoveryKey.Set(ctx, run, r); err != nil {
 		return err
 	}
-	err = o.withNode(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
+	err = o.withNodeNoTimeout(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
 		return node.RecoverEtcd(ctx, o.Store.OpenEtcdSnapshot(ctx, snapshot), snapshot.HasChecksum)
 	})
 	if fleet.KindOf(err) == fleet.Conflict {
@@ -225,7 +228,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 }
 
 func (o *Operations) recoveryPause(run *workflow.Run, r recoveryState, waitingFor string) error {
-	return workflow.Wait(waitingFor, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
+	return o.WaitAtMost(waitingFor, recoverPollInterval, controlPlaneTimeout).WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("the snapshot %s is kept. When the control planes are back: %s", r.SnapshotID, operation.RetryCommand(run))
 }
 
@@ -256,7 +259,7 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		}
 		return o.Etcd.RecordMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
 	}
-	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(joinTimeout)).
+	return o.WaitAtMost("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, recoverPollInterval, joinTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
 }

@@ -31,7 +31,9 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 
 	errs := make([]error, len(workers))
 	operation.ForEachParallel(len(workers), func(i int) {
-		errs[i] = o.withNode(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
+		errs[i] = o.withNodeNoTimeout(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error {
+			return node.RestartKubelet(ctx)
+		})
 	})
 	for i, err := range errs {
 		if err != nil {
@@ -61,7 +63,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	manual, err := o.restartNamespacePods(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
 	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(controlPlaneTimeout):
-		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverPollInterval))
+		return o.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), recoverPollInterval)
 	case err != nil:
 		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
 		run.SetOutcome("Recovered, kube-system not restarted")

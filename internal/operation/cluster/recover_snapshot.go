@@ -120,7 +120,7 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 	reports := o.queryEtcdServices(ctx, &cluster, planes)
 	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
-		return workflow.Wait(report.server.Name+" to answer, so that its etcd data can be kept", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		return o.WaitAtMost(report.server.Name+" to answer, so that its etcd data can be kept", recoverPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, report := range reports {
@@ -285,7 +285,7 @@ func (o *Operations) fetchEtcdData(ctx context.Context, cluster fleet.Cluster, r
 		}
 	}()
 
-	err = o.withNode(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
+	err = o.withNodeNoTimeout(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
 		if report.etcd.State == "Running" {
 			return node.WriteEtcdSnapshot(ctx, s)
 		}

@@ -103,7 +103,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 	if err := o.requestEtcdWipe(ctx, run, cluster, toWipe); err != nil || len(pending) == 0 {
 		return err
 	}
-	return workflow.Wait(strings.Join(pending, ", ")+" to come back without etcd data", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
+	return o.WaitAtMost(strings.Join(pending, ", ")+" to come back without etcd data", recoverPollInterval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: pending}).
 		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.SnapshotID, pending[0], operation.RetryCommand(run))
 }
@@ -127,12 +127,10 @@ func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, p
 }
 
 func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (v talos.Volume, err error) {
-	err = o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-			all, err := node.Volumes(ctx)
-			v, _ = talos.FindVolume(all, talos.EtcdVolumeName(all))
-			return err
-		})
+	err = o.WithClusterNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) error {
+		all, err := node.Volumes(ctx)
+		v, _ = talos.FindVolume(all, talos.EtcdVolumeName(all))
+		return err
 	})
 	return v, err
 }
@@ -140,7 +138,9 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	errs := make([]error, len(planes))
 	operation.ForEachParallel(len(planes), func(i int) {
-		errs[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.WipeEtcd) })
+		errs[i] = o.WithClusterNode(ctx, &cluster, planes[i], func(ctx context.Context, node *talos.Node) error {
+			return node.WipeEtcd(ctx)
+		})
 	})
 	for i, s := range planes {
 		if errs[i] == nil {

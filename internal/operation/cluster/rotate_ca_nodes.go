@@ -146,7 +146,7 @@ func (o *Operations) nodeCAsPause(run *workflow.Run, c fleet.Cluster, s fleet.Se
 // rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers
 // and so holds the control plane lock. A reboot would wait for the rotation, which may be waiting for that very node.
 func (o *Operations) rotationPause(run *workflow.Run, waitingFor string, timeout time.Duration) *workflow.Pause {
-	return workflow.Wait(waitingFor, o.Paced(rotatePollInterval)).WithTimeout(o.Paced(timeout)).
+	return o.WaitAtMost(waitingFor, rotatePollInterval, timeout).
 		WithNote(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
 }
 
@@ -191,12 +191,7 @@ func (o *Operations) verifyNextRoundLogin(ctx context.Context, c fleet.Cluster, 
 	default:
 		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // our certificate is from the new CA
 	}
-	node, err := o.ConnectWith(ctx, &c, s)
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	return o.WithClusterNode(ctx, &c, s, func(ctx context.Context, node *talos.Node) error {
 		_, err := node.Version(ctx)
 		return err
 	})

@@ -85,12 +85,7 @@ func (o *Operations) localAddress(ctx context.Context, s fleet.Server) netip.Add
 }
 
 func (o *Operations) measureAt(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
-	node, err := o.ConnectWith(ctx, &c, s)
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	return o.WithClusterNode(ctx, &c, s, func(ctx context.Context, node *talos.Node) error {
 		local, seen, err := addressSeenBy(ctx, node)
 		if err != nil || !seen.IsValid() {
 			return err

@@ -107,7 +107,7 @@ func (o *Operations) providerFirewallPause(g providerGroup) *workflow.Pause {
 	if g.IsRobot() {
 		name, interval = "Robot", robotPollInterval
 	}
-	return workflow.Wait(name+" to change the firewall of "+g.Names(), o.Paced(interval))
+	return o.Wait(name+" to change the firewall of "+g.Names(), interval)
 }
 
 // withProviderTimeout limits a pause for a provider. Other errors pass through.

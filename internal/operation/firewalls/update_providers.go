@@ -227,7 +227,7 @@ func (o *Operations) sendChange(ctx context.Context, g providerGroup) error {
 func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []ProviderFirewall) error {
 	g, change := groupOf(silent, c.ID), silent[0].Record.Change
 	if o.Now().Sub(change.InEffectAt) < o.PacedTimeout(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
-		return workflow.Wait(g.Names()+" to answer a new connection", o.Paced(answerPollInterval))
+		return o.Wait(g.Names()+" to answer a new connection", answerPollInterval)
 	}
 
 	hash := change.New.Hash()

@@ -37,7 +37,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) 
 	if _, trying, err := u.ActiveTrial(ctx, m.ID); err != nil {
 		return err
 	} else if trying || u.isBusy(m.ID) {
-		return workflow.Wait("another change of "+m.Name+" to end", u.Paced(ingressPollInterval))
+		return u.Wait("another change of "+m.Name+" to end", ingressPollInterval)
 	}
 	node, err := u.ConnectWith(ctx, &u.plan.Cluster, m.Server)
 	if err != nil {
@@ -185,7 +185,7 @@ func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChan
 		if attempt > 0 { // it answers because the trial is over
 			break
 		}
-		return workflow.Wait(m.Name+" to try its rules again", u.Paced(ingressPollInterval)).WithTimeout(u.Paced(ingressNodeTimeout))
+		return u.WaitAtMost(m.Name+" to try its rules again", ingressPollInterval, ingressNodeTimeout)
 	}
 
 	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new rules, so no other node gets them. From Talos v1.10 on, it takes them back by itself", m.Name).
@@ -194,12 +194,7 @@ func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChan
 }
 
 func (u *ingressUpdate) readRunningConfig(ctx context.Context, s fleet.Server) (running []byte, err error) {
-	node, err := u.ConnectWith(ctx, &u.plan.Cluster, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = u.WithClusterNode(ctx, &u.plan.Cluster, s, func(ctx context.Context, node *talos.Node) error {
 		running, err = node.MachineConfig(ctx)
 		return err
 	})

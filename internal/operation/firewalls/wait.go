@@ -26,9 +26,9 @@ const (
 // settingsKey is the value in which an update notes the settings that it works on.
 const settingsKey workflow.Key[fleet.FirewallSettings] = "settings"
 
-// Wait pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
+// WaitForUpdate pauses an operation until the cluster's firewall agrees with the records, and starts an update if necessary. Call it
 // before a node gets an address, a port or a rescue system that the firewall must let in.
-func (o *Operations) Wait(ctx context.Context, run *workflow.Run, clusterID string) error {
+func (o *Operations) WaitForUpdate(ctx context.Context, run *workflow.Run, clusterID string) error {
 	if err := o.restoreIfNoMember(ctx, run.Operation()); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (o *Operations) Wait(ctx context.Context, run *workflow.Run, clusterID stri
 	if last.State == fleet.Waiting {
 		reason += ", which waits for " + last.WaitingFor
 	}
-	return workflow.Wait(reason, o.Paced(operation.ChildPollInterval))
+	return o.Wait(reason, operation.ChildPollInterval)
 }
 
 // Keep starts an update of a cluster's firewall if it no longer agrees with the records.

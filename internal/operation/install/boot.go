@@ -93,7 +93,7 @@ func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run) err
 		run.Log(ctx, "Talos answers at %s", s.Address())
 		return nil
 	}
-	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootPollInterval)).WithTimeout(o.Paced(diskBootTimeout)).
+	return o.WaitAtMost("a system on the disks of "+s.Name+" to answer", diskBootPollInterval, diskBootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("perhaps none of its disks holds a system, or the system opens no port: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Ref()))
 }

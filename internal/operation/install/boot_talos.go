@@ -110,5 +110,5 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 		what += nextAction
 		timeout = o.pauseTimeoutAfter(run, last, configFetchTimeout)
 	}
-	return workflow.Wait(what, o.Paced(configPollInterval)).WithTimeout(timeout).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
+	return o.Wait(what, configPollInterval).WithTimeout(timeout).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
 }

@@ -180,14 +180,14 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 		if err := o.startKernelLoad(ctx, run, session, s, state, k); err != nil {
 			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
 		}
-		return workflow.Wait("Talos' kernel to be loaded", o.Paced(writePollInterval))
+		return o.Wait("Talos' kernel to be loaded", writePollInterval)
 	}
 
 	if err := k.LoadError(status); err != nil {
 		return o.handleLoadFailure(ctx, run, options, state, k, status, err)
 	}
 	if status.Phase != "loaded" || status.Exit != 0 {
-		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
+		return o.WaitAtMost("Talos' kernel to be loaded ("+status.Phase+")", writePollInterval, writeTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).
 			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}

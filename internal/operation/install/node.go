@@ -52,7 +52,7 @@ func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) er
 	case len(all) > 0:
 		what = "the bootstrap of " + cluster.Name + ", operation " + all[0].ID
 	}
-	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).WithTimeout(bootstrapWaitTimeout).
+	return o.Wait(what, operation.NodePollInterval).WithTimeout(bootstrapWaitTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
@@ -106,7 +106,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", state.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
-	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval)).WithTimeout(o.Paced(nodeStartTimeout)).
+	return o.WaitAtMost("Talos on "+s.Name+" to answer with the cluster's certificates", nodePollInterval, nodeStartTimeout).
 		WithCause(fleet.Cause{Code: code, Address: s.Address()}).WithHint("%s", hint)
 }
 
@@ -163,7 +163,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	if err := o.pushConfig(ctx, run, s, driver); err != nil {
 		return false, err
 	}
-	return true, workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval))
+	return true, o.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", nodePollInterval)
 }
 
 func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, state installState) error {
@@ -217,7 +217,7 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) er
 	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be Broken if this is a retry
 		return err
 	}
-	if err := o.firewalls.Wait(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
+	if err := o.firewalls.WaitForUpdate(ctx, run, s.Assignment.ClusterID); err != nil { // others may have joined since it got its config
 		return err
 	}
 	if err := o.taintOnceRegistered(ctx, run, s); err != nil {
@@ -249,7 +249,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		}
 		return o.setFinalState(ctx, run, s)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
-		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
+		return o.WaitAtMost("node "+s.Hostname()+" to be there for its labels: "+err.Error(), operation.NodePollInterval, operation.NodeReadyTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err

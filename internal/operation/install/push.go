@@ -119,7 +119,7 @@ const (
 // waitForMaintenanceMode waits for maintenance mode, and restarts a machine that does not get there.
 func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, p pushState) error {
 	if !p.SendingAt.IsZero() {
-		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushPollInterval))
+		return o.Wait("Talos to restart its API with the config", pushPollInterval)
 	}
 	if err := o.liftLimitIfLockedOut(ctx, run, s); err != nil {
 		return err
@@ -128,13 +128,13 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
-		return workflow.Wait(what, o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+		return o.Wait(what, pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 	}
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+	return o.Wait(what+nextAction, pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 }
 
 // verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
@@ -197,7 +197,7 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return workflow.Wait("the machine to report its hardware ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
+		return o.Wait("the machine to report its hardware ("+err.Error()+")", pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
@@ -206,7 +206,7 @@ func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen 
 // until then.
 func (o *Operations) waitIfDiscovering(err error, firstSeen time.Time) error {
 	if o.Now().Sub(firstSeen) < o.PacedTimeout(diskDiscoveryTimeout) {
-		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(pushPollInterval))
+		return o.Wait("the machine to detect its hardware ("+err.Error()+")", pushPollInterval)
 	}
 	return err
 }
@@ -244,7 +244,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case err == nil:
 		return o.recordConfigSent(ctx, run, s, p, reply)
 	case kind == fleet.Unavailable: // it may have received the config
-		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
+		return o.Wait("Talos to say that it has the config ("+err.Error()+")", pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
 	p.SendingAt = time.Time{}

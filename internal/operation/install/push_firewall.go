@@ -42,7 +42,7 @@ func (o *Operations) limitMaintenanceMode(ctx context.Context, run *workflow.Run
 		}
 		run.Log(ctx, "limiting the Talos API to the manager (%s) until the server has its machine config", address)
 	}
-	return o.firewalls.Wait(ctx, run, s.Assignment.ClusterID)
+	return o.firewalls.WaitForUpdate(ctx, run, s.Assignment.ClusterID)
 }
 
 // findPushSource returns an invalid address if the server's firewall needs no limit, or cannot have one.

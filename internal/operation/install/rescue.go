@@ -137,7 +137,7 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	if err != nil {
 		return err
 	}
-	if err := o.firewalls.Wait(ctx, run, s.Assignment.ClusterID); err != nil {
+	if err := o.firewalls.WaitForUpdate(ctx, run, s.Assignment.ClusterID); err != nil {
 		return err
 	}
 	if s.Provider == fleet.Manual {
@@ -378,7 +378,7 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 		if otherErr != nil || moved.Address() == s.Address() {
 			return cmp.Or(otherErr, err)
 		}
-		return workflow.Wait("the rescue system to answer at "+moved.RescueAddress(), o.Paced(probeInterval[s.Provider]))
+		return o.Wait("the rescue system to answer at "+moved.RescueAddress(), probeInterval[s.Provider])
 	case kind == fleet.Unauthorized, kind == fleet.Refused && !errors.Is(err, rescue.ErrHostKey):
 		missed, otherErr := o.hasMissedRescue(ctx, run, s, driver)
 		if otherErr != nil {
@@ -424,7 +424,7 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 
 	pause := workflow.Wait(waitingFor+next, max(o.Paced(probeInterval[s.Provider]), o.Now().Sub(boot.ResetAt)/20))
 	if boot.Resets.ManualOnly {
-		pause = workflow.Wait(waitingFor+next, o.Paced(manualRestartPollInterval)).WithTimeout(o.Paced(manualRestartTimeout)).
+		pause = o.WaitAtMost(waitingFor+next, manualRestartPollInterval, manualRestartTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
 			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}

@@ -86,7 +86,7 @@ func (o *Operations) waitForEarlierWrite(ctx context.Context, session *rescue.Se
 	if err != nil || !status.Running {
 		return err
 	}
-	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
+	return o.WaitAtMost("the write of an earlier attempt to end ("+status.String()+")", writePollInterval, writeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
 		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 }
@@ -106,7 +106,7 @@ func (o *Operations) waitForDiskIDs(run *workflow.Run, s fleet.Server, facts fle
 		missing = missing || d.ID() == ""
 	}
 	if missing {
-		return workflow.Wait("the disks to be identified", o.Paced(3*time.Second))
+		return o.Wait("the disks to be identified", 3*time.Second)
 	}
 	return nil
 }

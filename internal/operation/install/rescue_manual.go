@@ -46,7 +46,7 @@ func (o *Operations) manualBootPause(run *workflow.Run, s fleet.Server, p ProbeR
 	if p.Found == FoundNoAccess || p.Found == FoundInstalled {
 		interval = manualSlowPollInterval
 	}
-	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(interval)).WithTimeout(o.Paced(manualBootTimeout)).
+	return o.WaitAtMost("somebody to boot the rescue system of "+s.Name+": "+p.Text, interval, manualBootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
 }
 

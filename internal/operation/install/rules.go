@@ -76,7 +76,7 @@ func (o *Operations) waitForConfigLabels(ctx context.Context, s fleet.Server, n 
 	if missing, _ := n.MissingLabelsAndTaints(facts.Labels, nil); len(missing) == 0 {
 		return err
 	}
-	return workflow.Wait("Talos to label node "+n.Name, o.Paced(operation.NodePollInterval))
+	return o.Wait("Talos to label node "+n.Name, operation.NodePollInterval)
 }
 
 // removeStartupTaintFromConfig leaves the node without config drift. It returns a pause while the kubelet restarts.
@@ -90,7 +90,7 @@ func (o *Operations) removeStartupTaintFromConfig(ctx context.Context, run *work
 		return err
 	}
 	if onTrial { // an apply would make the trial permanent
-		return workflow.Wait("the firewall's trial on "+s.Name+" to end", o.Paced(operation.NodePollInterval))
+		return o.Wait("the firewall's trial on "+s.Name+" to end", operation.NodePollInterval)
 	}
 	wanted, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil || machineconfig.HasStartupTaint(wanted.YAML) {
@@ -104,7 +104,7 @@ func (o *Operations) removeStartupTaintFromConfig(ctx context.Context, run *work
 		return err
 	}
 	run.Log(ctx, "removed the startup taint from its machine config")
-	return workflow.Wait("the kubelet of "+s.Name+" to restart", o.Paced(operation.ServiceRestartDelay))
+	return o.Wait("the kubelet of "+s.Name+" to restart", operation.ServiceRestartDelay)
 }
 
 // formatLabelsAndTaints lists labels and taints in the notation of kubectl.

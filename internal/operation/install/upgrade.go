@@ -102,7 +102,7 @@ func (o *Operations) readNewNode(ctx context.Context, run *workflow.Run) (n newN
 }
 
 func (o *Operations) bootPause(run *workflow.Run, s fleet.Server) error {
-	return workflow.Wait("Talos on "+s.Name+" to boot", o.Paced(nodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
+	return o.WaitAtMost("Talos on "+s.Name+" to boot", nodePollInterval, operation.NodeReadyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. Then: %s. If it restarts again and again, correct or remove its own extensions, and start over: %s", operation.RetryCommand(run), fleet.Command("server install", s.Ref()))
 }
@@ -297,12 +297,9 @@ func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n new
 }
 
 func (o *Operations) applyWithoutReboot(ctx context.Context, s fleet.Server, config []byte) error {
-	node, err := o.Connect(ctx, s)
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyWithoutReboot(ctx, config) })
+	return o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
+		return node.ApplyWithoutReboot(ctx, config)
+	})
 }
 
 // warnIfExtensionsDiffer reports own extensions that were set or removed too late for the install.

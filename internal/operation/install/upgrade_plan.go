@@ -71,7 +71,7 @@ func (o *Operations) waitForCertificateIssuer(ctx context.Context, s fleet.Serve
 	if err != nil || machineconfig.UsesDiscoveryService(rendered.YAML) {
 		return err
 	}
-	return workflow.Wait("a control plane of "+rendered.Cluster.Name+" to be installed", o.Paced(30*time.Second))
+	return o.Wait("a control plane of "+rendered.Cluster.Name+" to be installed", 30*time.Second)
 }
 
 // decideUpgrade reports whether the node needs an upgrade before it joins. It refuses one that would fail, while the disk is

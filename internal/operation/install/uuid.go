@@ -223,6 +223,6 @@ func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, o.Paced(nodePollInterval)).
+	return o.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, nodePollInterval).
 		WithTimeout(o.pauseTimeoutAfter(run, last, nodeStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

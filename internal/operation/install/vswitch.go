@@ -192,8 +192,8 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 		return true, nil
 	}
 	if fleet.KindOf(err) == fleet.Conflict {
-		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", describeMoves(all), err), o.Paced(vswitchPollInterval)).
-			WithTimeout(o.Paced(operation.BusyTimeout)).WithAttempts(busyAttempts, o.Paced(busyRest)).
+		err = o.WaitAtMost(fmt.Sprintf("Robot to move %s (%v)", describeMoves(all), err), vswitchPollInterval, operation.BusyTimeout).
+			WithAttempts(busyAttempts, o.Paced(busyRest)).
 			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return false, err
@@ -213,7 +213,7 @@ func (o *Operations) isOtherLeaderActive(ctx context.Context, run *workflow.Run,
 }
 
 func (o *Operations) batchPause(leader batchLeader) error {
-	return workflow.Wait("Robot to move it together with "+leader.ServerName, o.Paced(leaderPollInterval))
+	return o.Wait("Robot to move it together with "+leader.ServerName, leaderPollInterval)
 }
 
 const maxVSwitchMembers = 100

@@ -45,7 +45,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 		if err := o.startWrite(ctx, run, session, s, state, w); err != nil {
 			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
 		}
-		return workflow.Wait("the image to be written", o.Paced(writePollInterval))
+		return o.Wait("the image to be written", writePollInterval)
 	}
 
 	done, total := status.Progress()
@@ -55,7 +55,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	}
 
 	if status.Phase != "written" || status.Exit != 0 {
-		return workflow.Wait("the image to be written ("+status.String()+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
+		return o.WaitAtMost("the image to be written ("+status.String()+")", writePollInterval, writeTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{state.Disk}}).
 			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}

@@ -98,7 +98,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 		return o.waitIfUnavailable(req, err)
 	}
 	if !plan.isNoop() && !plan.Diff.NetworkChanges().Empty() { // it may bring an address, or end KubeSpan, also on trial
-		if err := o.firewalls.Wait(ctx, run, req.Cluster.ID); err != nil {
+		if err := o.firewalls.WaitForUpdate(ctx, run, req.Cluster.ID); err != nil {
 			return err
 		}
 	}
@@ -256,7 +256,7 @@ func (o *Operations) waitIfUnavailable(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(servicePollInterval)).WithTimeout(o.Paced(nodeBusyTimeout)).
+	return o.WaitAtMost("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", servicePollInterval, nodeBusyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 

@@ -32,7 +32,7 @@ func (o *Operations) verifyManifests(ctx context.Context, run *workflow.Run, req
 	}
 	what := "Talos on " + req.Server.Name + " to apply its manifests"
 	if o.Now().Sub(state.SentAt) < o.Paced(configEffectDelay) {
-		return workflow.Wait(what, o.Paced(servicePollInterval))
+		return o.Wait(what, servicePollInterval)
 	}
 	status, err := o.InspectManifests(ctx, req.Cluster, req.Server)
 	why := status.Failure
@@ -46,7 +46,7 @@ func (o *Operations) verifyManifests(ctx context.Context, run *workflow.Run, req
 	case why == "":
 		return nil
 	}
-	return workflow.Wait(what+": "+why, o.Paced(manifestPollInterval)).WithTimeout(o.Paced(manifestTimeout)).
+	return o.WaitAtMost(what+": "+why, manifestPollInterval, manifestTimeout).
 		WithHint("the node has the new config. Fix or remove the manifest's patch, then: %s", operation.RetryCommand(run))
 }
 

@@ -122,7 +122,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
-		return workflow.Wait("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config was only tried, so a reboot ends it: %s", hardRebootHint(req.Server))
 	case err != nil:
@@ -150,7 +150,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 // the node never got the new config, so the trial is repeated.
 func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, running, persistent []byte) error {
 	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TryTimeout); !tried || !trial.WasUnreachable {
-		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)))
+		return o.clearNetworkTrial(ctx, run, req, o.WaitAtMost(req.Server.Name+" to try the config again", servicePollInterval, serviceTimeout))
 	}
 
 	same, err := patches.Equivalent(running, persistent)
@@ -184,7 +184,7 @@ func (o *Operations) clearNetworkTrial(ctx context.Context, run *workflow.Run, r
 }
 
 func (o *Operations) configEffectPause(req operation.Request, interval time.Duration) error {
-	return workflow.Wait("the new config to be in effect on "+req.Server.Name, o.Paced(interval)).WithTimeout(o.Paced(serviceTimeout))
+	return o.WaitAtMost("the new config to be in effect on "+req.Server.Name, interval, serviceTimeout)
 }
 
 // waitForUserNetworkTrial waits until a network change that a user is trying is in effect and the node answers a new connection.

@@ -92,10 +92,10 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		what, after = strings.Join(state.Services, ", ")+" on "+req.Server.Name+" to restart", operation.ServiceRestartDelay
 	}
 	if o.Now().Sub(state.SentAt) < o.Paced(after) {
-		return workflow.Wait(what, o.Paced(servicePollInterval))
+		return o.Wait(what, servicePollInterval)
 	}
 	if _, bootErr := o.BootID(ctx, req.Server); bootErr != nil {
-		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. An unreachable node gets it only with a new install: %s, then %s",
 				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
@@ -106,7 +106,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 
 	if req.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(state.Services, "kube-apiserver") {
 		if _, err := o.KubernetesVersionAt(ctx, req.Cluster, "https://"+net.JoinHostPort(req.Server.Address(), operation.APIPort)); err != nil {
-			return workflow.Wait("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+			return o.WaitAtMost("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err), servicePollInterval, serviceTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{req.Server.Name}}).
 				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 		}
@@ -140,7 +140,7 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 		return nil
 	}
 	what := "the kubelet of " + req.Server.Name + " to report to Kubernetes" + o.KubeletFailureSuffix(ctx, req.Server)
-	return workflow.Wait(what, o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+	return o.WaitAtMost(what, servicePollInterval, serviceTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Ref(), "kubelet"), operation.RetryCommand(run))
 }

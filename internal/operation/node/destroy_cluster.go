@@ -61,7 +61,7 @@ func (o *Operations) deleteServers(ctx context.Context, run *workflow.Run) error
 	if err := doomedKey.Set(ctx, run, d); err != nil || d.Deleted == len(d.Servers) {
 		return err
 	}
-	return workflow.Wait("the next server's turn", o.Paced(100*time.Millisecond))
+	return o.Wait("the next server's turn", 100*time.Millisecond)
 }
 
 func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed doomedServer) error {

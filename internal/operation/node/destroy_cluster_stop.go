@@ -61,7 +61,7 @@ func (o *Operations) stopOtherOperations(ctx context.Context, run *workflow.Run)
 			return err
 		}
 	}
-	return workflow.Wait(active[0].Kind+" to end", o.Paced(bootPollInterval)).WithTimeout(o.Paced(operation.BusyTimeout)).
+	return o.WaitAtMost(active[0].Kind+" to end", bootPollInterval, operation.BusyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeBusy}).
 		WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", active[0].ID))
 }
@@ -117,5 +117,5 @@ func (o *Operations) resolveSentOrders(ctx context.Context, run *workflow.Run) e
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {
 		return err
 	}
-	return workflow.Wait("Hetzner to show whether it has created "+order.Name+" (up to 15 minutes)", o.Paced(operation.ChildPollInterval))
+	return o.Wait("Hetzner to show whether it has created "+order.Name+" (up to 15 minutes)", operation.ChildPollInterval)
 }

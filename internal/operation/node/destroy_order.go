@@ -198,7 +198,7 @@ func (o *Operations) sendDeletion(ctx context.Context, own ownership, before fun
 	case err != nil:
 		return err
 	}
-	return workflow.Wait("Hetzner to delete "+order.Name, o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout))
+	return o.WaitAtMost("Hetzner to delete "+order.Name, bootPollInterval, bootTimeout)
 }
 
 // forgetServer deletes the record of a deleted server. An operation's page takes the name from the order.

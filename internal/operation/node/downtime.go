@@ -157,7 +157,7 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 	case alreadySent && bootErr != nil && state.BootID != "": // it is going down; this proves nothing if it was unreachable before
 		return nil
 	case alreadySent && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))):
-		return workflow.Wait("a sign that this was ordered before the manager stopped", o.Paced(providerActionDelay/4))
+		return o.Wait("a sign that this was ordered before the manager stopped", providerActionDelay/4)
 	case bootErr != nil && !hard:
 		return talosUnreachableError(req.Server, bootErr)
 	}
@@ -226,7 +226,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 	if err == nil {
 		what = "Talos on " + s.Name + " to stop what runs on it"
 	}
-	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+	return o.WaitAtMost(what, bootPollInterval, bootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. %s", hardRebootHint(s))
 }

@@ -62,12 +62,9 @@ func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s f
 	}); err != nil {
 		return err
 	}
-	node, err := o.Connect(ctx, s)
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.WriteConfigCode(ctx, code) })
+	return o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
+		return node.WriteConfigCode(ctx, code)
+	})
 }
 
 // deleteVolumes has Talos delete the volumes and reboot. A node that keeps its machine config first gets the new encryption
@@ -180,7 +177,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	if configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && configCode.OperationID == run.ID() && configCode.Refusal != "" {
 		what += " (it got none: " + configCode.Refusal + ")"
 	}
-	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
+	return o.WaitAtMost("Talos on "+s.Name+" "+what, bootPollInterval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. To keep waiting: %s. To install it again: %s, then %s",
 			operation.RetryCommand(run), fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
@@ -209,7 +206,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		if o.Now().Sub(run.StepStarted()) > o.PacedTimeout(wipeTimeout) {
 			return err
 		}
-		return workflow.Wait("the machine to detect its hardware ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
+		return o.WaitAtMost("the machine to detect its hardware ("+err.Error()+")", bootPollInterval, wipeTimeout+hardwareDiscoveryTimeout)
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err != nil {

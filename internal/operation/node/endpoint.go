@@ -77,7 +77,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
-	return workflow.Wait("the nodes to know the new endpoint "+state.NewEndpoint, o.Paced(operation.WakeFallbackInterval))
+	return o.Wait("the nodes to know the new endpoint "+state.NewEndpoint, operation.WakeFallbackInterval)
 }
 
 // hasEndpointChanged reports whether this operation or a person has changed the cluster's endpoint since the operation began.
@@ -104,8 +104,8 @@ func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run
 			return p, nil
 		}
 	}
-	return successor, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildPollInterval)).
-		WithTimeout(o.Paced(blockedTimeout)).WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
+	return successor, o.WaitAtMost("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", operation.ChildPollInterval, blockedTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))
 }
 

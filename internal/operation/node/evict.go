@@ -124,7 +124,7 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
+	return o.WaitAtMost("the Kubernetes API to answer ("+talos.ErrorText(err)+")", drainPollInterval, apiUnreachableTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
 }
 
@@ -141,9 +141,9 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 		case err != nil:
 			return err
 		case len(result.Terminating) > 0:
-			return workflow.Wait(formatPods(result.Terminating)+" to leave node "+req.Server.Hostname(), o.Paced(drainPollInterval))
+			return o.Wait(formatPods(result.Terminating)+" to leave node "+req.Server.Hostname(), drainPollInterval)
 		case len(result.LastReplicas) > 0:
-			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas), o.Paced(drainPollInterval))
+			return o.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas), drainPollInterval)
 		case len(result.Stuck) > 0:
 			return o.handleStuckPods(ctx, run, req, result.Stuck)
 		case len(result.Skipped) > 0:
@@ -167,7 +167,7 @@ func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run)
 		}
 		list := strings.Join(volumes, ", ")
 		if o.Now().Sub(run.StepStarted()) < o.Paced(volumeDetachTimeout) {
-			return workflow.Wait("volumes to be detached: "+list, o.Paced(drainPollInterval))
+			return o.Wait("volumes to be detached: "+list, drainPollInterval)
 		}
 		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may have to wait elsewhere until it is back", fleet.FormatDuration(volumeDetachTimeout), list)
 		return nil
@@ -236,7 +236,7 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 	if err := stuckPodsKey.Set(ctx, run, state); err != nil || due || len(stuck) == 0 {
 		return err
 	}
-	return workflow.Wait(formatPodsWithReasons(stuck), o.Paced(drainPollInterval))
+	return o.Wait(formatPodsWithReasons(stuck), drainPollInterval)
 }
 
 // markStaying lets the given pods stay on the node. It ignores pods that were not stuck when the decision was requested.

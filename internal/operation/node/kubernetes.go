@@ -204,7 +204,7 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	})
 	for i, why := range behind {
 		if why != "" {
-			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why), o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
+			return o.WaitAtMost(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why), servicePollInterval, componentStartTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{controlPlanes[i].Name}}).
 				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
 		}
@@ -286,8 +286,8 @@ func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, s
 	for _, s := range servers {
 		isBehind := func(n kube.Node) bool { return n.Name == s.Hostname() && n.Version != version }
 		if slices.ContainsFunc(nodes, isBehind) && !state.IsSkipped(s.ID) {
-			return workflow.Wait("the kubelet of "+s.Name+" to run "+version, o.Paced(servicePollInterval)).
-				WithTimeout(o.Paced(componentStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{s.Name}}).
+			return o.WaitAtMost("the kubelet of "+s.Name+" to run "+version, servicePollInterval, componentStartTimeout).
+				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{s.Name}}).
 				WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
 	}

@@ -217,6 +217,6 @@ func (o *Operations) waitUntilUpgradable(ctx context.Context, run *workflow.Run)
 }
 
 func (o *Operations) clusterNotReadyPause(req operation.Request, why string) error {
-	return workflow.Wait(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why), o.Paced(clusterPollInterval)).WithTimeout(o.Paced(clusterReadyTimeout)).
+	return o.WaitAtMost(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why), clusterPollInterval, clusterReadyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

@@ -38,7 +38,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		return err
 	}
 	if state.Summary != "" && !state.Reboots && o.Now().Sub(state.SentAt) < o.Paced(operation.ServiceRestartDelay) {
-		return workflow.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", o.Paced(servicePollInterval))
+		return o.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", servicePollInterval)
 	}
 	why := ""
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
@@ -56,7 +56,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		return nil
 	}
 	why += o.KubeletFailureSuffix(ctx, req.Server)
-	return workflow.Wait(req.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
+	return o.WaitAtMost(req.Server.Name+" to run the new version of Kubernetes: "+why, servicePollInterval, componentStartTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
 }

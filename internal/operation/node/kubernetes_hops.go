@@ -217,7 +217,7 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operatio
 	options.To = h.To
 	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.ChildKey, ClusterID: req.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildPollInterval))
+		return o.Wait("the other upgrade of Kubernetes to end", operation.ChildPollInterval)
 	}
 	if err != nil {
 		return err
@@ -236,7 +236,7 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operatio
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).
 			WithHint("see what stopped it: %s. To continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	case op.State == fleet.Asking:
-		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeFallbackInterval))
+		return o.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command, operation.WakeFallbackInterval)
 	}
-	return workflow.Wait("the upgrade to Kubernetes "+h.To, o.Paced(operation.WakeFallbackInterval))
+	return o.Wait("the upgrade to Kubernetes "+h.To, operation.WakeFallbackInterval)
 }

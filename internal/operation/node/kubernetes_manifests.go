@@ -40,12 +40,7 @@ func (o *Operations) fetchManifests(ctx context.Context, cluster fleet.Cluster) 
 
 // fetchManifestsFrom returns one control plane's manifests, and the URL from which it downloads some of them, if any.
 func (o *Operations) fetchManifestsFrom(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (all []map[string]any, remoteURL string, err error) {
-	node, err := o.ConnectWith(ctx, &cluster, s)
-	if err != nil {
-		return nil, "", err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.WithClusterNode(ctx, &cluster, s, func(ctx context.Context, node *talos.Node) (err error) {
 		if all, err = node.Manifests(ctx); err == nil {
 			remoteURL, err = node.RemoteManifestURL(ctx)
 		}

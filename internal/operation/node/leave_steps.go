@@ -72,7 +72,7 @@ func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req 
 		return nil
 	}
 	if unhealthy {
-		return workflow.Wait("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem, o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
+		return o.WaitAtMost("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem, drainPollInterval, apiUnreachableTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
@@ -131,7 +131,7 @@ func (o *Operations) unassignServer(ctx context.Context, run *workflow.Run) erro
 	}
 	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, req.Server.ID, lostAt)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the record of "+req.Server.Name+" to be left alone", o.Paced(bootPollInterval))
+		return o.Wait("the record of "+req.Server.Name+" to be left alone", bootPollInterval)
 	}
 	if err == nil {
 		run.Log(ctx, "%s belongs to no cluster", req.Server.Name)

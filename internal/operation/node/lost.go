@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
-	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // waitUntilKnownDead waits until neither Kubernetes nor etcd considers a lost node alive. The manager may be the only one that
@@ -18,7 +17,7 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 	if err != nil || why == "" {
 		return err
 	}
-	return workflow.Wait("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, o.Paced(drainPollInterval)).WithTimeout(o.Paced(blockedTimeout)).
+	return o.WaitAtMost("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, drainPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("the manager itself may be cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 

@@ -141,7 +141,7 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 	if node, err := k.Node(ctx, s.Hostname()); err != nil || !node.Ready {
 		return nil
 	}
-	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+	return o.WaitAtMost("Kubernetes to notice that "+s.Name+" is off", bootPollInterval, bootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it anyway: %s", fleet.Command("server power", s.Ref(), "cycle"))
 }

@@ -58,5 +58,5 @@ func (o *Operations) waitForSuccessorPrepared(ctx context.Context, run *workflow
 	if err != nil || op.Step == operation.HoldStep {
 		return err
 	}
-	return o.forwardInstallQuestion(ctx, run, state, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
+	return o.forwardInstallQuestion(ctx, run, state, s, op, o.Wait(s.Name+" to be checked in its rescue system", operation.ChildPollInterval))
 }

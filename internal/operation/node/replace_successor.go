@@ -125,7 +125,7 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 			return err
 		}
 	}
-	return o.forwardInstallQuestion(ctx, run, state, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
+	return o.forwardInstallQuestion(ctx, run, state, s, op, o.Wait(s.Name+" to be installed", operation.WakeFallbackInterval))
 }
 
 // ensureInstallChild starts the new server's install, or finds the existing one.
@@ -147,7 +147,7 @@ func (o *Operations) forwardInstallQuestion(ctx context.Context, run *workflow.R
 			return err
 		}
 	}
-	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.ChildPollInterval))
+	return o.Wait("an answer to the question of "+s.Name, operation.ChildPollInterval)
 }
 
 // checkSuccessorAssigned refuses a new server that is no longer assigned to the cluster.
@@ -188,7 +188,7 @@ func (o *Operations) waitUntilSuccessorCanTakeOver(ctx context.Context, run *wor
 func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child workflow.Request, targetName string) (fleet.Operation, error) {
 	id, err := run.StartChild(ctx, child)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, workflow.Wait("another operation on "+targetName+" to end", o.Paced(operation.ChildPollInterval))
+		return fleet.Operation{}, o.Wait("another operation on "+targetName+" to end", operation.ChildPollInterval)
 	}
 	if err != nil {
 		return fleet.Operation{}, err

@@ -125,7 +125,7 @@ func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
 	}
 	err = o.Store.SetState(ctx, s.ID, s.State, fleet.Known)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the record of "+s.Name+" to be left alone", o.Paced(bootPollInterval))
+		return o.Wait("the record of "+s.Name+" to be left alone", bootPollInterval)
 	}
 	if err == nil {
 		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Ref()), fleet.UnassignCommand(s.Ref()))

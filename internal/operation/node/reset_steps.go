@@ -68,7 +68,7 @@ func (o *Operations) canLeaveEtcdGracefully(ctx context.Context, req operation.R
 	if err != nil || v.RunsSeparateEtcd || v.HasQuorumAfterRemoval() || acceptsLoss {
 		return v.HasQuorumAfterRemoval() && !v.RunsSeparateEtcd, err
 	}
-	return false, workflow.Wait(fmt.Sprintf("etcd of %s to be healthy without %s: %s", req.Cluster.Name, req.Server.Name, v), o.Paced(drainPollInterval)).WithTimeout(o.Paced(blockedTimeout)).
+	return false, o.WaitAtMost(fmt.Sprintf("etcd of %s to be healthy without %s: %s", req.Cluster.Name, req.Server.Name, v), drainPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
 		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }

@@ -108,12 +108,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 }
 
 func (o *Operations) fetchVolumes(ctx context.Context, s fleet.Server) (all []talos.Volume, err error) {
-	node, err := o.Connect(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		all, err = node.Volumes(ctx)
 		return err
 	})
@@ -259,7 +254,7 @@ func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run) erro
 		return nil
 	}
 	if o.Now().Sub(run.StepStarted()) < o.Paced(maxBootTime) {
-		return workflow.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again", o.Paced(bootPollInterval))
+		return o.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again", bootPollInterval)
 	}
 	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.FormatDuration(maxBootTime))
 	return nil
@@ -272,7 +267,7 @@ const (
 )
 
 func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, waitingFor string, interval time.Duration) error {
-	return workflow.Wait("Talos on "+s.Name+" "+waitingFor, o.Paced(interval)).WithTimeout(o.Paced(wipeTimeout)).
+	return o.WaitAtMost("Talos on "+s.Name+" "+waitingFor, interval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("it is unknown whether it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
 }

@@ -98,7 +98,7 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	wait := func(what string) error {
-		return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+		return o.WaitAtMost(what, bootPollInterval, bootTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
 	}
 	if _, bootErr := o.BootID(ctx, s); bootErr == nil {
@@ -160,7 +160,7 @@ func (o *Operations) releaseCordonWhenNotReady(ctx context.Context, run *workflo
 	case err != nil:
 		return err
 	case n.Ready:
-		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout))
+		return o.WaitAtMost("Kubernetes to notice that node "+node+" is off", bootPollInterval, bootTimeout)
 	}
 	return k.UncordonFor(ctx, node, run.ID())
 }

@@ -42,7 +42,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 		return operation.CountTransferFailure(ctx, run, fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run)))
 	case !done:
-		return workflow.Wait(req.Server.Name+" to fetch the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return o.WaitAtMost(req.Server.Name+" to fetch the installer", installPollInterval, installTimeout).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
 	if u.InstallerPulled = true; !u.InOneCall { // Talos' own upgrade call pulls it again, and needs the original name
@@ -124,7 +124,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 		}
 	})
 	run.Log(ctx, "installing Talos %s", u.To)
-	return workflow.Wait("the installer of Talos "+u.To, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+	return o.WaitAtMost("the installer of Talos "+u.To, installPollInterval, installTimeout)
 }
 
 // refetchInstaller returns a pause until the node has the installer again. Talos deletes images that are unused for an hour, and
@@ -141,7 +141,7 @@ func (o *Operations) refetchInstaller(ctx context.Context, run *workflow.Run, re
 	case err != nil:
 		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
 	case !done:
-		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+		return o.WaitAtMost(req.Server.Name+" to see whether it still has the installer", installPollInterval, installTimeout)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 		run.Warn(ctx, "the result of the installer is unknown: the reboot will show it")
 		return o.recordStagedTalos(ctx, req.Server, installer.Version, installer.BootID)
 	}
-	return workflow.Wait("the installer of Talos "+installer.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
+	return o.WaitAtMost("the installer of Talos "+installer.Version+why, installPollInterval, installTimeout).
 		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", req.Server.Ref()))
 }
 
@@ -189,7 +189,7 @@ func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server,
 	if err == nil && !busy && o.Now().After(installer.StartedAt.Add(o.Paced(installerStartGrace))) {
 		return nil
 	}
-	return workflow.Wait("the installer of Talos "+installer.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
+	return o.WaitAtMost("the installer of Talos "+installer.Version+" on "+s.Name+" to end", installPollInterval, installTimeout).
 		WithHint("it has run for too long. %s", hardRebootHint(s))
 }
 
@@ -298,7 +298,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		}
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When that is fixed: %s", operation.RetryCommand(run))
 	case !done:
-		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
+		return o.WaitAtMost("Talos to begin with its upgrade", installPollInterval, installTimeout)
 	}
 	run.Log(ctx, "Talos was told to upgrade itself, and to restart")
 	return o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, "")

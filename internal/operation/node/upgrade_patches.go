@@ -102,7 +102,7 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
 	run.Log(ctx, "the node boots with the machine config of the settings from now on")
-	return workflow.Wait(req.Server.Name+" to have its machine config", o.Paced(servicePollInterval)).WithTimeout(o.Paced(nodeBusyTimeout))
+	return o.WaitAtMost(req.Server.Name+" to have its machine config", servicePollInterval, nodeBusyTimeout)
 }
 
 // installerRejectsConfigError reports that the node must run another machine config before the upgrade. A staged one is not enough.

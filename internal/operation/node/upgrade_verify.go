@@ -138,6 +138,6 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 		return nil
 	}
 	what := "Talos on " + req.Server.Name + " to report that it is ready, and to keep its new version" + o.KubeletFailureSuffix(ctx, req.Server)
-	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(fallbackRemovalTimeout)).
+	return o.WaitAtMost(what, bootPollInterval, fallbackRemovalTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("see what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

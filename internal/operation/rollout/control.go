@@ -188,7 +188,7 @@ func (c *Controller) CheckPauseAndStop(ctx context.Context, run *workflow.Run) e
 		}
 		return workflow.ErrFenced
 	case control.PausedBy != "":
-		return workflow.Wait(control.pauseReason(), c.ops.Paced(pausedPollInterval))
+		return c.ops.Wait(control.pauseReason(), pausedPollInterval)
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (sc *scheduler) pause(active []int) error {
 		}
 		return workflow.Wait(fleet.JoinTruncated(sc.state.Names(active), maxNamesInSentence)+" to be done", interval)
 	case sc.control.PausedBy != "":
-		return workflow.Wait(sc.control.pauseReason(), sc.c.ops.Paced(pausedPollInterval))
+		return sc.c.ops.Wait(sc.control.pauseReason(), pausedPollInterval)
 	}
 	return workflow.Wait(sc.waitingFor, cmp.Or(sc.pollInterval, sc.c.ops.Paced(operation.ChildPollInterval)))
 }

@@ -80,7 +80,7 @@ func (c *Controller) waitOrAsk(ctx context.Context, run *workflow.Run, m missing
 		m.Since = c.ops.Now()
 	}
 	if c.ops.Now().Sub(m.Since) < c.ops.PacedTimeout(missingTimeout) {
-		return cmp.Or[error](missingKey.Set(ctx, run, m), workflow.Wait(names+" to be reachable", c.ops.Paced(missingPollInterval)))
+		return cmp.Or[error](missingKey.Set(ctx, run, m), c.ops.Wait(names+" to be reachable", missingPollInterval))
 	}
 
 	q := fleet.Question{

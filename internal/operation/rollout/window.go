@@ -112,7 +112,7 @@ func (sc *scheduler) checkPolicyApply(ctx context.Context, s fleet.Server, pendi
 	case why != "":
 		return true, sc.skipNode(ctx, &sc.state.Nodes[pending[0]], why)
 	case in.WaitsFor != "" && sc.control.WindowOverriddenBy == "":
-		return false, workflow.Wait(in.WaitsFor, sc.c.ops.Paced(time.Minute))
+		return false, sc.c.ops.Wait(in.WaitsFor, time.Minute)
 	}
 	return false, nil
 }
