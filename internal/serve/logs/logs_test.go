@@ -318,6 +318,24 @@ func TestLinesBeyondTheAgeAndSizeLimitsAreRemoved(t *testing.T) {
 	}
 }
 
+func TestFailedCompactionKeepsTheLines(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, t.TempDir())
+	fillStore(s, time.Now().Add(-time.Hour), 10, 2)
+	for _, n := range s.allNodes() {
+		// As on a full disk, the temporary file exists but cannot be written.
+		if err := os.Symlink("missing/file", n.files[0].path+".new"); err != nil {
+			t.Fatal(err)
+		}
+		if s.compactFile(n, n.files[0]) == nil {
+			t.Fatal("compaction succeeded, want an error")
+		}
+	}
+	if got := len(searchTexts(t, s, Query{})); got != 10 {
+		t.Errorf("found %d lines, want 10", got)
+	}
+}
+
 // A quiet node's chunks are compacted. A concurrent search sees each line once.
 func TestSmallChunksAreCompacted(t *testing.T) {
 	t.Parallel()

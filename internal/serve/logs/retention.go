@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
 	"github.com/talos-manager/talos-manager/internal/base/diskspace"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -106,9 +107,8 @@ func (s *Store) compactFile(n *nodeLog, f *file) error {
 		return err
 	}
 	packed, chunks := appendChunks(nil, all, compactEncoder())
-	tempPath := f.path + ".new"
-	if err := errors.Join(os.WriteFile(tempPath, packed, 0o600), os.Rename(tempPath, f.path)); err != nil {
-		return errors.Join(err, os.Remove(tempPath))
+	if err := atomicfile.WriteUnsynced(f.path, packed); err != nil {
+		return err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
