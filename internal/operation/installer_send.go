@@ -132,7 +132,8 @@ func (r *Runner) pollTransfer(ctx context.Context, run *workflow.Run, s fleet.Se
 	case err != nil:
 		return "", transferError(ctx, run, err, fleet.CodeImageUnreachable, "the node must stay reachable while the installer is sent")
 	case !done:
-		return "", r.WaitAtMost(s.Name+" to receive the installer", transferPollInterval, transferTimeout).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return "", r.WaitAtMost(s.Name+" to receive the installer", transferPollInterval, transferTimeout).
+			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	t.Name = name
 	return name, InstallerKey.Set(ctx, run, t)

@@ -69,7 +69,8 @@ func (r *Runner) waitForNodeLeftDown(ctx context.Context, run *workflow.Run, pre
 	if why == "" {
 		return nil
 	}
-	return r.WaitAtMost(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(previous.Kind).Noun), lockPollInterval, failedNodeTimeout).
+	return r.WaitAtMost(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(previous.Kind).Noun),
+		lockPollInterval, failedNodeTimeout).
 		WithNote("To continue without it, cancel this and start it again").WithHint("%s", RetryCommand(run))
 }
 

@@ -95,7 +95,8 @@ func (r *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
-		return r.WaitAtMost("node "+s.Hostname()+" to be Ready: "+why+r.diagnosticsSuffix(ctx, s), NodePollInterval, NodeReadyTimeout).
+		return r.WaitAtMost("node "+s.Hostname()+" to be Ready: "+why+r.diagnosticsSuffix(ctx, s),
+			NodePollInterval, NodeReadyTimeout).
 			WithCause(fleet.Cause{Code: code}).
 			WithHint("%sAsk the node: %s. When the node is healthy: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}

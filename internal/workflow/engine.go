@@ -39,11 +39,14 @@ type Kind struct {
 // Its context ends before the lease does.
 type Step struct {
 	Name string
-	Do   func(ctx context.Context, run *Run) error
+	Do   StepFunc
 	// Timeout replaces the engine's StepTimeout for a step that moves a lot of data. It is capped at MaxStepTimeout. The lease
 	// is renewed while the step runs.
 	Timeout time.Duration
 }
+
+// StepFunc does the work of a step or of a clean-up.
+type StepFunc = func(ctx context.Context, run *Run) error
 
 // Options configures an Engine. Zero values select the defaults.
 type Options struct {

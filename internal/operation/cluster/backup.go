@@ -29,8 +29,8 @@ import (
 
 func (o *Operations) backupDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Backup, Precheck: o.checkBackup, RetryPoint: backupRetryPoint, Steps: operation.FixedSteps(
-		workflow.Step{Name: "store a backup", Do: o.storeBackup, Timeout: 2 * snapshotTransferTimeout},
-		workflow.Step{Name: "delete old backups", Do: o.deleteOldBackups},
+		workflow.Step{Name: "store a backup", Do: o.RequestStep(o.storeBackup), Timeout: 2 * snapshotTransferTimeout},
+		workflow.Step{Name: "delete old backups", Do: o.RequestStep(o.deleteOldBackups)},
 	)}
 }
 
@@ -63,11 +63,7 @@ func (o *Operations) checkBackup(ctx context.Context, req operation.Request) err
 }
 
 // storeBackup takes, seals and stores a snapshot in one step, so that none of it stays on the manager's disk when the program ends.
-func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	p, err := o.Store.BackupPlan(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
@@ -227,11 +223,7 @@ func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.B
 }
 
 // deleteOldBackups deletes the backups that the plan no longer retains.
-func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	p, err := o.Store.BackupPlan(ctx, req.Cluster.ID)
 	if err != nil {
 		return err

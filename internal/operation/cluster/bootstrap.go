@@ -49,10 +49,10 @@ func (o *Operations) EnsureBootstrap(ctx context.Context, actor string, s fleet.
 
 func (o *Operations) bootstrapDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Bootstrap, SkippableSteps: bootstrapSkipRules(), Steps: operation.FixedSteps(
-		workflow.Step{Name: "choose the control plane", Do: o.chooseControlPlane},
-		workflow.Step{Name: "bootstrap etcd", Do: o.bootstrapEtcd},
-		workflow.Step{Name: "wait for etcd", Do: o.waitForEtcdHealthy},
-		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitForAPI},
+		workflow.Step{Name: "choose the control plane", Do: o.ClusterStep(o.chooseControlPlane)},
+		workflow.Step{Name: "bootstrap etcd", Do: o.ClusterStep(o.bootstrapEtcd)},
+		workflow.Step{Name: "wait for etcd", Do: o.ClusterStep(o.waitForEtcdHealthy)},
+		workflow.Step{Name: "wait for the Kubernetes API", Do: o.ClusterStep(o.waitForAPI)},
 	)}
 }
 
@@ -65,10 +65,9 @@ const (
 )
 
 // chooseControlPlane picks the first control plane that is up and records the choice.
-func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil || !cluster.BootstrappedAt.IsZero() {
-		return err
+func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+	if !cluster.BootstrappedAt.IsZero() {
+		return nil
 	}
 	previous := cluster.BootstrapServerID
 	if previous != "" {
@@ -151,10 +150,9 @@ func bootstrapAcceptedKey(cluster fleet.Cluster) string { return "bootstrap-take
 
 // bootstrapEtcd repeats the bootstrap call until etcd has data somewhere in the cluster, and never after that. Even across
 // crashes, it calls only the chosen server.
-func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil || !cluster.BootstrappedAt.IsZero() {
-		return err
+func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+	if !cluster.BootstrappedAt.IsZero() {
+		return nil
 	}
 	s, err := o.Store.Server(ctx, cluster.BootstrapServerID)
 	if err != nil {
@@ -331,10 +329,9 @@ func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, waitingFor 
 }
 
 // waitForEtcdHealthy waits for the etcd of the chosen server.
-func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil || cluster.BootstrapServerID == "" {
-		return err
+func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+	if cluster.BootstrapServerID == "" {
+		return nil
 	}
 	s, err := o.Store.Server(ctx, cluster.BootstrapServerID)
 	if err != nil {
@@ -354,13 +351,9 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) 
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
-func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	version := ""
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, cluster.ID)
 		if err != nil {
 			return err
@@ -385,7 +378,8 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 		if !lost && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(endpointGracePeriod) { // the endpoint may be a control plane that joins later
-			return o.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", bootstrapPollInterval)
+			return o.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane",
+				bootstrapPollInterval)
 		}
 		run.Warn(ctx, "%s", why)
 	}

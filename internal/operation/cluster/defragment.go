@@ -14,26 +14,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type defragmentRequest = operation.TypedRequest[verb.DefragmentOptions]
+
 func (o *Operations) defragmentDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Defragment, Precheck: o.checkDefragment, Steps: operation.FixedSteps(
-		workflow.Step{Name: "look at the members", Do: o.chooseMembersToDefragment},
-		workflow.Step{Name: "defragment one after the other", Do: o.defragmentEach},
-	)}
+	return operation.Definition{
+		Verb: verb.Defragment, Precheck: operation.TypedCheck(o.checkDefragment),
+		Steps: operation.FixedSteps(
+			workflow.Step{Name: "look at the members", Do: operation.TypedStep(o.Runner, o.chooseMembersToDefragment)},
+			workflow.Step{Name: "defragment one after the other", Do: o.RequestStep(o.defragmentEach)},
+		),
+	}
 }
 
-func (o *Operations) checkDefragment(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkDefragment(ctx context.Context, req defragmentRequest) error {
 	_, err := o.membersToDefragment(ctx, req)
 	return err
 }
 
 // membersToDefragment lists the members to defragment, the leader last. Each is briefly unavailable, which for the leader causes
 // an election.
-func (o *Operations) membersToDefragment(ctx context.Context, req operation.Request) ([]etcd.Member, error) {
+func (o *Operations) membersToDefragment(ctx context.Context, req defragmentRequest) ([]etcd.Member, error) {
 	status, err := o.Etcd.Status(ctx, req.Cluster.ID)
 	if err != nil {
 		return nil, err
 	}
-	options, chosen := req.Options.(verb.DefragmentOptions), status.Members
+	options, chosen := req.Options, status.Members
 	if options.Member != "" {
 		m, err := status.FindMember(options.Member)
 		if err != nil {
@@ -77,11 +82,7 @@ const (
 
 const defragmentKey workflow.Key[defragmentState] = "members"
 
-func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflow.Run, req defragmentRequest) error {
 	all, err := o.membersToDefragment(ctx, req)
 	if err != nil {
 		return err
@@ -94,11 +95,7 @@ func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflo
 }
 
 // defragmentEach defragments one member after another, as long as etcd is healthy.
-func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	state, err := defragmentKey.Get(run)
 	if err != nil {
 		return err
@@ -113,7 +110,8 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		if why := status.UnhealthyReason(); why != "" {
-			return o.WaitAtMost("etcd of "+req.Cluster.Name+" to be healthy: "+why, defragmentPollInterval, 2*defragmentTimeout).
+			return o.WaitAtMost("etcd of "+req.Cluster.Name+" to be healthy: "+why,
+				defragmentPollInterval, 2*defragmentTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(state.Remaining) == 0 {

@@ -23,18 +23,27 @@ import (
 // After the first wipe, the stored snapshot is the only copy. It stays in the store whatever happens, and a stopped recovery
 // starts over from it.
 
+type recoverRequest = operation.TypedRequest[verb.RecoverOptions]
+
 func (o *Operations) recoverDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Recover, Precheck: o.checkRecover, Confirmation: o.recoverQuestion, RetryPoint: o.recoverRetryPoint, Steps: operation.FixedSteps(
-		workflow.Step{Name: surveyStep, Do: o.lockAndSurvey},
-		workflow.Step{Name: "keep a snapshot", Do: skipIfEtcdRunning(o.saveNewestData), Timeout: snapshotTransferTimeout},
-		workflow.Step{Name: "delete the data of etcd", Do: skipIfEtcdRunning(o.wipeEtcdOnAll)},
-		workflow.Step{Name: "start etcd from the snapshot", Do: skipIfEtcdRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
-		workflow.Step{Name: "wait for etcd", Do: o.waitForMembers},
-		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitForAPI},
-		workflow.Step{Name: "restart the kubelets", Do: o.restartKubelets},
-		workflow.Step{Name: restartSystemPodsStep, Do: o.restartSystemPods},
-		workflow.Step{Name: "wait for the nodes", Do: o.waitForRecoveredNodes},
-	)}
+	return operation.Definition{
+		Verb: verb.Recover, Precheck: operation.TypedCheck(o.checkRecover),
+		Confirmation: operation.TypedPreview(o.recoverQuestion), RetryPoint: o.recoverRetryPoint,
+		Steps: operation.FixedSteps(
+			workflow.Step{Name: surveyStep, Do: operation.TypedStep(o.Runner, o.lockAndSurvey)},
+			workflow.Step{
+				Name: "keep a snapshot", Do: skipIfEtcdRunning(operation.TypedStep(o.Runner, o.saveNewestData)),
+				Timeout: snapshotTransferTimeout,
+			},
+			workflow.Step{Name: "delete the data of etcd", Do: skipIfEtcdRunning(o.wipeEtcdOnAll)},
+			workflow.Step{Name: "start etcd from the snapshot", Do: skipIfEtcdRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
+			workflow.Step{Name: "wait for etcd", Do: o.waitForMembers},
+			workflow.Step{Name: "wait for the Kubernetes API", Do: o.ClusterStep(o.waitForAPI)},
+			workflow.Step{Name: "restart the kubelets", Do: o.ClusterStep(o.restartKubelets)},
+			workflow.Step{Name: restartSystemPodsStep, Do: o.restartSystemPods},
+			workflow.Step{Name: "wait for the nodes", Do: o.waitForRecoveredNodes},
+		),
+	}
 }
 
 const (
@@ -77,7 +86,7 @@ type wipeState struct {
 	Ready             bool      `json:"ready,omitempty"` // it is a Ready node again, with the new etcd
 }
 
-func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+func (o *Operations) recoverQuestion(ctx context.Context, req recoverRequest) (fleet.Question, error) {
 	survey, err := o.surveyMembers(ctx, req.Cluster)
 	if err != nil {
 		return fleet.Question{}, err
@@ -101,7 +110,7 @@ func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request)
 
 	q := fleet.Question{Title: fmt.Sprintf("Recover etcd of cluster %s from %s?", req.Cluster.Name, from), Answers: []string{req.Cluster.Name}}
 	q.Text = fmt.Sprintf("%s What Kubernetes changed later is lost. Talos deletes the data of etcd on %s, with what pods keep there outside of volumes of their own, and reboots them.", q.Title, strings.Join(all, ", "))
-	if lost := req.Options.(verb.RecoverOptions).LostServers(); len(lost) > 0 {
+	if lost := req.Options.LostServers(); len(lost) > 0 {
 		q.Text += fmt.Sprintf(" Never start %s again with the old disks: there would be two etcd clusters.", strings.Join(lost, ", "))
 	}
 	return q, nil
@@ -109,11 +118,7 @@ func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request)
 
 // lockAndSurvey takes the control plane lock and surveys the members again. While it is held, no control plane is installed,
 // rebooted or removed.
-func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run, req recoverRequest) error {
 	if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 		return err
 	}
@@ -129,8 +134,9 @@ func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 
-	next := recoveryState{SnapshotID: previous.SnapshotID, EtcdRanSince: previous.EtcdRanSince || previous.FoundRunning || !previous.RestoreRequestedAt.IsZero(), Lost: req.Options.(verb.RecoverOptions).LostServers()}
-	if next.Cordons = previous.Cordons; !next.EtcdRanSince && req.Options.(verb.RecoverOptions).Snapshot != "" { // the survivors' data is newer than our records
+	etcdRan := previous.EtcdRanSince || previous.FoundRunning || !previous.RestoreRequestedAt.IsZero()
+	next := recoveryState{SnapshotID: previous.SnapshotID, EtcdRanSince: etcdRan, Lost: req.Options.LostServers()}
+	if next.Cordons = previous.Cordons; !next.EtcdRanSince && req.Options.Snapshot != "" { // the survivors' data is newer than our records
 		if next.Cordons, err = o.lastCordons(ctx, req.Cluster.ID); err != nil {
 			return err
 		}
@@ -259,7 +265,8 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		}
 		return o.Etcd.RecordMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
 	}
-	return o.WaitAtMost("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, recoverPollInterval, joinTimeout).
+	return o.WaitAtMost("etcd of "+cluster.Name+" to run on all control planes that are left: "+why,
+		recoverPollInterval, joinTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
 }

@@ -19,11 +19,7 @@ const restartSystemPodsStep = "restart the pods of kube-system"
 
 // restartKubelets makes the workers drop their cached, newer state, because the recovered etcd may reuse revisions for other
 // changes. The control planes' kubelets have just started anyway.
-func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil {
-		return err
-	}
+func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	workers, err := o.listWorkers(ctx, cluster)
 	if err != nil {
 		return err

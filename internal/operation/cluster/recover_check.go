@@ -30,13 +30,13 @@ func (survey memberSurvey) reachableWithData() (all []etcdReport) {
 }
 
 // checkRecover refuses while etcd has a quorum or may regain it, and while an unreachable control plane is not declared lost.
-func (o *Operations) checkRecover(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkRecover(ctx context.Context, req recoverRequest) error {
 	_, err := o.surveyAndCheck(ctx, req, "")
 	return err
 }
 
 // surveyAndCheck is like checkRecover for a caller that may have saved a snapshot already, and also returns the survey.
-func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, savedSnapshotID string) (memberSurvey, error) {
+func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, savedSnapshotID string) (memberSurvey, error) {
 	survey, err := o.surveyMembers(ctx, req.Cluster)
 	if err != nil {
 		return survey, err
@@ -45,7 +45,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 	if err != nil {
 		return survey, err
 	}
-	options := req.Options.(verb.RecoverOptions)
+	options := req.Options
 	if err := survey.checkQuorumLost(); err != nil && (requested.ID == "" || !options.RollBack) {
 		if requested.ID != "" {
 			options.RollBack = true
@@ -69,7 +69,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 }
 
 // noDataError returns the refusal to recover without data. Its hint names a stored snapshot, if there is one.
-func (o *Operations) noDataError(ctx context.Context, req operation.Request) error {
+func (o *Operations) noDataError(ctx context.Context, req recoverRequest) error {
 	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has etcd data", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	stored, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
 	if err != nil {
@@ -78,14 +78,14 @@ func (o *Operations) noDataError(ctx context.Context, req operation.Request) err
 	if len(stored) == 0 {
 		return refused.WithHint("bring back one that has: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	options := req.Options.(verb.RecoverOptions)
+	options := req.Options
 	options.Snapshot = stored[0].ID
 	return refused.WithHint("the manager keeps a snapshot of %s: %s", stored[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
-func (o *Operations) requestedSnapshot(ctx context.Context, req operation.Request) (s fleet.EtcdSnapshot, err error) {
-	id := req.Options.(verb.RecoverOptions).Snapshot
+func (o *Operations) requestedSnapshot(ctx context.Context, req recoverRequest) (s fleet.EtcdSnapshot, err error) {
+	id := req.Options.Snapshot
 	if id == "" {
 		return s, nil
 	}
@@ -161,7 +161,7 @@ func (survey memberSurvey) checkQuorumLost() *fleet.Error {
 // the first deletion it also refuses if a server declared lost is back, since that may have the newest data. If none is back, it
 // records them as lost.
 func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, wipeStarted bool) error {
-	req, err := o.RequestOf(ctx, run)
+	req, err := operation.TypedRequestOf[verb.RecoverOptions](ctx, o.Runner, run)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 	if err != nil {
 		return err
 	}
-	options := req.Options.(verb.RecoverOptions)
+	options := req.Options
 	if quorumErr := survey.checkQuorumLost(); quorumErr != nil && !options.RollBack {
 		return quorumErr
 	}
@@ -193,8 +193,8 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 }
 
 // checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
-func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
-	options := req.Options.(verb.RecoverOptions)
+func (survey memberSurvey) checkDeclaredLost(req recoverRequest) error {
+	options := req.Options
 	declared := options.LostServers()
 	for _, name := range declared {
 		if _, unreachable := survey.unreachable[name]; !unreachable {

@@ -5,15 +5,15 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // recoverRetryPoint starts over with the newest remaining data, which may be the stored snapshot. If etcd is running by now,
 // only the last steps remain.
-func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) recoverRetryPoint(
+	ctx context.Context, op fleet.Operation, _ fleet.Server,
+) (string, []workflow.Edit, error) {
 	surveyStarted := func(s fleet.OperationStep) bool { return s.Name == surveyStep && s.State != fleet.Pending }
 	if !slices.ContainsFunc(op.Steps, surveyStarted) { // it has not been confirmed yet
 		return "", nil, nil
@@ -35,8 +35,10 @@ func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, 
 
 // resumeIfEtcdRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
 // its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check does not apply to it.
-func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run, req operation.Request, previous recoveryState) (bool, error) {
-	options := req.Options.(verb.RecoverOptions)
+func (o *Operations) resumeIfEtcdRunning(
+	ctx context.Context, run *workflow.Run, req recoverRequest, previous recoveryState,
+) (bool, error) {
+	options := req.Options
 	if retried, err := retriedKey.Get(run); err != nil || !retried || options.RollBack {
 		return false, err
 	}
@@ -70,7 +72,7 @@ func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run,
 }
 
 // skipIfEtcdRunning wraps a step so that it does nothing if the recovery found etcd running.
-func skipIfEtcdRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func skipIfEtcdRunning(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if r, err := recoveryKey.Get(run); err != nil || r.FoundRunning {
 			return run.NotNeeded(err)

@@ -26,11 +26,7 @@ const dataFetchTimeout = 5 * time.Minute
 
 // saveNewestData stores the newest etcd data of any control plane, even if etcd will start from another snapshot, because that
 // data is deleted next. It checks again on each retry, since etcd may have run in the meantime.
-func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run, req recoverRequest) error {
 	r, err := recoveryKey.Get(run)
 	if err != nil || r.DataCollected {
 		return err
@@ -120,7 +116,8 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 	reports := o.queryEtcdServices(ctx, &cluster, planes)
 	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
-		return o.WaitAtMost(report.server.Name+" to answer, so that its etcd data can be kept", recoverPollInterval, controlPlaneTimeout).
+		return o.WaitAtMost(report.server.Name+" to answer, so that its etcd data can be kept",
+			recoverPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, report := range reports {

@@ -23,17 +23,20 @@ import (
 // The cluster's record defines what each node should have; see fleet.Cluster.AcceptedSecrets. So a node installed in the
 // meantime gets the right config, and after a crash the progress can be derived from the record and the nodes.
 
+type rotateCARequest = operation.TypedRequest[verb.RotateCAOptions]
+
 func (o *Operations) rotateCADefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.RotateCA, Precheck: o.checkRotate, Confirmation: o.rotateQuestion, RetryPoint: o.rotateRetryPoint,
+		Verb: verb.RotateCA, Precheck: operation.TypedCheck(o.checkRotate),
+		Confirmation: operation.TypedPreview(o.rotateQuestion), RetryPoint: o.rotateRetryPoint,
 		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may still use the old CA: then they cannot use the Kubernetes API until they restart."}},
 		Steps: operation.FixedSteps(
-			workflow.Step{Name: "look at the nodes", Do: o.lockAndCheckRotate},
-			workflow.Step{Name: generateCAsStep, Do: o.generateCAs},
+			workflow.Step{Name: "look at the nodes", Do: operation.TypedStep(o.Runner, o.lockAndCheckRotate)},
+			workflow.Step{Name: generateCAsStep, Do: operation.TypedStep(o.Runner, o.generateCAs)},
 			workflow.Step{Name: "have all nodes believe them", Do: o.distributeCAs},
-			workflow.Step{Name: "issue certificates by them", Do: o.switchToNewCAs},
-			workflow.Step{Name: restartPodsStep, Do: o.restartPodsForNewCA},
-			workflow.Step{Name: "forget the old ones", Do: o.dropOldCAs},
+			workflow.Step{Name: "issue certificates by them", Do: operation.TypedStep(o.Runner, o.switchToNewCAs)},
+			workflow.Step{Name: restartPodsStep, Do: operation.TypedStep(o.Runner, o.restartPodsForNewCA)},
+			workflow.Step{Name: "forget the old ones", Do: operation.TypedStep(o.Runner, o.dropOldCAs)},
 		),
 	}
 }
@@ -59,7 +62,7 @@ const (
 func issuingSinceKey(c fleet.Cluster) string { return "authorities.issued." + c.ID }
 
 // checkRotate refuses, among other things, while a node is unreachable, because it would be locked out.
-func (o *Operations) checkRotate(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkRotate(ctx context.Context, req rotateCARequest) error {
 	c := req.Cluster
 	if c.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("rotate its CAs when it does")
@@ -71,7 +74,7 @@ func (o *Operations) checkRotate(ctx context.Context, req operation.Request) err
 	if err != nil {
 		return err
 	}
-	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.(verb.RotateCAOptions).APIs()) {
+	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.APIs()) {
 		return fleet.Errorf(fleet.Refused, "cluster %s is in the middle of another CA rotation", c.Name).
 			WithHint("finish that first: %s", operation.FinishRotationCommand(c, unfinished))
 	}
@@ -79,7 +82,9 @@ func (o *Operations) checkRotate(ctx context.Context, req operation.Request) err
 }
 
 // rotateRetryPoint refuses to retry a rotation that a later one has continued. Its steps would act on a record that is in another round.
-func (o *Operations) rotateRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) rotateRetryPoint(
+	ctx context.Context, op fleet.Operation, _ fleet.Server,
+) (string, []workflow.Edit, error) {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: op.ClusterID, Kind: op.Kind})
 	if err != nil {
 		return "", nil, err
@@ -158,8 +163,8 @@ func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.
 	return s, fleet.Command("operation retry", installs[0].ID), nil
 }
 
-func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
-	options := req.Options.(verb.RotateCAOptions)
+func (o *Operations) rotateQuestion(ctx context.Context, req rotateCARequest) (q fleet.Question, err error) {
+	options := req.Options
 	var apiNames []string
 	for _, api := range options.APIs() {
 		apiNames = append(apiNames, api.Title())
@@ -194,9 +199,9 @@ const rotationLimits = "The rotation does not end what somebody has left in the 
 	"Watches and exec sessions end only as each API server restarts. The service account key and the CA of etcd stay."
 
 // newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
-func newCredentialsCommands(req operation.Request) string {
+func newCredentialsCommands(req rotateCARequest) string {
 	var commands []string
-	for _, api := range req.Options.(verb.RotateCAOptions).APIs() {
+	for _, api := range req.Options.APIs() {
 		command := "cluster talosconfig"
 		if api == fleet.KubernetesAPI {
 			command = "cluster kubeconfig"
@@ -206,11 +211,7 @@ func newCredentialsCommands(req operation.Request) string {
 	return strings.Join(commands, ", ")
 }
 
-func (o *Operations) lockAndCheckRotate(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) lockAndCheckRotate(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 		return err
 	}
@@ -218,30 +219,24 @@ func (o *Operations) lockAndCheckRotate(ctx context.Context, run *workflow.Run) 
 }
 
 // generateCAs stores the new CAs before any node gets them. It reuses the CAs of a stopped rotation.
-func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	previous := req.Cluster
 	if len(previous.AcceptedSecrets) > 0 {
 		run.Log(ctx, "it continues with the CAs that were created for it earlier")
 		return nil
 	}
-	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&previous, req.Options.(verb.RotateCAOptions).APIs(), o.Now()); err != nil {
+	secrets, err := machineconfig.SecretsWithNewCAs(&previous, req.Options.APIs(), o.Now())
+	if err != nil {
 		return err
 	}
+	req.Cluster.AcceptedSecrets = secrets
 	return o.Store.SetClusterCAs(ctx, previous, req.Cluster)
 }
 
 // restartPodsForNewCA makes pods load the new CA. Kubernetes publishes only the issuing CA (Talos gives its controller manager
 // no other), and many programs read it only at startup.
-func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
-	options := req.Options.(verb.RotateCAOptions)
+func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
+	options := req.Options
 	if !rotatesKubernetes(req) || options.Restart == "none" {
 		return run.NotNeeded(nil)
 	}
@@ -290,11 +285,7 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 }
 
 // switchToNewCAs makes the new CAs the issuing ones, now that all nodes trust them.
-func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	if _, newCAIssues, err := machineconfig.CARotationState(&req.Cluster); err != nil {
 		return err
 	} else if !newCAIssues {
@@ -314,11 +305,7 @@ func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) erro
 }
 
 // dropOldCAs ends the trust in the old CAs, now that no node has a certificate from them.
-func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	previous := req.Cluster
 	if unfinished, newCAIssues, err := machineconfig.CARotationState(&previous); err != nil {
 		return err
@@ -347,7 +334,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return fmt.Errorf("read when the new CAs began to issue certificates: %w", err)
 	}
-	expired, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).APIs(), issued)
+	expired, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.APIs(), issued)
 	if err != nil {
 		return err
 	}

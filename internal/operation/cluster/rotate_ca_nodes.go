@@ -19,7 +19,7 @@ import (
 // distributeCAs applies the cluster's recorded CAs to all nodes, starting with the control planes, one at a time. It finishes
 // when every node works with them.
 func (o *Operations) distributeCAs(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
+	req, err := operation.TypedRequestOf[verb.RotateCAOptions](ctx, o.Runner, run)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (o *Operations) distributeCAs(ctx context.Context, run *workflow.Run) error
 // certificate as long as its own node accepts the CA (refreshKubeletCerts in Talos), so an API server that dropped the CA first
 // would reject it. The record keeps both CAs for now, so that a control plane configured by another operation does not drop the
 // old one too early.
-func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run, req operation.Request) error {
+func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	done, err := workersDroppedCAKey.Get(run)
 	if err != nil || done {
 		return err
@@ -64,8 +64,8 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 	return workersDroppedCAKey.Set(ctx, run, true)
 }
 
-func rotatesKubernetes(req operation.Request) bool {
-	return slices.Contains(req.Options.(verb.RotateCAOptions).APIs(), fleet.KubernetesAPI)
+func rotatesKubernetes(req rotateCARequest) bool {
+	return slices.Contains(req.Options.APIs(), fleet.KubernetesAPI)
 }
 
 // lockAndWaitForInstalls takes the control plane lock and waits for servers that are becoming nodes.
@@ -96,7 +96,9 @@ func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.R
 }
 
 // applyCAsToControlPlanes updates one control plane at a time, and returns them once all work with the cluster's CAs.
-func (o *Operations) applyCAsToControlPlanes(ctx context.Context, run *workflow.Run, req operation.Request) ([]fleet.Server, error) {
+func (o *Operations) applyCAsToControlPlanes(
+	ctx context.Context, run *workflow.Run, req rotateCARequest,
+) ([]fleet.Server, error) {
 	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err

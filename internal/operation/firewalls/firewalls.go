@@ -5,7 +5,7 @@
 //     addresses. Report describes the plan, and Check tests it against the network.
 //  2. The operation cluster.firewall (update.go) brings nodes and providers in line with the plan. Set starts it when
 //     the settings change, and Keep when anything else differs.
-//  3. An operation that gives a node an address or a port first calls Wait.
+//  3. An operation that gives a node an address or a port first calls WaitForUpdate.
 //
 // The rules of a role become part of its machine configs only after a first node has passed a trial with them, so
 // that a mistake cannot lock the manager out. See docs/decisions/firewall.md.

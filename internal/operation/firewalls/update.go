@@ -19,7 +19,7 @@ func (o *Operations) firewallDefinition() operation.Definition {
 		Verb: verb.Firewall,
 		Steps: operation.FixedSteps(o.catchingUp(
 			workflow.Step{Name: "take back rules at the providers", Do: o.clearProviderRules, Timeout: firewallStepTimeout},
-			workflow.Step{Name: "look at the network", Do: o.observeForFirewall, Timeout: firewallStepTimeout},
+			workflow.Step{Name: "look at the network", Do: o.ClusterStep(o.observeForFirewall), Timeout: firewallStepTimeout},
 			workflow.Step{Name: "give the nodes their rules", Do: o.updateAnsweringNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "wait for silent nodes", Do: o.updateRemainingNodes, Timeout: firewallStepTimeout},
 			workflow.Step{Name: "give the providers their rules", Do: o.updateProviderRules, Timeout: firewallStepTimeout},
@@ -71,11 +71,7 @@ func (o *Operations) catchingUp(steps ...workflow.Step) []workflow.Step {
 	return wrapped
 }
 
-func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run) error {
-	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil {
-		return err
-	}
+func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
 	record, err := o.Store.Firewall(ctx, c.ID)
 	if err != nil {
 		return err

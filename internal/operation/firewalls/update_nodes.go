@@ -159,7 +159,8 @@ func (u *ingressUpdate) silentNodePause(m Member, err error) error {
 		err = lockoutError(address)
 		hint = fleet.AdviceOf(err)
 	}
-	return u.WaitAtMost("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")", ingressPollInterval, ingressNodeTimeout).
+	return u.WaitAtMost("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")",
+		ingressPollInterval, ingressNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: m.Address(), Servers: []string{m.Name}}).
 		WithHint("%s", hint)
 }

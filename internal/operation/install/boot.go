@@ -37,16 +37,12 @@ func (o *Operations) BootFromDisk(ctx context.Context, actor, ref string) (fleet
 
 func (o *Operations) bootDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Boot, Steps: operation.FixedSteps(
-		workflow.Step{Name: "leave the rescue system", Do: o.rebootFromRescue},
-		workflow.Step{Name: "see what boots", Do: o.waitForDiskBoot},
+		workflow.Step{Name: "leave the rescue system", Do: o.ServerStep(o.rebootFromRescue)},
+		workflow.Step{Name: "see what boots", Do: o.ServerStep(o.waitForDiskBoot)},
 	)}
 }
 
-func (o *Operations) rebootFromRescue(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) rebootFromRescue(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.CheckBootFromDisk(ctx, s); err != nil { // it may have been declared lost since the request
 		return err
 	}
@@ -65,11 +61,7 @@ const (
 )
 
 // waitForDiskBoot waits until a system other than the rescue system answers.
-func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	hostKeys, err := o.lastHostKeys(ctx, s)
 	if err != nil {
 		return err

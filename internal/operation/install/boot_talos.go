@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -61,11 +62,7 @@ const (
 )
 
 // deliverConfig waits until the machine has fetched its config from /config, or pushes the config to it.
-func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	if delivery, err := o.deliveryMethod(run); err != nil {
 		return err
 	} else if delivery == fleet.Push {
@@ -110,5 +107,6 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 		what += nextAction
 		timeout = o.pauseTimeoutAfter(run, last, configFetchTimeout)
 	}
-	return o.Wait(what, configPollInterval).WithTimeout(timeout).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
+	return o.Wait(what, configPollInterval).
+		WithTimeout(timeout).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
 }

@@ -14,11 +14,7 @@ import (
 
 // writeBootData writes a one-time code to the machine and stores its hash. A repeated step makes a new code, so that a
 // half-written one is never valid.
-func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	state, err := installStateKey.Get(run)
 	if err != nil {
 		return err

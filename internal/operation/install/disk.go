@@ -15,11 +15,7 @@ import (
 )
 
 // chooseDisk decides which disk is overwritten. It refuses a machine that cannot be distinguished from others.
-func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.ensureUsableUUID(ctx, run, s); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (o *Operations) chooseBootFiles(ctx context.Context, run *workflow.Run, s f
 
 // withBootFilesForArchitecture wraps a step that runs after the facts are read, and chooses the boot files again if the architecture
 // has changed. For an auction server, only the machine itself reveals that it is ARM.
-func (o *Operations) withBootFilesForArchitecture(next func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func (o *Operations) withBootFilesForArchitecture(next workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		s, _, err := o.ServerAndDriver(ctx, run)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verdict"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -193,9 +194,11 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 // installSteps lists what an install does, in order. Nothing is lost before "write the image" or "load Talos' kernel"; after
 // that, the old system is gone. With BootAuto, the first step decides which steps follow.
 func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
-	steps := []workflow.Step{{Name: "check the records", Do: o.prepareInstall}}
+	steps := []workflow.Step{{Name: "check the records", Do: o.DriverStep(o.prepareInstall)}}
 	steps = append(steps, o.rescueSteps()...)
-	steps = append(steps, workflow.Step{Name: "choose the disk", Do: o.withBootFilesForArchitecture(o.chooseDisk)})
+	steps = append(steps, workflow.Step{
+		Name: "choose the disk", Do: o.withBootFilesForArchitecture(o.ServerStep(o.chooseDisk)),
+	})
 	switch boot {
 	case fleet.BootAuto:
 		return steps
@@ -205,11 +208,11 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 		steps = append(steps, o.imageSteps()...)
 	}
 	return append(steps,
-		workflow.Step{Name: "hand over the config", Do: o.deliverConfig, Timeout: operation.RestartStepTimeout},
-		workflow.Step{Name: "wait for the control plane", Do: o.waitForBootstrap},
-		workflow.Step{Name: "check the node", Do: o.verifyInstalledNode},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
-		workflow.Step{Name: stepLabel, Do: o.labelNode},
+		workflow.Step{Name: "hand over the config", Do: o.DriverStep(o.deliverConfig), Timeout: operation.RestartStepTimeout},
+		workflow.Step{Name: "wait for the control plane", Do: o.ServerStep(o.waitForBootstrap)},
+		workflow.Step{Name: "check the node", Do: o.ServerStep(o.verifyInstalledNode)},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady)},
+		workflow.Step{Name: stepLabel, Do: o.ServerStep(o.labelNode)},
 	)
 }
 
@@ -217,8 +220,8 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 func (o *Operations) imageSteps() []workflow.Step {
 	return []workflow.Step{
 		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Timeout: rescueStepTimeout},
-		{Name: stepWriteImage, Do: o.skipInMaintenanceMode(o.writeImage), Timeout: rescueStepTimeout},
-		{Name: "write the boot data", Do: o.skipInMaintenanceMode(o.writeBootData), Timeout: rescueStepTimeout},
+		{Name: stepWriteImage, Do: o.skipInMaintenanceMode(o.ServerStep(o.writeImage)), Timeout: rescueStepTimeout},
+		{Name: "write the boot data", Do: o.skipInMaintenanceMode(o.ServerStep(o.writeBootData)), Timeout: rescueStepTimeout},
 		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Timeout: rescueStepTimeout},
 		{Name: "boot Talos", Do: o.skipInMaintenanceMode(o.bootTalos), Timeout: rescueStepTimeout},
 	}
@@ -261,11 +264,7 @@ func (state *installState) isPlannedVersion(tag string) bool {
 	return fleet.NormalizeVersion(state.TalosVersion) == tag
 }
 
-func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	options, err := installOptions(run)
 	if err != nil {
 		return err

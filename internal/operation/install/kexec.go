@@ -40,7 +40,7 @@ const (
 func (o *Operations) kexecSteps() []workflow.Step {
 	return []workflow.Step{
 		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Timeout: rescueStepTimeout},
-		{Name: stepLoadKernel, Do: o.skipInMaintenanceMode(o.loadKernel), Timeout: rescueStepTimeout},
+		{Name: stepLoadKernel, Do: o.skipInMaintenanceMode(o.ServerStep(o.loadKernel)), Timeout: rescueStepTimeout},
 		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Timeout: rescueStepTimeout},
 		{Name: stepStartKernel, Do: o.skipInMaintenanceMode(o.startKernel), Timeout: rescueStepTimeout},
 	}
@@ -154,11 +154,7 @@ func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s flee
 
 // loadKernel has the rescue system load the kernel and wipe the disk, and polls for the result. The work continues if the
 // manager dies, and is not started twice for one operation.
-func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	state, options, err := o.markWriting(ctx, run)
 	if err != nil {
 		return err

@@ -20,11 +20,7 @@ const bootstrapWaitTimeout = 24 * time.Hour
 
 // waitForBootstrap has a worker wait until its cluster is bootstrapped, because it gets its API certificate from a control plane
 // (trustd). The node's own timeout starts only after that.
-func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if s.Assignment.Role == fleet.ControlPlane {
 		return nil
 	}
@@ -62,11 +58,7 @@ const (
 )
 
 // verifyInstalledNode waits for the node to answer and checks that it is the machine and the Talos that were installed.
-func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
@@ -209,11 +201,7 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 	return o.RecordNodeUUID(ctx, s, id.UUID)
 }
 
-func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be Broken if this is a retry
 		return err
 	}
@@ -223,15 +211,11 @@ func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) er
 	if err := o.taintOnceRegistered(ctx, run, s); err != nil {
 		return err
 	}
-	_, err = o.WaitForReadyOrNoCNI(ctx, run, s, o.notJoinedReason)
+	_, err := o.WaitForReadyOrNoCNI(ctx, run, s, o.notJoinedReason)
 	return err
 }
 
-func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) labelNode(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 		return err
 	}
@@ -239,7 +223,8 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		balancer.Update(ctx, o.Runner, run, s.Assignment.ClusterID)
 	}
 	state := finalState(run)
-	if err = o.applyNodeRules(ctx, run, s); err == nil {
+	err := o.applyNodeRules(ctx, run, s)
+	if err == nil {
 		err = o.removeStartupTaintFromConfig(ctx, run, s)
 	}
 	switch kind := fleet.KindOf(err); {
@@ -249,7 +234,8 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		}
 		return o.setFinalState(ctx, run, s)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
-		return o.WaitAtMost("node "+s.Hostname()+" to be there for its labels: "+err.Error(), operation.NodePollInterval, operation.NodeReadyTimeout).
+		return o.WaitAtMost("node "+s.Hostname()+" to be there for its labels: "+err.Error(),
+			operation.NodePollInterval, operation.NodeReadyTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err

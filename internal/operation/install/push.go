@@ -25,7 +25,7 @@ import (
 
 // skipInMaintenanceMode wraps a rescue system step so that it does nothing if the machine runs Talos in maintenance mode
 // instead. That Talos installs itself from the config's install section, or is upgraded later.
-func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func (o *Operations) skipInMaintenanceMode(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		boot, err := rescueStateKey.Get(run)
 		if err != nil {
@@ -128,13 +128,15 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
-		return o.Wait(what, pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+		return o.Wait(what, pushPollInterval).
+			WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 	}
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return o.Wait(what+nextAction, pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+	return o.Wait(what+nextAction, pushPollInterval).
+		WithTimeout(o.pauseTimeoutAfter(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 }
 
 // verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
@@ -197,7 +199,8 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return o.Wait("the machine to report its hardware ("+err.Error()+")", pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
+		return o.Wait("the machine to report its hardware ("+err.Error()+")", pushPollInterval).
+			WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
@@ -244,7 +247,8 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case err == nil:
 		return o.recordConfigSent(ctx, run, s, p, reply)
 	case kind == fleet.Unavailable: // it may have received the config
-		return o.Wait("Talos to say that it has the config ("+err.Error()+")", pushPollInterval).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
+		return o.Wait("Talos to say that it has the config ("+err.Error()+")", pushPollInterval).
+			WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
 	p.SendingAt = time.Time{}

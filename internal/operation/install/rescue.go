@@ -65,7 +65,9 @@ func (o *Operations) rescueDefinition() operation.Definition {
 }
 
 // rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
-func (o *Operations) rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) rescueRetryPoint(
+	v verb.Verb,
+) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 	return func(ctx context.Context, _ fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 		return v.RetryStep, workflow.Clear(rescueStateKey, rebootedAtKey, talosResetsKey), o.checkRescuable(ctx, s)
 	}
@@ -97,10 +99,10 @@ func nothingToDisarmFunc(steps []workflow.Step) func(fleet.Operation) bool {
 // stop the running system by force.
 func (o *Operations) rescueSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: stepArmRescue, Do: o.prepareRescue, Timeout: operation.RestartStepTimeout},
-		{Name: stepBootRescue, Do: o.bootRescue, Timeout: operation.RestartStepTimeout},
-		{Name: stepReach, Do: o.waitForRescueSSH, Timeout: operation.RestartStepTimeout},
-		{Name: "read the facts", Do: o.readFacts, Timeout: rescueStepTimeout},
+		{Name: stepArmRescue, Do: o.DriverStep(o.prepareRescue), Timeout: operation.RestartStepTimeout},
+		{Name: stepBootRescue, Do: o.DriverStep(o.bootRescue), Timeout: operation.RestartStepTimeout},
+		{Name: stepReach, Do: o.DriverStep(o.waitForRescueSSH), Timeout: operation.RestartStepTimeout},
+		{Name: "read the facts", Do: o.DriverStep(o.readFacts), Timeout: rescueStepTimeout},
 	}
 }
 
@@ -132,11 +134,7 @@ const rescueStateKey workflow.Key[rescueState] = "rescue"
 // for its budget.
 const armedRescueTTL = 45 * time.Minute
 
-func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	if err := o.firewalls.WaitForUpdate(ctx, run, s.Assignment.ClusterID); err != nil {
 		return err
 	}
@@ -209,11 +207,7 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 	return boot, rescueStateKey.Set(ctx, run, boot)
 }
 
-func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	if s.Provider == fleet.Manual {
 		return o.waitForManualBoot(ctx, run, s)
 	}
@@ -277,11 +271,7 @@ const maxHostKeyMismatches = 3
 
 // waitForRescueSSH waits until the rescue system of our boot answers SSH, and pins its host key. It asks the provider for the
 // keys only once something answers, because Robot allows 500 such calls an hour per account.
-func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	if s.Provider == fleet.Manual {
 		return o.pinManualHostKey(ctx, run, s)
 	}

@@ -15,11 +15,7 @@ import (
 const rescueStepTimeout = 5 * time.Minute
 
 // readFacts reads the machine's hardware facts from the rescue system and stores them.
-func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) readFacts(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	boot, err := rescueStateKey.Get(run)
 	if err != nil {
 		return err

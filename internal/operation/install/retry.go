@@ -55,7 +55,9 @@ func (o *Operations) SuspectChecksum(ctx context.Context, op fleet.Operation) (s
 	return withRetryOptions(options, change).ImageSHA256, nil
 }
 
-func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values []workflow.Edit, err error) {
+func (o *Operations) installRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (step string, values []workflow.Edit, err error) {
 	if err := o.checkRetryable(ctx, op, s); err != nil {
 		return "", nil, err
 	}

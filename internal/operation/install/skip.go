@@ -19,31 +19,23 @@ func (o *Operations) joinSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{
 		stepWaitKubernetes: {
 			Consequence: "The manager does not wait for the node. The server counts as not Ready until its node is Ready.",
-			Fallback:    o.onSkipWaitReady,
+			Fallback:    o.ServerStep(o.onSkipWaitReady),
 		},
 		stepLabel: {
 			Consequence: "The node gets none of its labels and taints now. They are set once it is in Kubernetes. " +
 				"If a rule taints it, it has config drift until the next apply.",
-			Fallback: o.onSkipLabel,
+			Fallback: o.ServerStep(o.onSkipLabel),
 		},
 	}
 }
 
 // onSkipWaitReady replaces waitForNodeReady. It still sets Configured, because the server may be Broken if this is a retry.
-func (o *Operations) onSkipWaitReady(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) onSkipWaitReady(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	return o.SetServerState(ctx, s, fleet.Configured)
 }
 
 // onSkipLabel replaces labelNode.
-func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // as labelNode does
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/remote/rescue"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -101,12 +102,14 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 
 func (o *Operations) recoverUUIDDefinition() operation.Definition {
 	steps := append(o.rescueSteps(),
-		workflow.Step{Name: "find the disk of Talos", Do: o.findTalosDisk},
-		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Timeout: rescueStepTimeout},
+		workflow.Step{Name: "find the disk of Talos", Do: o.ServerStep(o.findTalosDisk)},
+		workflow.Step{Name: "write the UUID", Do: o.ServerStep(o.writeUUID), Timeout: rescueStepTimeout},
 		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Timeout: rescueStepTimeout},
-		workflow.Step{Name: "wait for the node", Do: o.waitForRecoveredNode, Timeout: operation.RestartStepTimeout},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
-		workflow.Step{Name: stepLabel, Do: o.labelNode},
+		workflow.Step{
+			Name: "wait for the node", Do: o.DriverStep(o.waitForRecoveredNode), Timeout: operation.RestartStepTimeout,
+		},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.ServerStep(o.waitForNodeReady)},
+		workflow.Step{Name: stepLabel, Do: o.ServerStep(o.labelNode)},
 	)
 	return operation.Definition{
 		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.joinSkipRules(), RetryPoint: o.rescueRetryPoint(verb.RecoverUUID),
@@ -115,11 +118,7 @@ func (o *Operations) recoverUUIDDefinition() operation.Definition {
 }
 
 // findTalosDisk finds the disk that Talos boots from: the disk of the last install, or else the only one with a META partition.
-func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	var found []fleet.Disk
 	for _, d := range s.Facts.Disks {
 		if slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == "META" }) {
@@ -146,11 +145,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 }
 
 // writeUUID writes the UUID to META, unless the board already has it.
-func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	var in recoverUUIDInput
 	if err := run.Input(&in); err != nil {
 		return err
@@ -190,11 +185,9 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 }
 
 // waitForRecoveredNode waits for the node to answer with its cluster's certificates and the old UUID.
-func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitForRecoveredNode(
+	ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver,
+) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err

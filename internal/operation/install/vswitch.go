@@ -66,7 +66,12 @@ func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswit
 }
 
 func (o *Operations) vswitchDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Timeout: vswitchStepTimeout})}
+	return operation.Definition{
+		Verb: verb.VSwitch,
+		Steps: operation.FixedSteps(workflow.Step{
+			Name: "change the vSwitch", Do: o.DriverStep(o.changeVSwitch), Timeout: vswitchStepTimeout,
+		}),
+	}
 }
 
 // Robot allows 100 vSwitch changes an hour, and one at a time per vSwitch. So the operations that move an account's servers to
@@ -91,11 +96,7 @@ const (
 	leaderPollInterval  = 5 * time.Second
 )
 
-func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
 	var in vswitchInput
 	if err := run.Input(&in); err != nil {
 		return err
@@ -103,6 +104,7 @@ func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error
 
 	v := fleet.VSwitch{Name: "none"}
 	if in.VSwitchID != "" {
+		var err error
 		if v, err = o.Store.VSwitch(ctx, in.VSwitchID); err != nil {
 			return err
 		}

@@ -19,11 +19,7 @@ const (
 
 // writeImage has the rescue system write the image, and polls for the result. The write is detached: it continues if the manager
 // dies, and is not started twice for one operation.
-func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) writeImage(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	state, options, err := o.markWriting(ctx, run)
 	if err != nil {
 		return err

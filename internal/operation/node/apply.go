@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -13,19 +14,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type applyRequest = operation.TypedRequest[verb.ApplyOptions]
+
 // An apply gives a running node the machine config rendered from the records. Talos never reboots on its own for it: a config
 // that needs a reboot is staged once the pods have left, and the node is then rebooted as in a reboot operation. Otherwise the
 // reboot steps do nothing.
 func (o *Operations) applyDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Apply, CheckRights: o.checkMayKeepPatch, Precheck: o.checkApplyAndNodeName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Apply, CheckRights: o.checkMayKeepPatch, Precheck: operation.TypedCheck(o.checkApplyAndNodeName),
+		Confirmation: operation.TypedPreview(o.applyQuestion), RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon,
+		OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)
-			send := workflow.Step{Name: "give it the config", Do: o.sendConfig}
+			send := workflow.Step{Name: "give it the config", Do: operation.TypedStep(o.Runner, o.sendConfig)}
 			steps := []workflow.Step{send}
 			if options.MayReboot() {
-				steps = o.withDowntimeSteps(options.MovesPods(), send, workflow.Step{Name: "reboot the server", Do: o.rebootWithNewConfig})
+				steps = o.withDowntimeSteps(options.MovesPods(), send, workflow.Step{
+					Name: "reboot the server", Do: o.RequestStep(o.rebootWithNewConfig),
+				})
 			}
 
 			for i, s := range steps {
@@ -33,7 +40,9 @@ func (o *Operations) applyDefinition() operation.Definition {
 					steps[i].Do = onlyIfRebooting(s.Do)
 				}
 			}
-			steps = append([]workflow.Step{{Name: compareStep, Do: o.compareConfigs}}, steps...)
+			steps = slices.Insert(steps, 0, workflow.Step{
+				Name: compareStep, Do: operation.TypedStep(o.Runner, o.compareConfigs),
+			})
 			if options.Mode == verb.ApplyTry { // end now, so that the server is free for "server keep"
 				return steps, err
 			}
@@ -69,15 +78,15 @@ type applyState struct {
 
 // checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
 // stops its pods.
-func (o *Operations) checkApplyAndNodeName(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkApplyAndNodeName(ctx context.Context, req applyRequest) error {
 	if err := o.checkApply(ctx, req); err != nil {
 		return err
 	}
-	return o.checkNodeNameIfUp(ctx, req)
+	return o.checkNodeNameIfUp(ctx, req.Request)
 }
 
 // onlyIfRebooting wraps a step so that it does nothing unless the apply reboots the node.
-func onlyIfRebooting(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func onlyIfRebooting(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		state, err := applyKey.Get(run)
 		if err != nil || !state.Reboots {
@@ -88,14 +97,10 @@ func onlyIfRebooting(do func(context.Context, *workflow.Run) error) func(context
 }
 
 // compareConfigs decides what the apply must do. Control planes get their configs one at a time, because their API servers may restart.
-func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run, req applyRequest) error {
 	plan, err := o.planApply(ctx, req)
 	if err != nil {
-		return o.waitIfUnavailable(req, err)
+		return o.waitIfUnavailable(req.Request, err)
 	}
 	if !plan.isNoop() && !plan.Diff.NetworkChanges().Empty() { // it may bring an address, or end KubeSpan, also on trial
 		if err := o.firewalls.WaitForUpdate(ctx, run, req.Cluster.ID); err != nil {
@@ -113,10 +118,10 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 		run.Warn(ctx, "%s", note)
 	}
 	if plan.isNoop() {
-		run.Log(ctx, "%s", plan.noopMessage(req))
+		run.Log(ctx, "%s", plan.noopMessage(req.Request))
 		return nil
 	}
-	if operation.HasVote(req) {
+	if operation.HasVote(req.Request) {
 		if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 			return err
 		}
@@ -135,11 +140,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 }
 
 // sendConfig sends the node the config rendered from the current records.
-func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, req applyRequest) error {
 	state, err := applyKey.Get(run)
 	if err != nil {
 		return err
@@ -149,7 +150,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if !trial.RequestedAt.IsZero() {
-		if err := o.verifyNetworkTrial(ctx, run, req, trial); err != nil {
+		if err := o.verifyNetworkTrial(ctx, run, req.Request, trial); err != nil {
 			return err
 		}
 		return o.logApplied(ctx, run, req, state, len(state.DeferredSettings) > 0)
@@ -158,27 +159,27 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
 }
 
 // sendNewConfig is the part of sendConfig for a node that is not in a network trial.
-func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req operation.Request, state applyState) error {
-	if err := o.waitForUserNetworkTrial(ctx, req); err != nil { // this apply may make that trial permanent
+func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req applyRequest, state applyState) error {
+	if err := o.waitForUserNetworkTrial(ctx, req.Request); err != nil { // this apply may make that trial permanent
 		return err
 	}
 	plan, err := o.planApply(ctx, req)
 	switch {
 	case err != nil:
-		return o.waitIfUnavailable(req, err)
+		return o.waitIfUnavailable(req.Request, err)
 	case req.Actor == fleet.PolicyActor && plan.mode != "" && plan.WantedHash() != state.ComparedHash: // no approval or canary covers it
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and the policy does not send them untested", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.reboots && !state.Reboots && plan.mode != "":
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.ApplyNow):
-		err = o.WaitForNetworkCanary(ctx, run, req, plan.Diff.NetworkChanges().ChangeNames())
+		err = o.WaitForNetworkCanary(ctx, run, req.Request, plan.Diff.NetworkChanges().ChangeNames())
 	}
 	if err != nil || plan.mode == "" {
 		return run.NotNeeded(err)
 	}
 
-	if err := o.checkNodeName(ctx, req); err != nil {
-		return o.waitIfUnavailable(req, err)
+	if err := o.checkNodeName(ctx, req.Request); err != nil {
+		return o.waitIfUnavailable(req.Request, err)
 	}
 
 	state.SentAt, state.Summary, state.Services, state.DeferredSettings = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
@@ -192,25 +193,27 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	}
 	switch {
 	case plan.needsNetworkTrial():
-		return o.startNetworkTrial(ctx, run, req, plan)
+		return o.startNetworkTrial(ctx, run, req.Request, plan)
 	case plan.mode == talos.ApplyTry:
-		err = o.recordTrialStart(ctx, run, req, plan)
+		err = o.recordTrialStart(ctx, run, req.Request, plan)
 	default:
 		err = o.ClearTrial(ctx, req.Server.ID) // any other config ends a trial
 	}
 	if err != nil {
 		return err
 	}
-	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
-		return o.waitIfUnavailable(req, plan.RedactError(err))
+	if err := o.applyPlannedConfig(ctx, req.Request, plan); err != nil {
+		return o.waitIfUnavailable(req.Request, plan.RedactError(err))
 	}
 	return o.logApplied(ctx, run, req, state, plan.leavesRebootPending())
 }
 
 // logApplied logs what is in effect. awaitsReboot is set if some changes wait for a reboot.
-func (o *Operations) logApplied(ctx context.Context, run *workflow.Run, req operation.Request, state applyState, awaitsReboot bool) error {
+func (o *Operations) logApplied(
+	ctx context.Context, run *workflow.Run, req applyRequest, state applyState, awaitsReboot bool,
+) error {
 	switch {
-	case req.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
+	case req.Options.Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node reverts to its previous config. To keep it: %s. To revert now: %s",
 			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Ref()), fleet.Command("server revert", req.Server.Ref()))
 	case state.Reboots:
@@ -256,20 +259,19 @@ func (o *Operations) waitIfUnavailable(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return o.WaitAtMost("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", servicePollInterval, nodeBusyTimeout).
+	return o.WaitAtMost("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")",
+		servicePollInterval, nodeBusyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
-func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.requestShutdownOnce(ctx, run, req, false, func() error { return o.sendReboot(ctx, run, req.Server, false) })
 }
 
 // applyRetryPoint starts over with the comparison, because the node may have the config by now or the settings may have changed.
-func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) applyRetryPoint(
+	ctx context.Context, op fleet.Operation, _ fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, compareStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

@@ -14,8 +14,10 @@ import (
 // first, so that a harmful config is discovered where it does the least damage.
 func (o *Operations) applyClusterDefinition() operation.Definition {
 	series := rollout.Spec{
-		Verb: verb.Apply, CompareStep: "compare the nodes", UpToDateText: "run the machine config of the settings already", RecompareOnRetry: true, Preview: o.previewApply,
-		Options: func(options any) any { return options.(verb.ApplyClusterOptions).NodeOptions() },
+		Verb: verb.Apply, CompareStep: "compare the nodes",
+		UpToDateText: "run the machine config of the settings already", RecompareOnRetry: true,
+		Preview: rollout.TypedPreview(o.previewApply),
+		Options: rollout.TypedOptions(verb.ApplyClusterOptions.NodeOptions),
 	}
 	return operation.Definition{
 		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "configure one after the other")...),
@@ -48,7 +50,7 @@ func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Req
 }
 
 // previewApply describes what changes on a node. A node that already has its config is not rebooted.
-func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+func (o *Operations) previewApply(ctx context.Context, _ any, req applyRequest) (change rollout.Change, err error) {
 	if s := req.Server; req.Actor == fleet.PolicyActor && (s.DriftedFields == 0 || s.ManualApplyReason() != "") {
 		return rollout.Change{UpToDate: s.DriftedFields == 0, Summary: "Left as it is: it " + s.ManualApplyReason() + "."}, nil
 	}

@@ -122,7 +122,8 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
-		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", servicePollInterval, serviceTimeout).
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back",
+			servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config was only tried, so a reboot ends it: %s", hardRebootHint(req.Server))
 	case err != nil:

@@ -38,7 +38,7 @@ type configState struct {
 func (plan *applyPlan) isNoop() bool { return plan.mode == "" && !plan.reboots }
 
 // planApply reads the node's configs and dry-runs the new one. It changes nothing.
-func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan applyPlan, err error) {
+func (o *Operations) planApply(ctx context.Context, req applyRequest) (plan applyPlan, err error) {
 	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {
 		return plan, err
@@ -55,7 +55,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 		return plan, err
 	}
 
-	trialChanges, err := o.trialLayerChanges(ctx, req)
+	trialChanges, err := o.trialLayerChanges(ctx, req.Request)
 	if err != nil {
 		return plan, err
 	}
@@ -85,7 +85,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	plan.rejectedWithoutReboot = !plan.runsWanted && (plan.rejectedWithoutReboot || plan.Prediction.Reboots)
 	plan.needsReboot = !plan.runsWanted && (plan.rejectedWithoutReboot || plan.Prediction.NeedsReboot())
 
-	options := req.Options.(verb.ApplyOptions)
+	options := req.Options
 	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
 		return plan, err
 	}
@@ -95,7 +95,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if err := plan.checkOnNode(ctx, node, running, version.Tag); err != nil || plan.bootsWanted || plan.mode == talos.ApplyTry {
 		return plan, err
 	}
-	return plan, o.checkConfigForAutoRollback(ctx, req, version.Tag, plan.Wanted)
+	return plan, o.checkConfigForAutoRollback(ctx, req.Request, version.Tag, plan.Wanted)
 }
 
 func wrapConfigRejection(s fleet.Server, err error) error {
@@ -173,7 +173,7 @@ func (plan *applyPlan) noopMessage(req operation.Request) string {
 }
 
 // checkApply refuses a config that the node would reject or not survive.
-func (o *Operations) checkApply(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkApply(ctx context.Context, req applyRequest) error {
 	s := req.Server
 	switch {
 	case !s.Assignment.Assigned():
@@ -184,17 +184,17 @@ func (o *Operations) checkApply(ctx context.Context, req operation.Request) erro
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name))
 	}
 
-	if err := o.checkTrialPatchSavable(ctx, req); err != nil {
+	if err := o.checkTrialPatchSavable(ctx, req.Request); err != nil {
 		return err
 	}
 	plan, err := o.planApply(ctx, req)
 	switch kind := fleet.KindOf(err); {
 	case kind == fleet.Unavailable || kind == fleet.Forbidden:
-		return configUnreadableError(req, err)
-	case err != nil || !plan.reboots || req.Options.(verb.ApplyOptions).LoseQuorum:
+		return configUnreadableError(req.Request, err)
+	case err != nil || !plan.reboots || req.Options.LoseQuorum:
 		return err
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // configUnreadableError returns the refusal for a server whose running config cannot be read.
@@ -208,13 +208,13 @@ func configUnreadableError(req operation.Request, err error) error {
 }
 
 // applyQuestion describes what changes and what is disrupted by it.
-func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+func (o *Operations) applyQuestion(ctx context.Context, req applyRequest) (fleet.Question, error) {
 	plan, err := o.planApply(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
 	if plan.isNoop() {
-		return fleet.Question{Title: plan.noopMessage(req)}, nil
+		return fleet.Question{Title: plan.noopMessage(req.Request)}, nil
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Give %s its new machine config?", req.Server.Name), Answers: []string{req.Server.Name}}
@@ -234,7 +234,7 @@ func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (
 		q.Text += " It is no node yet: no pod moves."
 		return q, nil
 	}
-	downtime, err := o.describeDowntime(ctx, req)
+	downtime, err := o.describeDowntime(ctx, req.Request)
 	q.Text += " " + downtime
 	return q, err
 }

@@ -95,7 +95,8 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return o.Wait(what, servicePollInterval)
 	}
 	if _, bootErr := o.BootID(ctx, req.Server); bootErr != nil {
-		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), servicePollInterval, serviceTimeout).
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr),
+			servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. An unreachable node gets it only with a new install: %s, then %s",
 				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
@@ -106,7 +107,8 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 
 	if req.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(state.Services, "kube-apiserver") {
 		if _, err := o.KubernetesVersionAt(ctx, req.Cluster, "https://"+net.JoinHostPort(req.Server.Address(), operation.APIPort)); err != nil {
-			return o.WaitAtMost("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err), servicePollInterval, serviceTimeout).
+			return o.WaitAtMost("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err),
+				servicePollInterval, serviceTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{req.Server.Name}}).
 				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 		}

@@ -13,14 +13,13 @@ import (
 )
 
 func (o *Operations) cordonDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Cordon, Precheck: checkIsKubernetesNode, Steps: operation.FixedSteps(workflow.Step{Name: "cordon the node", Do: o.cordon})}
+	return operation.Definition{
+		Verb: verb.Cordon, Precheck: checkIsKubernetesNode,
+		Steps: operation.FixedSteps(workflow.Step{Name: "cordon the node", Do: o.RequestStep(o.cordon)}),
+	}
 }
 
-func (o *Operations) cordon(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) cordon(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return o.cordonPermanently(ctx, run, req, k) })
 }
 

@@ -30,12 +30,16 @@ func (o *Operations) destroyDefinition() operation.Definition {
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.DestroyOptions
 			err := run.Input(&options)
-			leave := []workflow.Step{{Name: inspectNodeStep, Do: o.verifyLost}}
+			leave := []workflow.Step{{Name: inspectNodeStep, Do: o.RequestStep(o.verifyLost)}}
 			if !options.Lost {
 				move := workflow.Step{Name: o.moveEndpointStep().Name, Do: o.moveEndpointFirst}
 				leave = slices.Concat(slices.Insert(o.beforeWipeSteps(options.MovesPods()), 1, move), stepsIf(destroyPlan.wipes, o.wipeSteps()))
 			}
-			return slices.Concat([]workflow.Step{{Name: inspectServerStep, Do: o.planDestroy}}, stepsIf(destroyPlan.isLiveNode, leave), o.afterLeaveSteps()), err
+			return slices.Concat(
+				[]workflow.Step{{Name: inspectServerStep, Do: o.RequestStep(o.planDestroy)}},
+				stepsIf(destroyPlan.isLiveNode, leave),
+				o.afterLeaveSteps(),
+			), err
 		},
 	}
 }
@@ -187,11 +191,7 @@ func (o *Operations) describeDeletion(ctx context.Context, req operation.Request
 }
 
 // planDestroy checks the request again, notes what it found, and marks the order as leaving.
-func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	s := req.Server
 	if err := operation.CheckSameCluster(run.Operation(), s); err != nil {
 		return err
@@ -343,7 +343,9 @@ func (o *Operations) keepServer(ctx context.Context, run *workflow.Run) error {
 
 // destroyRetryPoint continues with a server that is wiped or deleted. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
-func (o *Operations) destroyRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) destroyRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, inspectServerStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

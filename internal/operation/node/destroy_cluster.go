@@ -14,18 +14,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type destroyClusterRequest = operation.TypedRequest[verb.DestroyClusterOptions]
+
 // destroyClusterDefinition wipes before it deletes: a wipe can fail, and a restarted worker needs a control plane to
 // issue its Talos API certificate.
 func (o *Operations) destroyClusterDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.DestroyCluster, Precheck: o.checkDestroyCluster, Confirmation: o.destroyClusterQuestion,
-		OnCancel: cancelChildren,
+		Verb: verb.DestroyCluster, Precheck: operation.TypedCheck(o.checkDestroyCluster),
+		Confirmation: operation.TypedPreview(o.destroyClusterQuestion),
+		OnCancel:     cancelChildren,
 		RetryPoint: func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 			return "", []workflow.Edit{retryChildKey.To(true), restartedKey.Cleared()}, nil
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			steps := []workflow.Step{
-				{Name: "look at the servers", Do: o.planDestroyCluster},
+				{Name: "look at the servers", Do: operation.TypedStep(o.Runner, o.planDestroyCluster)},
 				{Name: "end the groups", Do: o.endGroups},
 				{Name: "stop other operations", Do: o.stopOtherOperations},
 				{Name: "cancel the orders", Do: o.cancelOrders},
@@ -33,8 +36,8 @@ func (o *Operations) destroyClusterDefinition() operation.Definition {
 				{Name: "reach the nodes to wipe", Do: o.reachNodesToWipe},
 				{Name: "wipe the nodes", Do: o.wipeNodes},
 				{Name: "delete the servers", Do: o.deleteServers},
-				{Name: "clean up the network", Do: o.cleanUpNetwork},
-				{Name: "reset the cluster record", Do: o.resetClusterRecord},
+				{Name: "clean up the network", Do: o.ClusterStep(o.cleanUpNetwork)},
+				{Name: "reset the cluster record", Do: operation.TypedStep(o.Runner, o.resetClusterRecord)},
 				{Name: "see what stays", Do: o.finishDestroyCluster},
 			}
 			var options verb.DestroyClusterOptions
@@ -89,11 +92,7 @@ func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed
 }
 
 // cleanUpNetwork undoes the cluster's changes to firewalls and to its load balancer.
-func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run) error {
-	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil {
-		return err
-	}
+func (o *Operations) cleanUpNetwork(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
 	members, err := o.members(ctx, c.ID)
 	if err != nil {
 		return err

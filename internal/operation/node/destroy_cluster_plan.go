@@ -7,9 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -31,16 +29,12 @@ type doomedServer struct {
 
 const doomedKey workflow.Key[doomedCluster] = "destroy"
 
-func (o *Operations) checkDestroyCluster(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkDestroyCluster(ctx context.Context, req destroyClusterRequest) error {
 	_, err := o.findAndCheckDoomed(ctx, req)
 	return err
 }
 
-func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run, req destroyClusterRequest) error {
 	d, err := o.findAndCheckDoomed(ctx, req)
 	if err != nil {
 		return o.WaitIfBusy(err, "another operation to end")
@@ -51,7 +45,7 @@ func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run) 
 	return doomedKey.Set(ctx, run, d)
 }
 
-func (o *Operations) findAndCheckDoomed(ctx context.Context, req operation.Request) (d doomedCluster, err error) {
+func (o *Operations) findAndCheckDoomed(ctx context.Context, req destroyClusterRequest) (d doomedCluster, err error) {
 	if d, err = o.findDoomed(ctx, req); err != nil {
 		return d, err
 	}
@@ -62,7 +56,7 @@ func (o *Operations) findAndCheckDoomed(ctx context.Context, req operation.Reque
 		return d, err
 	}
 	onlyTheRecord := len(d.Servers)+len(d.Wipe) == 0
-	if onlyTheRecord || req.Options.(verb.DestroyClusterOptions).DeleteRecord {
+	if onlyTheRecord || req.Options.DeleteRecord {
 		return d, o.checkNoStrayNodes(ctx, req.Cluster)
 	}
 	return d, nil
@@ -73,7 +67,7 @@ func (o *Operations) members(ctx context.Context, clusterID string) ([]fleet.Ser
 }
 
 // findDoomed refuses a cluster unless all its servers can be deleted or wiped, because the rest would be left without etcd.
-func (o *Operations) findDoomed(ctx context.Context, req operation.Request) (d doomedCluster, err error) {
+func (o *Operations) findDoomed(ctx context.Context, req destroyClusterRequest) (d doomedCluster, err error) {
 	c := req.Cluster
 	members, err := o.members(ctx, c.ID)
 	if err != nil {
@@ -93,7 +87,7 @@ func (o *Operations) findDoomed(ctx context.Context, req operation.Request) (d d
 			d.Servers = append(d.Servers, doomed)
 		case own.ours:
 			d.Servers = slices.Insert(d.Servers, 0, doomed)
-		case req.Options.(verb.DestroyClusterOptions).Wipe:
+		case req.Options.Wipe:
 			d.Wipe = append(d.Wipe, doomed)
 		default:
 			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s", c.Name, s.Name, own.whyNot).

@@ -7,11 +7,9 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
-	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
-func (o *Operations) destroyClusterQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+func (o *Operations) destroyClusterQuestion(ctx context.Context, req destroyClusterRequest) (fleet.Question, error) {
 	c := req.Cluster
 	q := fleet.Question{Title: "Destroy cluster " + c.Name + "?", Answers: []string{c.Name}}
 	d, err := o.findDoomed(ctx, req)
@@ -32,7 +30,7 @@ func (o *Operations) destroyClusterQuestion(ctx context.Context, req operation.R
 	}
 
 	record := "The cluster record is kept, with its secrets and patches."
-	if req.Options.(verb.DestroyClusterOptions).DeleteRecord {
+	if req.Options.DeleteRecord {
 		record = "The cluster record is deleted, with its secrets, patches and stored etcd snapshots."
 	}
 	lines := slices.Concat([]string{q.Title}, d.describe(), []string{record, describeBackupFiles(plan, backups)})

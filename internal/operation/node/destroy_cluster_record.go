@@ -4,20 +4,15 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // resetClusterRecord lets the next servers form a new cluster. Otherwise they would try to join the destroyed one.
-func (o *Operations) resetClusterRecord(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) resetClusterRecord(ctx context.Context, run *workflow.Run, req destroyClusterRequest) error {
 	if err := o.Store.ResetCluster(ctx, req.Cluster); err != nil {
 		return err
 	}
-	if !req.Options.(verb.DestroyClusterOptions).DeleteRecord && req.Cluster.Endpoint != fleet.PendingEndpoint {
+	if !req.Options.DeleteRecord && req.Cluster.Endpoint != fleet.PendingEndpoint {
 		run.Log(ctx, "the record of %s is ready for a new cluster; the old endpoint was %s", req.Cluster.Name, req.Cluster.Endpoint)
 	}
 	return nil

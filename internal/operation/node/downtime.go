@@ -50,16 +50,24 @@ func (o *Operations) uncordonIfCordoned(ctx context.Context, run *workflow.Run) 
 
 // afterBootSteps returns the steps that wait for Talos, the Kubernetes node and etcd.
 func (o *Operations) afterBootSteps() []workflow.Step {
-	return []workflow.Step{{Name: "wait for Talos", Do: o.waitForNewBoot}, {Name: "wait for the node", Do: o.waitForReadyAfterBoot}, {Name: "wait for etcd", Do: o.waitForEtcdCatchUp}}
+	return []workflow.Step{
+		{Name: "wait for Talos", Do: o.waitForNewBoot},
+		{Name: "wait for the node", Do: o.RequestStep(o.waitForReadyAfterBoot)},
+		{Name: "wait for etcd", Do: o.RequestStep(o.waitForEtcdCatchUp)},
+	}
 }
 
 // takeDownSteps returns the steps that run before a node goes down.
 func (o *Operations) takeDownSteps(drain bool) []workflow.Step {
-	steps := []workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}, {Name: lockStep, Do: o.acquireLocks}}
+	steps := []workflow.Step{
+		{Name: inspectNodeStep, Do: o.RequestStep(o.askAboutBlockedPods)},
+		{Name: lockStep, Do: o.RequestStep(o.acquireLocks)},
+	}
 	if !drain {
 		return steps
 	}
-	return append(append(steps, workflow.Step{Name: "hand over etcd's leadership", Do: o.forfeitEtcdLeadership}), o.drainSteps()...)
+	steps = append(steps, workflow.Step{Name: "hand over etcd's leadership", Do: o.RequestStep(o.forfeitEtcdLeadership)})
+	return append(steps, o.drainSteps()...)
 }
 
 const (
@@ -79,10 +87,9 @@ type downtimeState struct {
 const downtimeKey = workflow.Key[downtimeState](operation.ShutdownKey)
 
 // askAboutBlockedPods asks a person about pods that can never be evicted, before anything is changed.
-func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !o.needsDrain(req) {
-		return run.NotNeeded(err)
+func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !o.needsDrain(req) {
+		return run.NotNeeded(nil)
 	}
 	pods, err := o.podsToEvict(ctx, req)
 	if err != nil {
@@ -103,11 +110,7 @@ func (o *Operations) needsDrain(req operation.Request) bool {
 
 // acquireLocks waits until the nodes that could take this node's pods are back. A control plane also waits until no other one is
 // down and etcd is healthy without it, and then leaves the load balancer.
-func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil {
 		return err
 	}
@@ -233,10 +236,9 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 
 // waitForReadyAfterBoot waits until Kubernetes reports the new boot and a Ready node. Kubernetes keeps a node Ready for most of
 // a minute after it has gone down.
-func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !req.Server.IsNode() || req.Cluster.BootstrappedAt.IsZero() {
-		return run.NotNeeded(err)
+func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !req.Server.IsNode() || req.Cluster.BootstrappedAt.IsZero() {
+		return run.NotNeeded(nil)
 	}
 	state, err := downtimeKey.Get(run)
 	if err != nil {
@@ -257,17 +259,18 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 }
 
 // waitForEtcdCatchUp waits until the node's etcd has caught up. The operation holds the control plane lock until then.
-func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !operation.HasVote(req) {
-		return run.NotNeeded(err)
+func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !operation.HasVote(req) {
+		return run.NotNeeded(nil)
 	}
 	return o.WaitForEtcdRejoin(ctx, req)
 }
 
 // downtimeRetryPoint resumes after the action if the node has come back in the meantime. Otherwise it starts over, because the
 // node was uncordoned when the operation stopped.
-func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) downtimeRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

@@ -16,7 +16,9 @@ func (o *Operations) drainDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Drain, Precheck: checkIsKubernetesNode, Confirmation: o.drainQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: operation.FixedSteps(slices.Concat(
-			[]workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}}, o.drainSteps(), []workflow.Step{{Name: "leave it cordoned", Do: o.makeCordonPermanent}},
+			[]workflow.Step{{Name: inspectNodeStep, Do: o.RequestStep(o.askAboutBlockedPods)}},
+			o.drainSteps(),
+			[]workflow.Step{{Name: "leave it cordoned", Do: o.RequestStep(o.makeCordonPermanent)}},
 		)...),
 	}
 }
@@ -41,11 +43,7 @@ func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (
 }
 
 // makeCordonPermanent turns the operation's cordon into one that only a person removes.
-func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err

@@ -14,6 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type encryptRequest = operation.TypedRequest[verb.EncryptOptions]
+
 // Talos encrypts a volume only when it creates it. So a running node's disks follow its settings in one of two ways: keys are
 // changed one at a time, each with a reboot, or the volume is deleted and recreated.
 //
@@ -21,19 +23,23 @@ import (
 //	                                                      delete STATE, reboot, resend config
 func (o *Operations) encryptDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Encrypt, Precheck: o.checkEncrypt, Confirmation: o.encryptQuestion, RetryPoint: o.encryptRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
+		Verb: verb.Encrypt, Precheck: operation.TypedCheck(o.checkEncrypt), Confirmation: o.encryptQuestion,
+		RetryPoint: o.encryptRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.EncryptOptions
 			err := run.Input(&options)
 			steps := o.withDowntimeSteps(options.MovesPods(),
-				workflow.Step{Name: "change the keys", Do: o.changeKeys},
-				workflow.Step{Name: recreateVolumesStep, Do: o.recreateVolumes},
-				workflow.Step{Name: "hand over the config", Do: o.redeliverConfig},
+				workflow.Step{Name: "change the keys", Do: o.RequestStep(o.changeKeys)},
+				workflow.Step{Name: recreateVolumesStep, Do: o.RequestStep(o.recreateVolumes)},
+				workflow.Step{Name: "hand over the config", Do: o.RequestStep(o.redeliverConfig)},
 			)
 			for i := range steps {
 				steps[i].Do = onlyIfDisksDiffer(steps[i].Do)
 			}
-			return append(append([]workflow.Step{{Name: compareDisksStep, Do: o.compareDisks}}, steps...), workflow.Step{Name: "look how its disks open", Do: o.verifyEncryption}), err
+			return append(
+				append([]workflow.Step{{Name: compareDisksStep, Do: o.RequestStep(o.compareDisks)}}, steps...),
+				workflow.Step{Name: "look how its disks open", Do: o.RequestStep(o.verifyEncryption)},
+			), err
 		},
 	}
 }
@@ -58,7 +64,7 @@ type encryptState struct {
 }
 
 // onlyIfDisksDiffer wraps a step so that it does nothing if the disks already match the settings.
-func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func onlyIfDisksDiffer(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if progress, err := encryptStateKey.Get(run); err != nil || !progress.DisksDiffer {
 			return run.NotNeeded(err)
@@ -67,11 +73,7 @@ func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(conte
 	}
 }
 
-func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	plan, err := o.planEncryption(ctx, req)
 	if err == nil {
 		err = o.checkEncryptPlan(ctx, req, plan)
@@ -89,31 +91,31 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 }
 
 // checkEncrypt refuses a change that the node would not come back from.
-func (o *Operations) checkEncrypt(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkEncrypt(ctx context.Context, req encryptRequest) error {
 	if !req.Server.IsNode() {
-		return notANodeError(req, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Ref())))
+		return notANodeError(req.Request, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Ref())))
 	}
-	plan, err := o.planEncryption(ctx, req)
+	plan, err := o.planEncryption(ctx, req.Request)
 	switch kind := fleet.KindOf(err); {
 	case kind == fleet.Unavailable || kind == fleet.Forbidden:
-		return configUnreadableError(req, err)
+		return configUnreadableError(req.Request, err)
 	case err != nil:
 		return err
 	case len(plan.changes) == 0:
 		return nil
 	}
-	if err := o.checkEncryptPlan(ctx, req, plan); err != nil {
+	if err := o.checkEncryptPlan(ctx, req.Request, plan); err != nil {
 		return err
 	}
 	if includesEtcdVolume(plan.volumesToRecreate(), plan.volumes) { // a quorum lost together with its data does not come back
-		if err := o.checkCanLeaveEtcd(ctx, req); err != nil {
+		if err := o.checkCanLeaveEtcd(ctx, req.Request); err != nil {
 			return err
 		}
 	}
-	if req.Options.(verb.EncryptOptions).LoseQuorum {
+	if req.Options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // encryptQuestion describes what is deleted and how often the node reboots.
@@ -135,11 +137,7 @@ func (o *Operations) encryptQuestion(ctx context.Context, req operation.Request)
 }
 
 // verifyEncryption checks that the disks now match the settings.
-func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	progress, err := encryptStateKey.Get(run)
 	if err != nil || !progress.DisksDiffer {
 		return run.NotNeeded(err)
@@ -172,7 +170,9 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 }
 
 // encryptRetryPoint starts over with the comparison. A node that has lost its machine config gets it first.
-func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) encryptRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, compareDisksStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

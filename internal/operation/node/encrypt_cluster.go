@@ -13,7 +13,7 @@ import (
 func (o *Operations) encryptClusterDefinition() operation.Definition {
 	series := rollout.Spec{
 		Verb: verb.Encrypt, CompareStep: "compare the nodes", UpToDateText: "have their disks as the settings say", RecompareOnRetry: true, Preview: o.previewEncrypt,
-		Options: func(options any) any { return options.(verb.EncryptClusterOptions).NodeOptions() },
+		Options: rollout.TypedOptions(verb.EncryptClusterOptions.NodeOptions),
 	}
 	return operation.Definition{
 		Verb: verb.EncryptCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "encrypt one after the other")...),

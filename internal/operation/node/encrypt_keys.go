@@ -15,11 +15,7 @@ import (
 
 // changeKeys sends new disk keys and reboots the node until it has the keys of its settings. A key is removed only when others
 // are certain to be on the disk, that is, after a boot with them.
-func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	progress, err := encryptStateKey.Get(run)
 	if err != nil || progress.KeyChangesNeeded == 0 {
 		return run.NotNeeded(err)

@@ -17,11 +17,7 @@ import (
 )
 
 // recreateVolumes deletes the volumes whose encryption changes. Talos recreates them at its next boot.
-func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	progress, err := encryptStateKey.Get(run)
 	if err != nil || len(progress.VolumesToRecreate) == 0 {
 		return run.NotNeeded(err)
@@ -138,11 +134,7 @@ func (o *Operations) shouldLeaveEtcdFirst(ctx context.Context, req operation.Req
 
 // redeliverConfig gets the machine config back onto a node whose STATE was recreated. Most nodes fetch it. A node without a
 // config URL waits in maintenance mode, and is sent the config once it is verified to be the server.
-func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	progress, err := encryptStateKey.Get(run)
 	if err != nil || !slices.Contains(progress.VolumesToRecreate, stateVolume) {
 		return run.NotNeeded(err)
@@ -206,7 +198,8 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		if o.Now().Sub(run.StepStarted()) > o.PacedTimeout(wipeTimeout) {
 			return err
 		}
-		return o.WaitAtMost("the machine to detect its hardware ("+err.Error()+")", bootPollInterval, wipeTimeout+hardwareDiscoveryTimeout)
+		return o.WaitAtMost("the machine to detect its hardware ("+err.Error()+")",
+			bootPollInterval, wipeTimeout+hardwareDiscoveryTimeout)
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err != nil {

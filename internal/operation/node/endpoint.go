@@ -104,7 +104,8 @@ func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run
 			return p, nil
 		}
 	}
-	return successor, o.WaitAtMost("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", operation.ChildPollInterval, blockedTimeout).
+	return successor, o.WaitAtMost("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server",
+		operation.ChildPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))
 }

@@ -20,9 +20,9 @@ import (
 // drainSteps returns the steps that move a node's pods to other nodes.
 func (o *Operations) drainSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "cordon the node", Do: o.cordonIfDraining},
-		{Name: "move its pods", Do: o.evictPods},
-		{Name: "wait for its volumes", Do: o.waitForVolumeDetach},
+		{Name: "cordon the node", Do: o.RequestStep(o.cordonIfDraining)},
+		{Name: "move its pods", Do: o.RequestStep(o.evictPods)},
+		{Name: "wait for its volumes", Do: o.RequestStep(o.waitForVolumeDetach)},
 	}
 }
 
@@ -34,10 +34,9 @@ const (
 )
 
 // forfeitEtcdLeadership hands etcd's leadership to another member, which saves an election of a second or two. A failure is only logged.
-func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !operation.HasVote(req) {
-		return run.NotNeeded(err)
+func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !operation.HasVote(req) {
+		return run.NotNeeded(nil)
 	}
 	to := ""
 	node, err := o.Connect(ctx, req.Server)
@@ -59,10 +58,9 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 	return nil
 }
 
-func (o *Operations) cordonIfDraining(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !o.needsDrain(req) {
-		return run.NotNeeded(err)
+func (o *Operations) cordonIfDraining(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !o.needsDrain(req) {
+		return run.NotNeeded(nil)
 	}
 	return o.cordonForOperation(ctx, run, req)
 }
@@ -129,10 +127,9 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 }
 
 // evictPods evicts the node's pods and waits until all that can leave have left.
-func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !o.needsDrain(req) {
-		return run.NotNeeded(err)
+func (o *Operations) evictPods(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !o.needsDrain(req) {
+		return run.NotNeeded(nil)
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		overdue := o.Now().Sub(run.StepStarted()) > o.Paced(blockedTimeout)
@@ -143,7 +140,8 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 		case len(result.Terminating) > 0:
 			return o.Wait(formatPods(result.Terminating)+" to leave node "+req.Server.Hostname(), drainPollInterval)
 		case len(result.LastReplicas) > 0:
-			return o.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas), drainPollInterval)
+			return o.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas),
+				drainPollInterval)
 		case len(result.Stuck) > 0:
 			return o.handleStuckPods(ctx, run, req, result.Stuck)
 		case len(result.Skipped) > 0:
@@ -155,10 +153,9 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 
 // waitForVolumeDetach waits until the evicted pods' volumes are detached. It continues after a timeout, because the component
 // that detaches them may be the broken one.
-func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil || !o.needsDrain(req) {
-		return run.NotNeeded(err)
+func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if !o.needsDrain(req) {
+		return run.NotNeeded(nil)
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		volumes, err := k.UnusedAttachedVolumes(ctx, req.Server.Hostname())

@@ -39,7 +39,7 @@ func (o *Operations) clusterExtensionDefinition(v verb.Verb) operation.Definitio
 func (o *Operations) extensionRollout() rollout.Spec {
 	spec := o.upgradeRollout()
 	spec.UpToDateText, spec.Preview = "need no change", o.previewExtension
-	spec.Options = func(options any) any { return options.(verb.ExtensionOptions).NodeOptions() }
+	spec.Options = rollout.TypedOptions(verb.ExtensionOptions.NodeOptions)
 	return spec
 }
 
@@ -53,18 +53,14 @@ func (o *Operations) serverExtensionDefinition(v verb.Verb) operation.Definition
 		Verb: v, Precheck: o.checkServerExtension, Confirmation: o.serverExtensionQuestion, RetryPoint: upgrade.RetryPoint, OnFail: cleanUp, OnCancel: cleanUp,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			steps, err := upgrade.Steps(run)
-			steps[stepIndex(steps, chooseTalosStep)].Do = o.recordExtensionUpgrade
+			steps[stepIndex(steps, chooseTalosStep)].Do = o.RequestStep(o.recordExtensionUpgrade)
 			return o.withSavedExtension(o.checkServerExtension, steps), err
 		},
 	}
 }
 
 // recordExtensionUpgrade is like recordUpgradePlan, but leaves a server alone that the change does not affect.
-func (o *Operations) recordExtensionUpgrade(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) recordExtensionUpgrade(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	change, err := o.previewServerExtension(ctx, req)
 	if err != nil {
 		return err

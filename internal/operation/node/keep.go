@@ -13,8 +13,8 @@ import (
 
 func (o *Operations) keepDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Keep, Precheck: o.checkKeep, Steps: operation.FixedSteps(
-		workflow.Step{Name: "save the patch", Do: o.saveTrialPatch},
-		workflow.Step{Name: "keep the config", Do: o.keepConfig},
+		workflow.Step{Name: "save the patch", Do: o.RequestStep(o.saveTrialPatch)},
+		workflow.Step{Name: "keep the config", Do: o.RequestStep(o.keepConfig)},
 		workflow.Step{Name: "compare it with the settings", Do: o.finishApply},
 	)}
 }
@@ -40,11 +40,7 @@ func (o *Operations) checkRunningConfigForRollback(ctx context.Context, req oper
 	return o.checkConfigForAutoRollback(ctx, req, b.Tag, running)
 }
 
-func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if err := o.waitForUserNetworkTrial(ctx, req); err != nil {
 		return err
 	}
@@ -73,11 +69,7 @@ func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run) erro
 }
 
 // keepConfig makes the node's running config permanent.
-func (o *Operations) keepConfig(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) keepConfig(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if err := o.checkRunningConfigForRollback(ctx, req); err != nil {
 		return err
 	}

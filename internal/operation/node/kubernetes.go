@@ -17,15 +17,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type kubernetesRequest = operation.TypedRequest[verb.KubernetesOptions]
+
 // Kubernetes is upgraded one component at a time, because none may be newer than an API server. For each component, the records
 // are first changed so that machine configs name its new version. The affected nodes then get it one after the other, each in an
 // Apply of its own that waits until the component runs. So a person who applies the settings in the meantime, or a node that
 // joins, gets the same result as this operation.
 func (o *Operations) upgradeKubernetesDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Kubernetes, Precheck: o.checkUpgradeKubernetes, Confirmation: o.upgradeKubernetesQuestion, TextChanges: o.previewManifestChanges, RetryPoint: o.kubernetesRetryPoint, OnCancel: cancelChildren,
+		Verb: verb.Kubernetes, Precheck: operation.TypedCheck(o.checkUpgradeKubernetes),
+		Confirmation: operation.TypedPreview(o.upgradeKubernetesQuestion), TextChanges: o.previewManifestChanges,
+		RetryPoint: o.kubernetesRetryPoint, OnCancel: cancelChildren,
 		Steps: operation.FixedSteps(
-			workflow.Step{Name: recordVersionStep, Do: o.recordTargetKubernetes},
+			workflow.Step{Name: recordVersionStep, Do: operation.TypedStep(o.Runner, o.recordTargetKubernetes)},
 			workflow.Step{Name: "check the cluster", Do: o.waitUntilUpgradable},
 			workflow.Step{Name: "fetch the images", Do: o.pullKubernetesImages},
 			workflow.Step{Name: "upgrade the API servers", Do: o.upgradeComponentFunc(fleet.APIServer)},
@@ -58,17 +62,13 @@ type kubernetesUpgrade struct {
 // kubernetesSeries returns the roll-out that applies the rendered machine config to each node.
 func (o *Operations) kubernetesSeries() rollout.Spec {
 	return rollout.Spec{
-		Verb: verb.ConfigApplyVerb(), Preview: o.previewApply,
-		Options: func(options any) any { return options.(verb.KubernetesOptions).NodeOptions() },
+		Verb: verb.ConfigApplyVerb(), Preview: rollout.TypedPreview(o.previewApply),
+		Options: rollout.TypedOptions(verb.KubernetesOptions.NodeOptions),
 	}
 }
 
 // recordTargetKubernetes records the cluster's target version before any node runs it.
-func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.Run, req kubernetesRequest) error {
 	if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 // upgradeComponentFunc returns the step function that upgrades one component on all nodes that have it. Once the roll-out is
 // done, the function does nothing more. Otherwise the cluster's gates, which need repeated polling, would restart whatever the
 // step waits for afterwards.
-func (o *Operations) upgradeComponentFunc(component string) func(context.Context, *workflow.Run) error {
+func (o *Operations) upgradeComponentFunc(component string) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		req, u, err := o.loadKubernetesUpgrade(ctx, run)
 		if err != nil {
@@ -204,7 +204,8 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	})
 	for i, why := range behind {
 		if why != "" {
-			return o.WaitAtMost(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why), servicePollInterval, componentStartTimeout).
+			return o.WaitAtMost(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why),
+				servicePollInterval, componentStartTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{controlPlanes[i].Name}}).
 				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
 		}
@@ -295,7 +296,9 @@ func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, s
 }
 
 // kubernetesRetryPoint resumes with the component at which the upgrade stopped, and scans the nodes again.
-func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) kubernetesRetryPoint(
+	ctx context.Context, op fleet.Operation, _ fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, recordVersionStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

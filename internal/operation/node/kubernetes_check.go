@@ -29,10 +29,10 @@ const (
 
 // resolveKubernetesUpgrade picks the target version: the requested one, else the one already wanted, else the default of the
 // cluster's Talos.
-func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err error) {
+func resolveKubernetesUpgrade(req kubernetesRequest) (u kubernetesUpgrade, err error) {
 	c := req.Cluster
 	u.From = c.KubernetesVersion
-	requested := req.Options.(verb.KubernetesOptions).To
+	requested := req.Options.To
 	if u.To = cmp.Or(requested, c.NextKubernetes()); requested+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
 		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); fleet.IsOlder(u.From, next) {
 			u.To = next
@@ -49,7 +49,7 @@ func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err e
 }
 
 // checkUpgradeKubernetes refuses a version that the cluster cannot run, and an unhealthy cluster.
-func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req kubernetesRequest) error {
 	if _, err := rollout.MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
@@ -60,10 +60,10 @@ func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req operation.R
 	if req.Cluster.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", req.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Command("cluster update", req.Cluster.Name, "--kubernetes-version="+u.To))
 	}
-	if err := o.checkKubernetesCompatible(ctx, req, u); err != nil {
+	if err := o.checkKubernetesCompatible(ctx, req.Request, u); err != nil {
 		return err
 	}
-	why, err := o.clusterNotReadyReason(ctx, req)
+	why, err := o.clusterNotReadyReason(ctx, req.Request)
 	if err != nil || why == "" {
 		return err
 	}
@@ -181,7 +181,7 @@ func (o *Operations) findDriftedNodes(ctx context.Context, req operation.Request
 	var mu sync.Mutex
 	series := o.kubernetesSeries()
 	series.Preview = func(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
-		plan, err := o.planApply(ctx, req)
+		plan, err := o.planApply(ctx, operation.Typed[verb.ApplyOptions](req))
 		if err != nil || plan.runsWanted || !slices.ContainsFunc(plan.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(kubernetesImageFields, name) }) {
 			return change, err
 		}
@@ -217,6 +217,7 @@ func (o *Operations) waitUntilUpgradable(ctx context.Context, run *workflow.Run)
 }
 
 func (o *Operations) clusterNotReadyPause(req operation.Request, why string) error {
-	return o.WaitAtMost(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why), clusterPollInterval, clusterReadyTimeout).
+	return o.WaitAtMost(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why),
+		clusterPollInterval, clusterReadyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

@@ -21,12 +21,12 @@ import (
 type kubernetesPhase struct {
 	step   string
 	key    workflow.Key[hop]
-	target func(o *Operations, ctx context.Context, in operation.Request) (string, error) // returns "" if there is nothing to do
+	target func(o *Operations, ctx context.Context, in upgradeClusterRequest) (string, error) // returns "" if there is nothing to do
 }
 
 var (
 	phaseBeforeTalos = kubernetesPhase{"bring Kubernetes to what that Talos runs", "leg before", (*Operations).requiredKubernetes}
-	phaseAfterTalos  = kubernetesPhase{"upgrade Kubernetes minor by minor", "leg", func(_ *Operations, _ context.Context, in operation.Request) (string, error) {
+	phaseAfterTalos  = kubernetesPhase{"upgrade Kubernetes minor by minor", "leg", func(_ *Operations, _ context.Context, in upgradeClusterRequest) (string, error) {
 		return targetKubernetes(in), nil
 	}}
 )
@@ -42,7 +42,7 @@ func (phase kubernetesPhase) newStep(o *Operations) workflow.Step {
 }
 
 // requiredKubernetes returns the Kubernetes version that the cluster needs before its next Talos, or "" if it has it.
-func (o *Operations) requiredKubernetes(ctx context.Context, req operation.Request) (string, error) {
+func (o *Operations) requiredKubernetes(ctx context.Context, req upgradeClusterRequest) (string, error) {
 	talos, err := o.targetTalos(ctx, req)
 	if needed := machineconfig.MinKubernetesForTalos(talos, req.Cluster.KubernetesVersion); err == nil && needed != req.Cluster.KubernetesVersion {
 		return needed, nil
@@ -52,8 +52,8 @@ func (o *Operations) requiredKubernetes(ctx context.Context, req operation.Reque
 
 // reachableTalosFilter returns a predicate for the Talos versions that the cluster can move to. More qualify if Kubernetes is
 // upgraded too.
-func reachableTalosFilter(req operation.Request) func(talos string) bool {
-	c, to := req.Cluster, req.Options.(verb.UpgradeClusterOptions).Kubernetes
+func reachableTalosFilter(req upgradeClusterRequest) func(talos string) bool {
+	c, to := req.Cluster, req.Options.Kubernetes
 	return func(talos string) bool {
 		if to == "" {
 			return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil
@@ -65,8 +65,8 @@ func reachableTalosFilter(req operation.Request) func(talos string) bool {
 
 // targetKubernetes returns the Kubernetes version that a cluster upgrade ends at, or "" if it leaves Kubernetes unchanged.
 // verb.Newest means the default of the Talos that the cluster has by then.
-func targetKubernetes(req operation.Request) string {
-	switch version := req.Options.(verb.UpgradeClusterOptions).Kubernetes; version {
+func targetKubernetes(req upgradeClusterRequest) string {
+	switch version := req.Options.Kubernetes; version {
 	case "":
 		return ""
 	case verb.Newest:
@@ -81,14 +81,16 @@ func targetKubernetes(req operation.Request) string {
 }
 
 // nextHopRequest returns the request for the next minor on the way to version to.
-func nextHopRequest(req operation.Request, to string) operation.Request {
-	options := req.Options.(verb.UpgradeClusterOptions)
+func nextHopRequest(req upgradeClusterRequest, to string) kubernetesRequest {
 	to = machineconfig.NextKubernetes(req.Cluster.KubernetesVersion, to)
-	return req.ForChild(verb.Kubernetes.Kind, verb.KubernetesOptions{Confirmation: verb.Confirmation{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce})
+	options := verb.KubernetesOptions{
+		Confirmation: verb.Confirmation{Yes: true}, To: to, Prune: req.Options.Prune, AtOnce: req.Options.AtOnce,
+	}
+	return operation.Typed[verb.KubernetesOptions](req.ForChild(verb.Kubernetes.Kind, options))
 }
 
 // checkKubernetesTarget refuses a Kubernetes target that the cluster's future Talos does not support.
-func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Request, talosVersion string) error {
+func (o *Operations) checkKubernetesTarget(ctx context.Context, req upgradeClusterRequest, talosVersion string) error {
 	to := targetKubernetes(req)
 	if fleet.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
 		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
@@ -96,22 +98,22 @@ func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Re
 	if err := machineconfig.CheckVersions(talosVersion, to); err != nil {
 		return err
 	}
-	servers, err := o.rollouts.SelectServers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req.Request)
 	if err != nil {
 		return err
 	}
 	if err := o.layers.CheckKubernetesUpgrade(ctx, req.Cluster, servers, to); err != nil { // check now, not after Talos or some minors are upgraded
 		return err
 	}
-	if req.Options.(verb.UpgradeClusterOptions).Talos != "" { // checked again after the Talos upgrade
+	if req.Options.Talos != "" { // checked again after the Talos upgrade
 		return nil
 	}
 	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, to))
 }
 
 // checkKubernetesBeforeTalos refuses a Talos target that needs a Kubernetes which the cluster's current Talos does not support.
-func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req operation.Request, needed string) error {
-	if err := o.checkExtensionsFitTarget(ctx, req); err != nil { // Kubernetes never goes back
+func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req upgradeClusterRequest, needed string) error {
+	if err := o.checkExtensionsFitTarget(ctx, req.Request); err != nil { // Kubernetes never goes back
 		return err
 	}
 	c := req.Cluster
@@ -124,38 +126,40 @@ func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req operati
 }
 
 // kubernetesBeforeTalosQuestion describes the plan if Kubernetes must go first: its first hop in detail, then what follows.
-func (o *Operations) kubernetesBeforeTalosQuestion(ctx context.Context, req operation.Request, needed, talosVersion string) (q fleet.Question, err error) {
+func (o *Operations) kubernetesBeforeTalosQuestion(
+	ctx context.Context, req upgradeClusterRequest, needed, talosVersion string,
+) (q fleet.Question, err error) {
 	to := targetKubernetes(req) // depends on the next Talos, so read it first
 	req.Cluster.WantedTalos = ""
 	first := nextHopRequest(req, needed)
 	if q, err = o.upgradeKubernetesQuestion(ctx, first); err != nil {
 		return q, err
 	}
-	firstHop := first.Options.(verb.KubernetesOptions).To
+	firstHop := first.Options.To
 	q.Text = fmt.Sprintf("Talos %s does not run Kubernetes %s, so that goes first. %s%s Then the nodes are upgraded to Talos %s, one after the other.%s",
 		talosVersion, req.Cluster.KubernetesVersion, q.Text, o.describeLaterHops(firstHop, needed), talosVersion, o.describeLaterHops(needed, to))
 	return q, nil
 }
 
 // kubernetesHopsQuestion describes the next Kubernetes hop in detail and lists the later ones.
-func (o *Operations) kubernetesHopsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+func (o *Operations) kubernetesHopsQuestion(ctx context.Context, req upgradeClusterRequest) (q fleet.Question, err error) {
 	to := targetKubernetes(req)
 	first := nextHopRequest(req, to)
 	if q, err = o.upgradeKubernetesQuestion(ctx, first); err != nil || q.Text == "" {
 		return q, err
 	}
-	q.Text += o.describeLaterHops(first.Options.(verb.KubernetesOptions).To, to)
+	q.Text += o.describeLaterHops(first.Options.To, to)
 	return q, nil
 }
 
 // describeKubernetesAfterTalos describes what changes in Kubernetes after the Talos upgrade, or returns "". The hops do not ask again.
-func (o *Operations) describeKubernetesAfterTalos(ctx context.Context, req operation.Request) (string, error) {
+func (o *Operations) describeKubernetesAfterTalos(ctx context.Context, req upgradeClusterRequest) (string, error) {
 	hops := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req))
 	if hops == "" {
-		q, err := o.manifestsQuestion(ctx, req)
+		q, err := o.manifestsQuestion(ctx, req.Request)
 		return strings.TrimPrefix(q.Text, q.Title+" "), err
 	}
-	manifests, _, err := o.describeManifestSync(ctx, req)
+	manifests, _, err := o.describeManifestSync(ctx, req.Request)
 	return strings.TrimSpace(hops + " " + manifests), err
 }
 
@@ -178,7 +182,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 		return err
 	}
 	for {
-		req, err := o.RequestOf(ctx, run)
+		req, err := operation.TypedRequestOf[verb.UpgradeClusterOptions](ctx, o.Runner, run)
 		if err != nil {
 			return err
 		}
@@ -193,7 +197,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 			if err := o.rollouts.CheckPauseAndStop(ctx, run); err != nil {
 				return err
 			}
-			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, ChildKey: fleet.NewID()}
+			h = hop{To: nextHopRequest(req, to).Options.To, ChildKey: fleet.NewID()}
 			if err := phase.key.Set(ctx, run, h); err != nil {
 				return err
 			}
@@ -212,8 +216,8 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 }
 
 // runHop starts the upgrade to one Kubernetes version and waits for it.
-func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operation.Request, h hop) error {
-	options := nextHopRequest(req, h.To).Options.(verb.KubernetesOptions)
+func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req upgradeClusterRequest, h hop) error {
+	options := nextHopRequest(req, h.To).Options
 	options.To = h.To
 	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.ChildKey, ClusterID: req.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
@@ -236,7 +240,8 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operatio
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).
 			WithHint("see what stopped it: %s. To continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	case op.State == fleet.Asking:
-		return o.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command, operation.WakeFallbackInterval)
+		return o.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command,
+			operation.WakeFallbackInterval)
 	}
 	return o.Wait("the upgrade to Kubernetes "+h.To, operation.WakeFallbackInterval)
 }

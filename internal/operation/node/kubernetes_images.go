@@ -68,7 +68,8 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		run.Log(ctx, "all nodes have the images of Kubernetes %s", u.To)
 		return nil
 	}
-	return o.WaitAtMost(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images", pullPollInterval, pullTimeout).
+	return o.WaitAtMost(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images",
+		pullPollInterval, pullTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
 }
 

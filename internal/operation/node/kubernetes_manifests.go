@@ -151,11 +151,13 @@ func forcesConflicts(req operation.Request) bool {
 }
 
 // previewClusterManifestChanges is like previewManifestChanges for a cluster upgrade, which may leave Kubernetes unchanged.
-func (o *Operations) previewClusterManifestChanges(ctx context.Context, req operation.Request) ([]client.TextChange, error) {
+func (o *Operations) previewClusterManifestChanges(
+	ctx context.Context, req upgradeClusterRequest,
+) ([]client.TextChange, error) {
 	if targetKubernetes(req) == "" {
 		return nil, nil
 	}
-	return o.previewManifestChanges(ctx, req)
+	return o.previewManifestChanges(ctx, req.Request)
 }
 
 // applyManifests updates the objects that Talos created and, if requested, deletes the leftovers.

@@ -41,7 +41,8 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil || left == 0 {
 		return err
 	}
-	return o.WaitAtMost(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, fleet.FormatCount(left, "node")), proxyPollInterval, proxyRolloutTimeout).
+	return o.WaitAtMost(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, fleet.FormatCount(left, "node")),
+		proxyPollInterval, proxyRolloutTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("see why: %s. When it is healthy: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

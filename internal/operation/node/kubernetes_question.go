@@ -15,21 +15,21 @@ import (
 
 // upgradeKubernetesQuestion describes the plan: what is upgraded in which order, what restarts, how long it takes, and what
 // cannot be undone.
-func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernetesRequest) (q fleet.Question, err error) {
 	u, err := resolveKubernetesUpgrade(req)
 	if err != nil {
 		return q, err
 	}
 	if u.From == u.To && req.Cluster.KubernetesUpgrade.Version == "" {
-		due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
+		due, unreachable, err := o.rollouts.PlanNodes(ctx, req.Request, o.kubernetesSeries())
 		if err != nil {
 			return q, err
 		}
 		if len(due)+len(unreachable) == 0 {
-			return o.manifestsQuestion(ctx, req)
+			return o.manifestsQuestion(ctx, req.Request)
 		}
 	}
-	servers, err := o.rollouts.SelectServers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req.Request)
 	if err != nil {
 		return q, err
 	}
@@ -47,10 +47,10 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		req.Warn(warning)
 		text = append(text, warning)
 	}
-	if estimate := estimateKubernetesUpgrade(req, len(controlPlanes), len(servers)); estimate != "" {
+	if estimate := estimateKubernetesUpgrade(req.Request, len(controlPlanes), len(servers)); estimate != "" {
 		text = append(text, estimate)
 	}
-	removed, err := o.describeRemovedAPIUses(ctx, req, u)
+	removed, err := o.describeRemovedAPIUses(ctx, req.Request, u)
 	if err != nil {
 		return q, err
 	}
@@ -58,7 +58,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		req.Warn(removed)
 		text = append(text, removed)
 	}
-	manifests, _, err := o.describeManifestSync(ctx, req)
+	manifests, _, err := o.describeManifestSync(ctx, req.Request)
 	if err != nil {
 		return q, err
 	}

@@ -20,7 +20,11 @@ func (o *Operations) leaveDefinition() operation.Definition {
 			var options verb.LeaveOptions
 			err := run.Input(&options)
 			if options.Lost {
-				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.verifyLost}}, o.removeAndUnassignSteps(), []workflow.Step{o.moveEndpointStep()}), err
+				return slices.Concat(
+					[]workflow.Step{{Name: inspectNodeStep, Do: o.RequestStep(o.verifyLost)}},
+					o.removeAndUnassignSteps(),
+					[]workflow.Step{o.moveEndpointStep()},
+				), err
 			}
 			move := workflow.Step{Name: o.moveEndpointStep().Name, Do: o.moveEndpointFirst}
 			steps := slices.Concat(slices.Insert(o.beforeWipeSteps(options.MovesPods()), 1, move), o.wipeSteps(), o.removeAndUnassignSteps())
@@ -202,7 +206,9 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 
 // leaveRetryPoint continues with a server that is already wiped or lost. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
-func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) leaveRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	retryValues := []workflow.Edit{retryChildKey.To(true)}
 	if slices.ContainsFunc(append(o.removeAndUnassignSteps(), o.moveEndpointStep()), func(st workflow.Step) bool { return st.Name == op.Step }) {
 		return "", retryValues, nil

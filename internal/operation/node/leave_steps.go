@@ -17,7 +17,10 @@ import (
 
 // removeFromClusterSteps returns the steps that remove a wiped or lost node from etcd and Kubernetes.
 func (o *Operations) removeFromClusterSteps() []workflow.Step {
-	return []workflow.Step{{Name: "take it out of etcd", Do: o.ensureRemovedFromEtcd}, {Name: "delete its node", Do: o.deleteNode}}
+	return []workflow.Step{
+		{Name: "take it out of etcd", Do: o.RequestStep(o.ensureRemovedFromEtcd)},
+		{Name: "delete its node", Do: o.RequestStep(o.deleteNode)},
+	}
 }
 
 func (o *Operations) removeAndUnassignSteps() []workflow.Step {
@@ -25,11 +28,7 @@ func (o *Operations) removeAndUnassignSteps() []workflow.Step {
 }
 
 // verifyLost checks once more that a server declared lost is really gone.
-func (o *Operations) verifyLost(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyLost(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if err := o.checkLeave(ctx, req); err != nil {
 		return err
 	}
@@ -46,11 +45,7 @@ func memberIndexOf(view etcd.View, s fleet.Server) int {
 
 // ensureRemovedFromEtcd removes the control plane from etcd if the others still list it. A node whose etcd was not running is
 // wiped without leaving.
-func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.removeFromEtcd(ctx, run, req)
 }
 
@@ -72,7 +67,8 @@ func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req 
 		return nil
 	}
 	if unhealthy {
-		return o.WaitAtMost("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem, drainPollInterval, apiUnreachableTimeout).
+		return o.WaitAtMost("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem,
+			drainPollInterval, apiUnreachableTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
@@ -89,11 +85,7 @@ func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req 
 }
 
 // deleteNode deletes the node from Kubernetes, which then starts its pods elsewhere.
-func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.deleteNodeOf(ctx, run, req)
 }
 

@@ -17,7 +17,8 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 	if err != nil || why == "" {
 		return err
 	}
-	return o.WaitAtMost("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, drainPollInterval, blockedTimeout).
+	return o.WaitAtMost("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why,
+		drainPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("the manager itself may be cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 

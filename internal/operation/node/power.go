@@ -12,26 +12,37 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type powerRequest = operation.TypedRequest[verb.PowerOptions]
+
 func (o *Operations) powerDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Power, Precheck: o.checkPower, Confirmation: o.powerQuestion, RetryPoint: o.downtimeRetryPoint,
+		Verb: verb.Power, Precheck: operation.TypedCheck(o.checkPower),
+		Confirmation: operation.TypedPreview(o.powerQuestion), RetryPoint: o.downtimeRetryPoint,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.PowerOptions
 			err := run.Input(&options)
-			act := workflow.Step{Name: "switch the server", Do: o.switchPower, Timeout: operation.RestartStepTimeout}
+			act := workflow.Step{
+				Name: "switch the server", Do: operation.TypedStep(o.Runner, o.switchPower),
+				Timeout: operation.RestartStepTimeout,
+			}
 			switch options.State {
 			case "on": // it is already down, so no lock is needed
-				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}, act}, o.afterBootSteps()), err
+				return slices.Concat(
+					[]workflow.Step{{Name: inspectNodeStep, Do: o.RequestStep(o.askAboutBlockedPods)}, act},
+					o.afterBootSteps(),
+				), err
 			case "off":
-				return append(o.takeDownSteps(false), act, workflow.Step{Name: waitOffStep, Do: o.waitUntilOff}), err
+				return append(o.takeDownSteps(false), act, workflow.Step{
+					Name: waitOffStep, Do: o.ServerStep(o.waitUntilOff),
+				}), err
 			}
 			return o.withDowntimeSteps(false, act), err
 		},
 	}
 }
 
-func (o *Operations) checkPower(ctx context.Context, req operation.Request) error {
-	s, options := req.Server, req.Options.(verb.PowerOptions)
+func (o *Operations) checkPower(ctx context.Context, req powerRequest) error {
+	s, options := req.Server, req.Options
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
@@ -48,12 +59,12 @@ func (o *Operations) checkPower(ctx context.Context, req operation.Request) erro
 	if options.State == "on" || options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // powerQuestion describes what stops. Powering on needs no question.
-func (o *Operations) powerQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
-	s, options := req.Server, req.Options.(verb.PowerOptions)
+func (o *Operations) powerQuestion(ctx context.Context, req powerRequest) (q fleet.Question, err error) {
+	s, options := req.Server, req.Options
 	if options.State == "on" {
 		return q, nil
 	}
@@ -63,7 +74,7 @@ func (o *Operations) powerQuestion(ctx context.Context, req operation.Request) (
 	case s.IsLost():
 		text = "It was given up as lost: its cluster runs without it."
 	case s.IsNode():
-		if text, err = o.describeDowntime(ctx, req); err != nil {
+		if text, err = o.describeDowntime(ctx, req.Request); err != nil {
 			return q, err
 		}
 	}
@@ -71,12 +82,8 @@ func (o *Operations) powerQuestion(ctx context.Context, req operation.Request) (
 	return q, nil
 }
 
-func (o *Operations) switchPower(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
-	state := req.Options.(verb.PowerOptions).State
+func (o *Operations) switchPower(ctx context.Context, run *workflow.Run, req powerRequest) error {
+	state := req.Options.State
 	if state != "off" {
 		if err := o.CheckBootFromDisk(ctx, req.Server); err != nil { // it may have been declared lost since the request
 			return err
@@ -91,7 +98,7 @@ func (o *Operations) switchPower(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 	}
-	return o.requestShutdownOnce(ctx, run, req, true, func() error { return o.requestPowerState(ctx, run, req.Server, state) })
+	return o.requestShutdownOnce(ctx, run, req.Request, true, func() error { return o.requestPowerState(ctx, run, req.Server, state) })
 }
 
 // requestPowerState sends the provider the reset that takes the server from its current state to state.

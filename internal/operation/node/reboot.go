@@ -11,20 +11,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type rebootRequest = operation.TypedRequest[verb.RebootOptions]
+
 func (o *Operations) rebootDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Reboot, Precheck: o.checkReboot, Confirmation: o.rebootQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Reboot, Precheck: operation.TypedCheck(o.checkReboot),
+		Confirmation: operation.TypedPreview(o.rebootQuestion), RetryPoint: o.downtimeRetryPoint,
+		OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RebootOptions
 			err := run.Input(&options)
-			return o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Timeout: operation.RestartStepTimeout}), err
+			return o.withDowntimeSteps(options.MovesPods(), workflow.Step{
+				Name: "reboot the server", Do: operation.TypedStep(o.Runner, o.reboot),
+				Timeout: operation.RestartStepTimeout,
+			}), err
 		},
 	}
 }
 
 // checkReboot refuses a server that cannot be rebooted, or whose reboot would disrupt more than itself.
-func (o *Operations) checkReboot(ctx context.Context, req operation.Request) error {
-	s, options := req.Server, req.Options.(verb.RebootOptions)
+func (o *Operations) checkReboot(ctx context.Context, req rebootRequest) error {
+	s, options := req.Server, req.Options
 	hard := fleet.Command("server reboot", s.Ref(), "--hard")
 	switch {
 	case !s.MissingAt.IsZero():
@@ -52,7 +59,7 @@ func (o *Operations) checkReboot(ctx context.Context, req operation.Request) err
 	if options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // talosUnreachableError returns the refusal to reboot an unreachable node through Talos, with a hint on how to force it.
@@ -73,14 +80,14 @@ func hardRebootHint(s fleet.Server) fleet.Advice {
 }
 
 // rebootQuestion describes what stops with the server.
-func (o *Operations) rebootQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
-	s, hard := req.Server, req.Options.(verb.RebootOptions).Hard
+func (o *Operations) rebootQuestion(ctx context.Context, req rebootRequest) (fleet.Question, error) {
+	s, hard := req.Server, req.Options.Hard
 	q := fleet.Question{Title: fmt.Sprintf("Reboot server %s?", s.Name), Answers: []string{s.Name}}
 	if !s.IsNode() {
 		q.Text = q.Title + " It runs no Talos of a cluster here. Whatever runs on it stops without warning."
 		return q, nil
 	}
-	text, err := o.describeDowntime(ctx, req)
+	text, err := o.describeDowntime(ctx, req.Request)
 	if hard {
 		text += " Nothing shuts down cleanly: what its pods have not written to disk is lost."
 	}
@@ -88,16 +95,12 @@ func (o *Operations) rebootQuestion(ctx context.Context, req operation.Request) 
 	return q, err
 }
 
-func (o *Operations) reboot(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) reboot(ctx context.Context, run *workflow.Run, req rebootRequest) error {
 	if err := o.CheckBootFromDisk(ctx, req.Server); err != nil { // it may have been declared lost since the request
 		return err
 	}
-	hard := req.Options.(verb.RebootOptions).Hard
-	return o.requestShutdownOnce(ctx, run, req, hard, func() error { return o.sendReboot(ctx, run, req.Server, hard) })
+	hard := req.Options.Hard
+	return o.requestShutdownOnce(ctx, run, req.Request, hard, func() error { return o.sendReboot(ctx, run, req.Server, hard) })
 }
 
 // sendReboot reboots a server through Talos or, if hard is set, through its provider.

@@ -16,7 +16,11 @@ import (
 const certExpiryWindow = 90 * 24 * time.Hour
 
 func (o *Operations) rebootClusterDefinition() operation.Definition {
-	series := rollout.Spec{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDateText: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
+	series := rollout.Spec{
+		Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDateText: "need no reboot",
+		Preview: rollout.TypedPreview(o.previewReboot),
+		Options: rollout.TypedOptions(verb.RebootClusterOptions.NodeOptions),
+	}
 	return operation.Definition{
 		Verb: verb.RebootCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "reboot one after the other")...),
 		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Precheck(ctx, req, series) },
@@ -27,7 +31,9 @@ func (o *Operations) rebootClusterDefinition() operation.Definition {
 }
 
 // previewReboot describes what takes effect when the node reboots.
-func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req operation.Request) (change rollout.Change, err error) {
+func (o *Operations) previewReboot(
+	ctx context.Context, options verb.RebootClusterOptions, req rebootRequest,
+) (change rollout.Change, err error) {
 	boot, err := o.BootID(ctx, req.Server) // first, so that a silent node never counts as up to date
 	if err != nil {
 		return change, err
@@ -44,7 +50,7 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		pending, change.Warnings = append(pending, "Talos "+version), []string{warning}
 	}
 	expiryText := ""
-	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
+	if options.OnlyExpiringCerts {
 		until, known := o.CertificateExpiry(ctx, req.Server, operation.KubeletPort)
 		if !known {
 			return change, fleet.Errorf(fleet.Unavailable, "its kubelet certificate cannot be read")

@@ -20,7 +20,8 @@ func (o *Operations) renewEtcdDefinition() operation.Definition {
 			var options verb.RenewEtcdOptions
 			err := run.Input(&options)
 			return o.withDowntimeSteps(options.MovesPods(),
-				workflow.Step{Name: "remove it from etcd", Do: o.removeStuckMember}, workflow.Step{Name: "delete its etcd data", Do: o.wipeEtcd}), err
+				workflow.Step{Name: "remove it from etcd", Do: o.RequestStep(o.removeStuckMember)},
+				workflow.Step{Name: "delete its etcd data", Do: o.RequestStep(o.wipeEtcd)}), err
 		},
 	}
 }
@@ -79,11 +80,7 @@ func (o *Operations) renewEtcdQuestion(ctx context.Context, req operation.Reques
 	return q, err
 }
 
-func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	view, err := o.inspectStuckMember(ctx, req)
 	if err != nil {
 		return err
@@ -100,11 +97,7 @@ func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run) e
 	return nil
 }
 
-func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.requestShutdownOnce(ctx, run, req, false, func() error {
 		node, err := o.Connect(ctx, req.Server)
 		if err != nil {

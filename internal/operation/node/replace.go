@@ -12,17 +12,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type replaceRequest = operation.TypedRequest[verb.ReplaceOptions]
+
 // A replacement puts a new server in the place of a node. If both can run at once, the new one joins first, so that etcd always
 // has all its votes and pods have somewhere to go. A control plane that joins under another one's name evicts that member from
 // etcd, alive or not. So a successor that keeps the old name or address joins only after the old node has left. The same goes
 // for a lost node, which etcd would wait for in every vote.
 func (o *Operations) replaceDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Replace, Precheck: o.checkReplace, Confirmation: o.replaceQuestion, RetryPoint: o.replaceRetryPoint, OnFail: o.cleanUpReplace, OnCancel: o.cancelReplace,
+		Verb: verb.Replace, Precheck: operation.TypedCheck(o.checkReplace),
+		Confirmation: operation.TypedPreview(o.replaceQuestion), RetryPoint: o.replaceRetryPoint,
+		OnFail: o.cleanUpReplace, OnCancel: o.cancelReplace,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ReplaceOptions
 			err := run.Input(&options)
-			inspect := []workflow.Step{{Name: inspectBothStep, Do: o.planReplacement}}
+			inspect := []workflow.Step{{Name: inspectBothStep, Do: operation.TypedStep(o.Runner, o.planReplacement)}}
 			move := []workflow.Step{o.moveEndpointStep()}
 			switch {
 			case options.Lost:
@@ -42,14 +46,14 @@ func (o *Operations) oldServerLeaveSteps(options verb.ReplaceOptions) []workflow
 }
 
 // replaceRequestOf returns the old and the new server that req names, and whether the name and address are kept.
-func replaceRequestOf(req operation.Request) manage.ReplaceRequest {
-	options := req.Options.(verb.ReplaceOptions)
+func replaceRequestOf(req replaceRequest) manage.ReplaceRequest {
+	options := req.Options
 	return manage.ReplaceRequest{Old: req.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
 }
 
 // checkReplace refuses a new server that cannot take over, and an old one that cannot leave as requested.
-func (o *Operations) checkReplace(ctx context.Context, req operation.Request) error {
-	if err := checkIsKubernetesNode(ctx, req); err != nil {
+func (o *Operations) checkReplace(ctx context.Context, req replaceRequest) error {
+	if err := checkIsKubernetesNode(ctx, req.Request); err != nil {
 		return err
 	}
 	replacement, successor, err := o.planSuccessor(ctx, req)
@@ -65,18 +69,18 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 	if err := o.checkOldServer(ctx, req); err != nil {
 		return err
 	}
-	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
-		return o.checkCanLeaveEtcd(ctx, req)
+	if req.Options.RemovesOldFirst() {
+		return o.checkCanLeaveEtcd(ctx, req.Request)
 	}
-	return o.checkEtcdCanGrow(ctx, req)
+	return o.checkEtcdCanGrow(ctx, req.Request)
 }
 
 // planSuccessor returns what the new server would inherit, and its record with that assignment. Nothing is stored.
-func (o *Operations) planSuccessor(ctx context.Context, req operation.Request) (manage.Replacement, fleet.Server, error) {
+func (o *Operations) planSuccessor(ctx context.Context, req replaceRequest) (manage.Replacement, fleet.Server, error) {
 	want := replaceRequestOf(req)
 	if want.New == "" {
 		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named to replace %s", req.Server.Name).
-			WithHint("name one: %s. These are free: %s", commandWithFlag(req, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
+			WithHint("name one: %s. These are free: %s", commandWithFlag(req.Request, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
 	replacement, err := manage.PlanReplacement(ctx, o.layers, want)
 	if err != nil {
@@ -122,16 +126,16 @@ func (o *Operations) checkSuccessorExtensions(ctx context.Context, c fleet.Clust
 }
 
 // checkOldServer refuses an old server that is declared lost but answers, or that should leave gracefully but does not answer.
-func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) error {
-	s, options := req.Server, req.Options.(verb.ReplaceOptions)
+func (o *Operations) checkOldServer(ctx context.Context, req replaceRequest) error {
+	s, options := req.Server, req.Options
 	graceful := options
 	graceful.Lost = false
 	gracefulHint := fleet.Advicef("replace it gracefully: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
-	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
+	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req.Request, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
-		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first
+		if !options.Lost && o.isAlreadyWiped(ctx, req.Request) { // it has no vote and cannot accept a new endpoint, so it must go first
 			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", commandWithFlag(req, "--lost"))
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", commandWithFlag(req.Request, "--lost"))
 		}
 		return err
 	}
@@ -165,7 +169,9 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 }
 
 // replaceRetryPoint resumes where the replacement stopped: at the new server's install, or at the old server as a leave would.
-func (o *Operations) replaceRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) replaceRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	retryValues := []workflow.Edit{retryChildKey.To(true)}
 	hasLeft := s.Assignment.ClusterID != op.ClusterID
 	isLeaving := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })

@@ -6,13 +6,12 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 // replaceQuestion describes the order in which the servers join and leave, etcd's votes at each stage, and what the new server
 // does not inherit.
-func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+func (o *Operations) replaceQuestion(ctx context.Context, req replaceRequest) (fleet.Question, error) {
 	replacement, successor, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
@@ -27,7 +26,7 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	}
 
 	text := []string{q.Title, "First: " + joinText, "Then: " + leaveText}
-	switch options := req.Options.(verb.ReplaceOptions); {
+	switch options := req.Options; {
 	case options.Lost:
 		text = []string{q.Title, "First: " + leaveText, "Then: " + joinText}
 	case options.RemovesOldFirst():
@@ -40,7 +39,7 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	if votes != "" {
 		text = append(text, votes)
 	}
-	if moves := endpointMoveText(req); moves != "" {
+	if moves := endpointMoveText(req.Request); moves != "" {
 		text = append(text, strings.TrimSpace(moves))
 	}
 	if note := successor.NodeNameWarning(); note != "" {
@@ -70,20 +69,22 @@ func privateIPSuffix(s fleet.Server) string {
 	return " at " + s.Assignment.PrivateIP
 }
 
-func (o *Operations) describeOldServerLeave(ctx context.Context, req operation.Request) (string, error) {
-	if req.Options.(verb.ReplaceOptions).Lost {
+func (o *Operations) describeOldServerLeave(ctx context.Context, req replaceRequest) (string, error) {
+	if req.Options.Lost {
 		return fmt.Sprintf("%s leaves the cluster without being asked. %s", req.Server.Name, lostServerWarning(req.Server)), nil
 	}
-	wipeText, err := o.describeWipe(ctx, req)
+	wipeText, err := o.describeWipe(ctx, req.Request)
 	return fmt.Sprintf("%s leaves the cluster, and its data is deleted. %s", req.Server.Name, wipeText), err
 }
 
 // describeVotesDuringReplace describes how many etcd members run and are needed at each stage. It returns "" for a worker.
-func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operation.Request, successorName string) (string, error) {
-	if !operation.HasVote(req) {
+func (o *Operations) describeVotesDuringReplace(
+	ctx context.Context, req replaceRequest, successorName string,
+) (string, error) {
+	if !operation.HasVote(req.Request) {
 		return "", nil
 	}
-	v, err := o.VotesWithout(ctx, req)
+	v, err := o.VotesWithout(ctx, req.Request)
 	if err != nil {
 		return "", err
 	}
@@ -100,7 +101,7 @@ func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operati
 	}
 	now, end := format("now", run, v.Voters), format("at the end", v.OthersRunning+1, v.OtherVoters()+1)
 	between := format("when "+successorName+" has joined", run+1, v.Voters+1)
-	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
+	if req.Options.RemovesOldFirst() {
 		between = format("without "+req.Server.Name, v.OthersRunning, v.OtherVoters())
 	}
 	return fmt.Sprintf("In etcd, %s; %s; %s.", now, between, end), nil

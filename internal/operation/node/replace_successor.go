@@ -41,16 +41,12 @@ func (o *Operations) newServerJoinSteps() []workflow.Step {
 }
 
 // planReplacement records what the new server inherits, while the old one still has it.
-func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run, req replaceRequest) error {
 	if err := o.checkReplace(ctx, req); err != nil {
 		return err
 	}
-	if req.Options.(verb.ReplaceOptions).Lost {
-		if err := o.waitUntilKnownDead(ctx, req); err != nil {
+	if req.Options.Lost {
+		if err := o.waitUntilKnownDead(ctx, req.Request); err != nil {
 			return err
 		}
 	}
@@ -60,7 +56,7 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 	state := replaceState{NewServerID: s.ID, Replacement: replacement, Delivery: fleet.DefaultDelivery(o.URL, s)}
-	state.recordEndpoint(req)
+	state.recordEndpoint(req.Request)
 	if err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		n, err := k.Node(ctx, req.Server.Hostname())
 		if fleet.KindOf(err) == fleet.NotFound {

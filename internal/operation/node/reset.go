@@ -14,21 +14,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type resetRequest = operation.TypedRequest[verb.ResetOptions]
+
 func (o *Operations) resetDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Reset, Precheck: o.checkReset, Confirmation: o.resetQuestion, RetryPoint: o.resetRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
+		Verb: verb.Reset, Precheck: operation.TypedCheck(o.checkReset),
+		Confirmation: operation.TypedPreview(o.resetQuestion), RetryPoint: o.resetRetryPoint,
+		OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
 		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "The manager does not wait to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
 			wiping := o.wipeSteps()
 			if options.WholeDisk {
-				wiping = append(wiping, workflow.Step{Name: verifyOffStep, Do: o.verifyStaysOff})
+				wiping = append(wiping, workflow.Step{Name: verifyOffStep, Do: o.ServerStep(o.verifyStaysOff)})
 			}
 			if options.DeletesConfig() {
-				return slices.Concat(o.beforeWipeSteps(options.MovesPods()), wiping, o.removeFromClusterSteps(), []workflow.Step{{Name: "note that it is wiped", Do: o.recordWiped}}), err
+				return slices.Concat(o.beforeWipeSteps(options.MovesPods()), wiping, o.removeFromClusterSteps(), []workflow.Step{
+					{Name: "note that it is wiped", Do: o.ServerStep(o.recordWiped)},
+				}), err
 			}
-			return slices.Concat(o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}), []workflow.Step{{Name: verifyVolumesStep, Do: o.verifyVolumesRecreated}}), err
+			return slices.Concat(
+				o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}),
+				[]workflow.Step{{Name: verifyVolumesStep, Do: o.RequestStep(o.verifyVolumesRecreated)}},
+			), err
 		},
 	}
 }
@@ -42,28 +51,28 @@ func finalResetRequest(s fleet.Server) workflow.Request {
 }
 
 // checkReset refuses a server that cannot be wiped or that the cluster cannot do without.
-func (o *Operations) checkReset(ctx context.Context, req operation.Request) error {
-	s, options := req.Server, req.Options.(verb.ResetOptions)
+func (o *Operations) checkReset(ctx context.Context, req resetRequest) error {
+	s, options := req.Server, req.Options
 	if !s.IsNode() {
-		return notANodeError(req, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Ref())))
+		return notANodeError(req.Request, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Ref())))
 	}
 	_, unreachableErr := o.BootID(ctx, s)
 	if unreachableErr != nil {
 		unreachableErr = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(unreachableErr)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 	}
-	if err := o.checkWipe(ctx, req, unreachableErr); err != nil {
+	if err := o.checkWipe(ctx, req.Request, unreachableErr); err != nil {
 		return err
 	}
 
-	leaves, err := o.willLeaveEtcd(ctx, req)
+	leaves, err := o.willLeaveEtcd(ctx, req.Request)
 	switch {
 	case err != nil || options.LoseQuorum:
 		return err
 	case leaves:
-		return o.checkCanLeaveEtcd(ctx, req)
+		return o.checkCanLeaveEtcd(ctx, req.Request)
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // checkWipe refuses a wipe that the node cannot do as requested. unreachableErr is nil if the node answers. Otherwise it is
@@ -92,21 +101,21 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 }
 
 // resetQuestion describes what is deleted.
-func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
-	s, options := req.Server, req.Options.(verb.ResetOptions)
+func (o *Operations) resetQuestion(ctx context.Context, req resetRequest) (fleet.Question, error) {
+	s, options := req.Server, req.Options
 	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
-	wipeText, err := o.describeWipe(ctx, req)
+	wipeText, err := o.describeWipe(ctx, req.Request)
 	if err != nil {
 		return q, err
 	}
-	leaves, err := o.willLeaveEtcd(ctx, req)
+	leaves, err := o.willLeaveEtcd(ctx, req.Request)
 	if err != nil {
 		return q, err
 	}
 
 	etcdText := ""
 	if leaves {
-		if etcdText, err = o.describeEtcdAfterLeave(ctx, req); err != nil {
+		if etcdText, err = o.describeEtcdAfterLeave(ctx, req.Request); err != nil {
 			return q, err
 		}
 	}
@@ -118,12 +127,11 @@ func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (
 }
 
 // recordWiped records that the server is no longer a node. Its assignment stays.
-func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil || s.State == fleet.Known {
-		return err
+func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	if s.State == fleet.Known {
+		return nil
 	}
-	err = o.Store.SetState(ctx, s.ID, s.State, fleet.Known)
+	err := o.Store.SetState(ctx, s.ID, s.State, fleet.Known)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return o.Wait("the record of "+s.Name+" to be left alone", bootPollInterval)
 	}
@@ -134,7 +142,9 @@ func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
 }
 
 // resetRetryPoint continues with a server that is already wiped, and otherwise starts over.
-func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) resetRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if err := o.checkNotSuperseded(ctx, op, s); err != nil {
 		return "", nil, err
 	}

@@ -18,7 +18,10 @@ const (
 
 // wipeSteps returns the steps that reset a node and verify the result.
 func (o *Operations) wipeSteps() []workflow.Step {
-	return []workflow.Step{{Name: resetStep, Do: o.resetUnlessWiped}, {Name: waitWipedStep, Do: o.waitUntilWiped}}
+	return []workflow.Step{
+		{Name: resetStep, Do: o.RequestStep(o.resetUnlessWiped)},
+		{Name: waitWipedStep, Do: o.RequestStep(o.waitUntilWiped)},
+	}
 }
 
 // resetNode has Talos delete the node's data.
@@ -68,7 +71,8 @@ func (o *Operations) canLeaveEtcdGracefully(ctx context.Context, req operation.R
 	if err != nil || v.RunsSeparateEtcd || v.HasQuorumAfterRemoval() || acceptsLoss {
 		return v.HasQuorumAfterRemoval() && !v.RunsSeparateEtcd, err
 	}
-	return false, o.WaitAtMost(fmt.Sprintf("etcd of %s to be healthy without %s: %s", req.Cluster.Name, req.Server.Name, v), drainPollInterval, blockedTimeout).
+	return false, o.WaitAtMost(fmt.Sprintf("etcd of %s to be healthy without %s: %s", req.Cluster.Name, req.Server.Name, v),
+		drainPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
 		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }

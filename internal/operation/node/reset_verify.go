@@ -67,11 +67,7 @@ func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run,
 const verifyVolumesStep = "look if its volumes are new"
 
 // verifyVolumesRecreated checks that a node that came back has new volumes.
-func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	fingerprints, err := volumeFingerprintsKey.Get(run)
 	if err != nil {
 		return err
@@ -161,11 +157,7 @@ func (o *Operations) hasRequestedConfig(ctx context.Context, run *workflow.Run, 
 }
 
 // waitUntilWiped waits until the server no longer has a machine config.
-func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	s := req.Server
 	if err := o.waitUntilNodeGone(ctx, run, s); err != nil {
 		return err
@@ -242,11 +234,7 @@ func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run,
 }
 
 // verifyStaysOff waits for longer than a boot takes, unless the provider reports the server as off.
-func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if err := o.waitUntilNodeGone(ctx, run, s); err != nil {
 		return err
 	}
@@ -254,7 +242,8 @@ func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run) erro
 		return nil
 	}
 	if o.Now().Sub(run.StepStarted()) < o.Paced(maxBootTime) {
-		return o.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again", bootPollInterval)
+		return o.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again",
+			bootPollInterval)
 	}
 	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.FormatDuration(maxBootTime))
 	return nil

@@ -16,16 +16,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type rollbackRequest = operation.TypedRequest[verb.RollbackOptions]
+
 // Talos keeps the previous version on its disk. A rollback returns to it, or discards a version that was installed but never
 // booted. For the boot loader both are the same.
 func (o *Operations) rollbackDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Rollback, Precheck: o.checkRollbackRequest, Confirmation: o.rollbackQuestion, RetryPoint: o.rollbackRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Rollback, Precheck: operation.TypedCheck(o.checkRollbackRequest), Confirmation: o.rollbackQuestion,
+		RetryPoint: o.rollbackRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RollbackOptions
 			err := run.Input(&options)
-			steps := o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "boot the Talos before", Do: o.rollBack})
-			return slices.Insert(steps, stepIndex(steps, "wait for Talos")+1, workflow.Step{Name: "check the Talos before", Do: o.verifyRollback}), err
+			steps := o.withDowntimeSteps(options.MovesPods(), workflow.Step{
+				Name: "boot the Talos before", Do: o.RequestStep(o.rollBack),
+			})
+			return slices.Insert(steps, stepIndex(steps, "wait for Talos")+1, workflow.Step{
+				Name: "check the Talos before", Do: o.RequestStep(o.verifyRollback),
+			}), err
 		},
 	}
 }
@@ -225,11 +232,11 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("downgrade the storage version of etcd first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
 }
 
-func (o *Operations) checkRollbackRequest(ctx context.Context, req operation.Request) error {
-	if _, err := o.planRollback(ctx, req); err != nil || req.Options.(verb.RollbackOptions).LoseQuorum {
+func (o *Operations) checkRollbackRequest(ctx context.Context, req rollbackRequest) error {
+	if _, err := o.planRollback(ctx, req.Request); err != nil || req.Options.LoseQuorum {
 		return err
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
@@ -275,11 +282,7 @@ func (o *Operations) ownExtensionsWarning(ctx context.Context, s fleet.Server, h
 }
 
 // rollBack has Talos reboot into its previous version. It sends the request only once, because a second one would switch back again.
-func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) rollBack(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	state, err := downtimeKey.Get(run)
 	if err != nil {
 		return err
@@ -316,11 +319,7 @@ func noPreviousTalosError(s fleet.Server, err error) error {
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
 }
 
-func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	versions, err := rollbackKey.Get(run)
 	if err != nil {
 		return err
@@ -361,7 +360,9 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 }
 
 // rollbackRetryPoint resumes after the reboot if the node has rebooted by now, and otherwise starts over.
-func (o *Operations) rollbackRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) rollbackRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if op.Step == "check the Talos before" {
 		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, rollbackKey), nil
 	}

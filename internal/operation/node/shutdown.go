@@ -14,14 +14,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type shutdownRequest = operation.TypedRequest[verb.ShutdownOptions]
+
 func (o *Operations) shutdownDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Shutdown, Precheck: o.checkShutdown, Confirmation: o.shutdownQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Shutdown, Precheck: operation.TypedCheck(o.checkShutdown), Confirmation: o.shutdownQuestion,
+		RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ShutdownOptions
 			err := run.Input(&options)
 			return slices.Concat(o.takeDownSteps(options.MovesPods()), []workflow.Step{
-				{Name: "shut the server down", Do: o.shutDown}, {Name: waitOffStep, Do: o.waitUntilOff}, {Name: "uncordon the node", Do: o.uncordonAfterShutdown},
+				{Name: "shut the server down", Do: o.RequestStep(o.shutDown)},
+				{Name: waitOffStep, Do: o.ServerStep(o.waitUntilOff)},
+				{Name: "uncordon the node", Do: o.uncordonAfterShutdown},
 			}), err
 		},
 	}
@@ -29,18 +34,18 @@ func (o *Operations) shutdownDefinition() operation.Definition {
 
 const waitOffStep = "wait until it is off"
 
-func (o *Operations) checkShutdown(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkShutdown(ctx context.Context, req shutdownRequest) error {
 	if !req.Server.IsNode() {
-		return checkIsKubernetesNode(ctx, req)
+		return checkIsKubernetesNode(ctx, req.Request)
 	}
 	if _, err := o.BootID(ctx, req.Server); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", req.Server.Name, talos.ErrorText(err)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	if req.Options.(verb.ShutdownOptions).LoseQuorum {
+	if req.Options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
 // shutdownQuestion describes the downtime and how to power the server on again, which Talos cannot do.
@@ -74,11 +79,7 @@ func (o *Operations) describePowerOn(ctx context.Context, req operation.Request)
 	return text
 }
 
-func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) shutDown(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.requestShutdownOnce(ctx, run, req, false, func() error {
 		node, err := o.Connect(ctx, req.Server)
 		if err != nil {
@@ -92,11 +93,7 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
 
 // waitUntilOff waits until Talos stops answering and the provider reports the server as off. If the power state is unknown, it
 // waits for unmountDelay instead.
-func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	wait := func(what string) error {
 		return o.WaitAtMost(what, bootPollInterval, bootTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")

@@ -10,14 +10,13 @@ import (
 )
 
 func (o *Operations) uncordonDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Uncordon, Precheck: checkIsKubernetesNode, Steps: operation.FixedSteps(workflow.Step{Name: "uncordon the node", Do: o.uncordon})}
+	return operation.Definition{
+		Verb: verb.Uncordon, Precheck: checkIsKubernetesNode,
+		Steps: operation.FixedSteps(workflow.Step{Name: "uncordon the node", Do: o.RequestStep(o.uncordon)}),
+	}
 }
 
-func (o *Operations) uncordon(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) uncordon(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		if err := k.Uncordon(ctx, req.Server.Hostname()); err != nil {
 			return err

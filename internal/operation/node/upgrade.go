@@ -13,26 +13,44 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type upgradeRequest = operation.TypedRequest[verb.UpgradeOptions]
+
 // An upgrade installs another Talos on a node. The steps that can fail harmlessly come first: version, machine config and image
 // are checked and the installer is pulled while everything keeps running. Nothing is installed before the pods have left,
 // because a node with a staged Talos boots it after any power cut.
 func (o *Operations) upgradeDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Upgrade, Precheck: o.checkUpgradeRequest, Confirmation: o.upgradeQuestion, TextChanges: o.previewModernisedPatches, RetryPoint: o.upgradeRetryPoint, OnFail: o.cleanUpUpgrade, OnCancel: o.cleanUpUpgrade,
+		Verb: verb.Upgrade, Precheck: operation.TypedCheck(o.checkUpgradeRequest),
+		Confirmation: operation.TypedPreview(o.upgradeQuestion),
+		TextChanges:  operation.TypedPreview(o.previewModernisedPatches), RetryPoint: o.upgradeRetryPoint,
+		OnFail: o.cleanUpUpgrade, OnCancel: o.cleanUpUpgrade,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.UpgradeOptions
 			err := run.Input(&options)
-			steps := o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "install Talos", Do: o.installTalos}, workflow.Step{Name: "reboot into it", Do: o.rebootIntoUpgrade})
+			steps := o.withDowntimeSteps(
+				options.MovesPods(),
+				workflow.Step{Name: "install Talos", Do: o.RequestStep(o.installTalos)},
+				workflow.Step{Name: "reboot into it", Do: o.RequestStep(o.rebootIntoUpgrade)},
+			)
 			bootStep := stepIndex(steps, "wait for Talos")
 			steps[bootStep].Do = o.waitForUpgradedBoot
-			steps = slices.Insert(steps, bootStep+1, workflow.Step{Name: "check the new Talos", Do: o.verifyUpgrade})
+			steps = slices.Insert(steps, bootStep+1, workflow.Step{
+				Name: "check the new Talos", Do: o.RequestStep(o.verifyUpgrade),
+			})
 			steps = slices.Insert(steps, stepIndex(steps, "wait for etcd")+1, workflow.Step{Name: operation.UpgradeKeptStep, Do: o.waitForFallbackRemoval})
 			if !options.MovesPods() {
 				steps[len(steps)-1].Do = o.waitForFallbackRemovalAndUncordon
 			}
-			first := []workflow.Step{{Name: chooseTalosStep, Do: o.recordUpgradePlan}, {Name: "fetch the installer", Do: o.fetchInstaller}}
+			first := []workflow.Step{
+				{Name: chooseTalosStep, Do: o.recordUpgradePlan},
+				{Name: "fetch the installer", Do: o.RequestStep(o.fetchInstaller)},
+			}
 			if options.Modernise {
-				first = append(first, workflow.Step{Name: "bring patches up to date", Do: o.saveModernisedPatches}, workflow.Step{Name: "give it the config", Do: o.sendModernisedConfig})
+				first = append(
+					first,
+					workflow.Step{Name: "bring patches up to date", Do: o.RequestStep(o.saveModernisedPatches)},
+					workflow.Step{Name: "give it the config", Do: o.RequestStep(o.sendModernisedConfig)},
+				)
 			}
 			steps = append(first, steps...)
 
@@ -51,7 +69,7 @@ func stepIndex(steps []workflow.Step, name string) int {
 }
 
 // unlessUpgraded wraps a step so that it does nothing if the node already runs the wanted Talos.
-func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func unlessUpgraded(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if u, err := upgradeKey.Get(run); err != nil || u.UpToDate {
 			return run.NotNeeded(err)
@@ -61,33 +79,33 @@ func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.
 }
 
 // checkUpgradeRequest refuses an upgrade that the node would reject or not survive.
-func (o *Operations) checkUpgradeRequest(ctx context.Context, req operation.Request) error {
-	u, err := o.planUpgrade(ctx, req)
+func (o *Operations) checkUpgradeRequest(ctx context.Context, req upgradeRequest) error {
+	u, err := o.planUpgrade(ctx, req.Request)
 	if err != nil || u.UpToDate {
 		return err
 	}
-	if err := o.CheckExtensionsProven(ctx, req.Server, u.Own); err != nil || req.Options.(verb.UpgradeOptions).LoseQuorum {
+	if err := o.CheckExtensionsProven(ctx, req.Server, u.Own); err != nil || req.Options.LoseQuorum {
 		return err
 	}
-	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+	return o.CheckQuorumWithout(ctx, req.Request, loseQuorumHint(req.Request))
 }
 
-func (o *Operations) upgradeQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
-	u, err := o.planUpgrade(ctx, req)
+func (o *Operations) upgradeQuestion(ctx context.Context, req upgradeRequest) (fleet.Question, error) {
+	u, err := o.planUpgrade(ctx, req.Request)
 	if err != nil {
 		return fleet.Question{}, err
 	}
 	if u.UpToDate {
-		return fleet.Question{Title: u.upToDateMessage(req)}, nil
+		return fleet.Question{Title: u.upToDateMessage(req.Request)}, nil
 	}
 	q := fleet.Question{Title: fmt.Sprintf("Upgrade Talos on server %s from %s to %s?", req.Server.Name, u.From, u.To), Answers: []string{req.Server.Name}}
-	switch image := req.Options.(verb.UpgradeOptions).Image; {
+	switch image := req.Options.Image; {
 	case u.From == u.To && u.changesOwnExtensions() && image == "":
 		q.Title = fmt.Sprintf("Change the extensions of server %s, which keeps Talos %s?", req.Server.Name, u.To)
 	case u.From == u.To:
 		q.Title = fmt.Sprintf("Install Talos %s once more on server %s, from %s?", u.To, req.Server.Name, u.Image)
 	}
-	text, err := o.describeDowntime(ctx, req)
+	text, err := o.describeDowntime(ctx, req.Request)
 	q.Text = q.Title + " " + text + req.Warn(u.risks()...) + operation.JoinSentences(u.ownChanges.sentences()) + operation.JoinSentences(u.notes())
 	return q, err
 }
@@ -155,7 +173,9 @@ func (o *Operations) recordUpgradePlan(ctx context.Context, run *workflow.Run) e
 }
 
 // upgradeRetryPoint resumes after the reboot if the node runs the new Talos by now, and otherwise starts over.
-func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) upgradeRetryPoint(
+	ctx context.Context, op fleet.Operation, s fleet.Server,
+) (string, []workflow.Edit, error) {
 	if !operation.HasReachedStep(op, chooseTalosStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}

@@ -15,10 +15,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+type upgradeClusterRequest = operation.TypedRequest[verb.UpgradeClusterOptions]
+
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	series := o.upgradeRollout()
 	return operation.Definition{
-		Verb: verb.UpgradeCluster, OnCancel: cancelChildren, TextChanges: o.previewClusterManifestChanges,
+		Verb: verb.UpgradeCluster, OnCancel: cancelChildren,
+		TextChanges: operation.TypedPreview(o.previewClusterManifestChanges),
 		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 			if op.Step == phaseBeforeTalos.step || op.Step == phaseAfterTalos.step {
 				if err := o.checkHopStillWanted(ctx, op); err != nil {
@@ -34,86 +37,96 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 			if options.Kubernetes != "" && options.Talos == "" {
 				return []workflow.Step{phaseAfterTalos.newStep(o)}, err
 			}
-			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.recordTargetTalos}}, o.rollouts.Steps(series, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.clearReachedTalosTarget}})
+			steps := slices.Concat(
+				[]workflow.Step{{Name: "note the version", Do: operation.TypedStep(o.Runner, o.recordTargetTalos)}},
+				o.rollouts.Steps(series, "upgrade one after the other"),
+				[]workflow.Step{{Name: "note what it runs", Do: operation.TypedStep(o.Runner, o.clearReachedTalosTarget)}},
+			)
 			if options.Kubernetes != "" {
 				steps = slices.Concat([]workflow.Step{phaseBeforeTalos.newStep(o)}, steps, []workflow.Step{phaseAfterTalos.newStep(o)})
 			}
 			return steps, err
 		},
-		Precheck: func(ctx context.Context, req operation.Request) (err error) {
-			options := req.Options.(verb.UpgradeClusterOptions)
-			if options.Kubernetes != "" && options.Talos == "" {
-				return o.checkKubernetesTarget(ctx, req, req.Cluster.TalosVersion)
-			}
-			if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
-				return err
-			}
-			if options.Kubernetes != "" {
-				if err := o.checkKubernetesTarget(ctx, req, req.Cluster.WantedTalos); err != nil {
-					return err
-				}
-				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
-					return err
-				} else if needed != "" {
-					return o.checkKubernetesBeforeTalos(ctx, req, needed)
-				}
-			}
-			return o.rollouts.Precheck(ctx, req, series)
-		},
-		Confirmation: func(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
-			options := req.Options.(verb.UpgradeClusterOptions)
-			if options.Kubernetes != "" && options.Talos == "" {
-				return o.kubernetesHopsQuestion(ctx, req)
-			}
-			if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
-				return q, err
-			}
-			if options.Kubernetes != "" {
-				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
-					return q, err
-				} else if needed != "" {
-					return o.kubernetesBeforeTalosQuestion(ctx, req, needed, req.Cluster.WantedTalos)
-				}
-			}
-			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, upgradeClusterTitle(req), o.addPodPreviews)
-			if err != nil || options.Kubernetes == "" {
-				return q, err
-			}
-			later, err := o.describeKubernetesAfterTalos(ctx, req)
-			if later != "" {
-				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+" "+later), []string{req.Cluster.Name}
-				req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, later) })
-			}
-			return q, err
-		},
+		Precheck:     operation.TypedCheck(o.checkUpgradeCluster),
+		Confirmation: operation.TypedPreview(o.upgradeClusterQuestion),
 	}
+}
+
+func (o *Operations) checkUpgradeCluster(ctx context.Context, req upgradeClusterRequest) (err error) {
+	options := req.Options
+	if options.Kubernetes != "" && options.Talos == "" {
+		return o.checkKubernetesTarget(ctx, req, req.Cluster.TalosVersion)
+	}
+	if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
+		return err
+	}
+	if options.Kubernetes != "" {
+		if err := o.checkKubernetesTarget(ctx, req, req.Cluster.WantedTalos); err != nil {
+			return err
+		}
+		if needed, err := o.requiredKubernetes(ctx, req); err != nil {
+			return err
+		} else if needed != "" {
+			return o.checkKubernetesBeforeTalos(ctx, req, needed)
+		}
+	}
+	return o.rollouts.Precheck(ctx, req.Request, o.upgradeRollout())
+}
+
+func (o *Operations) upgradeClusterQuestion(ctx context.Context, req upgradeClusterRequest) (q fleet.Question, err error) {
+	options := req.Options
+	if options.Kubernetes != "" && options.Talos == "" {
+		return o.kubernetesHopsQuestion(ctx, req)
+	}
+	if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
+		return q, err
+	}
+	if options.Kubernetes != "" {
+		if needed, err := o.requiredKubernetes(ctx, req); err != nil {
+			return q, err
+		} else if needed != "" {
+			return o.kubernetesBeforeTalosQuestion(ctx, req, needed, req.Cluster.WantedTalos)
+		}
+	}
+	q, err = o.rollouts.ConfirmationQuestion(ctx, req.Request, o.upgradeRollout(), upgradeClusterTitle(req), o.addPodPreviews)
+	if err != nil || options.Kubernetes == "" {
+		return q, err
+	}
+	later, err := o.describeKubernetesAfterTalos(ctx, req)
+	if later != "" {
+		q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+" "+later), []string{req.Cluster.Name}
+		req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, later) })
+	}
+	return q, err
 }
 
 func (o *Operations) upgradeRollout() rollout.Spec {
 	return rollout.Spec{
-		Verb: verb.Upgrade, CompareStep: "choose the nodes", InstallStep: "install Talos", UpToDateText: "run that Talos already", RecompareOnRetry: true, Preview: o.previewUpgrade,
+		Verb: verb.Upgrade, CompareStep: "choose the nodes", InstallStep: "install Talos",
+		UpToDateText: "run that Talos already", RecompareOnRetry: true,
+		Preview:      rollout.TypedPreview(o.previewUpgrade),
 		RunsNewImage: o.runsNewImage,
-		Options:      func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
+		Options:      rollout.TypedOptions(verb.UpgradeClusterOptions.NodeOptions),
 	}
 }
 
 // upgradeClusterTitle returns the title of the question, with a %s for the number of nodes.
-func upgradeClusterTitle(req operation.Request) string {
+func upgradeClusterTitle(req upgradeClusterRequest) string {
 	if keepsTalosVersions(req) {
 		return fmt.Sprintf("Give %%s of %s the schematic and extensions of the settings?", req.Cluster.Name)
 	}
 	return fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos)
 }
 
-func keepsTalosVersions(req operation.Request) bool {
-	return req.Options.(verb.UpgradeClusterOptions).Talos == verb.Current
+func keepsTalosVersions(req upgradeClusterRequest) bool {
+	return req.Options.Talos == verb.Current
 }
 
 // targetTalos returns the Talos version for the cluster: the requested one, else the one already wanted, else the newest that
 // supports its Kubernetes.
-func (o *Operations) targetTalos(ctx context.Context, req operation.Request) (string, error) {
+func (o *Operations) targetTalos(ctx context.Context, req upgradeClusterRequest) (string, error) {
 	c := req.Cluster
-	wanted := req.Options.(verb.UpgradeClusterOptions).Talos
+	wanted := req.Options.Talos
 	switch wanted {
 	case verb.Current:
 		return c.TalosVersion, nil
@@ -134,11 +147,7 @@ func (o *Operations) targetTalos(ctx context.Context, req operation.Request) (st
 }
 
 // recordTargetTalos records the cluster's target version before any node runs it, so that pages and new nodes know it during the upgrade.
-func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run, req upgradeClusterRequest) error {
 	if err := o.LockVersions(ctx, run, req.Cluster); err != nil || keepsTalosVersions(req) {
 		return err
 	}
@@ -159,11 +168,10 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 }
 
 // clearReachedTalosTarget clears the wanted Talos version if the record already has it.
-func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
+func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.Run, req upgradeClusterRequest) error {
 	c := req.Cluster
-	if err != nil || keepsTalosVersions(req) || c.WantedTalos != c.TalosVersion {
-		return err
+	if keepsTalosVersions(req) || c.WantedTalos != c.TalosVersion {
+		return nil
 	}
 	updated := c
 	updated.WantedTalos = ""
@@ -171,11 +179,11 @@ func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.
 }
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
-func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (rollout.Change, error) {
-	if req.Options.(verb.UpgradeOptions).To != verb.Current && fleet.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
+func (o *Operations) previewUpgrade(ctx context.Context, _ any, req upgradeRequest) (rollout.Change, error) {
+	if req.Options.To != verb.Current && fleet.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion) {
 		return rollout.Change{UpToDate: true}, nil
 	}
-	u, err := o.planUpgrade(ctx, req)
+	u, err := o.planUpgrade(ctx, req.Request)
 	if err != nil {
 		return rollout.Change{}, err
 	}

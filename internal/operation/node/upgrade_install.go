@@ -20,11 +20,7 @@ const (
 
 // fetchInstaller has the node pull the installer while everything keeps running. That also proves that the image exists and the
 // node can reach it. An installer with own extensions is built and sent instead.
-func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil || u.InstallerPulled {
 		return err
@@ -42,7 +38,8 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 		return operation.CountTransferFailure(ctx, run, fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run)))
 	case !done:
-		return o.WaitAtMost(req.Server.Name+" to fetch the installer", installPollInterval, installTimeout).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return o.WaitAtMost(req.Server.Name+" to fetch the installer", installPollInterval, installTimeout).
+			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
 	if u.InstallerPulled = true; !u.InOneCall { // Talos' own upgrade call pulls it again, and needs the original name
@@ -58,11 +55,7 @@ func (o *Operations) pollInstallerPull(ctx context.Context, run *workflow.Run, r
 }
 
 // installTalos installs the new Talos beside the running one, at most once per boot.
-func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) installTalos(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil || u.InOneCall {
 		return err
@@ -189,7 +182,8 @@ func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server,
 	if err == nil && !busy && o.Now().After(installer.StartedAt.Add(o.Paced(installerStartGrace))) {
 		return nil
 	}
-	return o.WaitAtMost("the installer of Talos "+installer.Version+" on "+s.Name+" to end", installPollInterval, installTimeout).
+	return o.WaitAtMost("the installer of Talos "+installer.Version+" on "+s.Name+" to end",
+		installPollInterval, installTimeout).
 		WithHint("it has run for too long. %s", hardRebootHint(s))
 }
 
@@ -207,11 +201,7 @@ func (o *Operations) recordStagedTalos(ctx context.Context, s fleet.Server, vers
 }
 
 // rebootIntoUpgrade reboots the node into the installed Talos. Talos before 1.13 also installs in this step.
-func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err

@@ -16,11 +16,11 @@ import (
 // versions accept, and reaches the node before anything is installed. It takes effect at the reboot.
 
 // previewModernisedPatches returns the patches that the upgrade would modernise, for a dry run.
-func (o *Operations) previewModernisedPatches(ctx context.Context, req operation.Request) (all []client.TextChange, err error) {
-	if !req.Options.(verb.UpgradeOptions).Modernise {
+func (o *Operations) previewModernisedPatches(ctx context.Context, req upgradeRequest) (all []client.TextChange, err error) {
+	if !req.Options.Modernise {
 		return nil, nil
 	}
-	u, err := o.planUpgrade(ctx, req)
+	u, err := o.planUpgrade(ctx, req.Request)
 	if err != nil || u.UpToDate {
 		return nil, err
 	}
@@ -32,11 +32,7 @@ func (o *Operations) previewModernisedPatches(ctx context.Context, req operation
 }
 
 // saveModernisedPatches saves the patches in their new form. Other nodes that use them keep their running configs.
-func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
@@ -59,11 +55,7 @@ func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Ru
 
 // sendModernisedConfig stages the updated machine config if the new Talos would reject the current one. It applies it immediately if
 // the installer would reject it too, because the installer reads the running config.
-func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err
@@ -86,7 +78,7 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 	}
 
 	req.Options = verb.ApplyOptions{Mode: mode}
-	plan, err := o.planApply(ctx, req)
+	plan, err := o.planApply(ctx, operation.Typed[verb.ApplyOptions](req))
 	switch {
 	case err != nil && plan.rejectedWithoutReboot && mode == verb.ApplyNoReboot:
 		return installerRejectsConfigError(req.Server, u.To, why)

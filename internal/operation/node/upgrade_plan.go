@@ -56,13 +56,14 @@ func (u *upgradePlan) upToDateMessage(req operation.Request) string {
 }
 
 // planUpgrade decides what a node is upgraded to, and refuses what it would reject or not survive. It changes nothing.
-func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u upgradePlan, err error) {
-	options, forExtension := req.Options.(verb.ExtensionOptions)
+func (o *Operations) planUpgrade(ctx context.Context, in operation.Request) (u upgradePlan, err error) {
+	options, forExtension := in.Options.(verb.ExtensionOptions)
 	if forExtension {
-		req.Kind, req.Options = verb.Upgrade.Kind, options.NodeOptions()
+		in.Kind, in.Options = verb.Upgrade.Kind, options.NodeOptions()
 	}
+	req := operation.Typed[verb.UpgradeOptions](in)
 	s := req.Server
-	if err := checkIsKubernetesNode(ctx, req); err != nil {
+	if err := checkIsKubernetesNode(ctx, req.Request); err != nil {
 		return u, err
 	}
 	b, err := o.BootInfo(ctx, s)
@@ -71,7 +72,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 	}
 
 	u = upgradePlan{BootID: b.BootID, From: b.Tag, Extensions: b.Extensions, KernelArgs: b.ConfigKernelArgs}
-	u.mustBeSure = req.Options.(verb.UpgradeOptions).To == verb.Current && !forExtension && req.Extensions == nil
+	u.mustBeSure = req.Options.To == verb.Current && !forExtension && req.Extensions == nil
 	if err := o.chooseVersion(ctx, req, &u); err != nil {
 		return u, err
 	}
@@ -79,14 +80,14 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 		return u, err
 	}
 	u.otherSchematic = !u.UpToDate
-	if err := o.chooseOwnExtensions(ctx, req, &b, &u); err != nil {
+	if err := o.chooseOwnExtensions(ctx, req.Request, &b, &u); err != nil {
 		return u, err
 	}
 	u.UpToDate = u.UpToDate && u.From == u.To
 	if err := o.checkNoOtherTalosStaged(ctx, s, &u); err != nil || u.UpToDate {
 		return u, err
 	}
-	if err := o.checkOwnExtensions(ctx, req, &b, &u); err != nil {
+	if err := o.checkOwnExtensions(ctx, req.Request, &b, &u); err != nil {
 		return u, err
 	}
 	if err := o.checkUpgradeCompatible(ctx, req, &u); err != nil {
@@ -127,8 +128,8 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 }
 
 // chooseVersion picks the Talos to install: the requested one, else the next on the way to the cluster's target, else the newest.
-func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u *upgradePlan) error {
-	options := req.Options.(verb.UpgradeOptions)
+func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *upgradePlan) error {
+	options := req.Options
 	_, tag := machineconfig.SplitImageVersion(options.Image)
 	if options.To == verb.Current {
 		if u.To = u.From; tag != "" && fleet.NormalizeVersion(tag) != fleet.NormalizeVersion(u.From) {
@@ -182,8 +183,8 @@ func normalizeRelease(version, flag string) (string, error) {
 }
 
 // chooseImage picks the installer image. It uses the schematic of the settings or, if they have none, the node's current schematic.
-func (o *Operations) chooseImage(ctx context.Context, req operation.Request, bootInfo *talos.BootInfo, u *upgradePlan) error {
-	if u.Image = req.Options.(verb.UpgradeOptions).Image; u.Image != "" {
+func (o *Operations) chooseImage(ctx context.Context, req upgradeRequest, bootInfo *talos.BootInfo, u *upgradePlan) error {
+	if u.Image = req.Options.Image; u.Image != "" {
 		if name, _ := machineconfig.SplitImageVersion(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // the name is an image factory schematic ID
 			u.Schematic = path.Base(name)
 		}
@@ -208,7 +209,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 		return nil
 	}
 
-	current, known, err := o.runningCustomization(ctx, req, bootInfo)
+	current, known, err := o.runningCustomization(ctx, req.Request, bootInfo)
 	if err != nil {
 		return err
 	}
@@ -298,7 +299,7 @@ func subtract(all, others []string) []string {
 
 // checkUpgradeCompatible refuses a Talos that does not support the cluster's Kubernetes or rejects the machine config. It checks
 // both the config on the node, which the installer reads, and the one rendered for the new version.
-func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.Request, u *upgradePlan) error {
+func (o *Operations) checkUpgradeCompatible(ctx context.Context, req upgradeRequest, u *upgradePlan) error {
 	s := req.Server
 	kubernetes := cmp.Or(s.KubernetesVersion, req.Cluster.KubernetesVersion)
 	if err := machineconfig.CheckVersions(u.To, kubernetes); err != nil {
@@ -309,7 +310,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 		return refused.WithHint("upgrade Kubernetes with it: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
 	}
 
-	modernise := req.Options.(verb.UpgradeOptions).Modernise
+	modernise := req.Options.Modernise
 	s.TalosVersion = u.To
 	v, err := o.Renderer.CheckConfig(ctx, s)
 	if v.Refusal != nil && (s.DriftedFields == 0 || s.PendingReboot.Staged) { // otherwise it boots with another config
@@ -326,7 +327,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 		case fixErr != nil:
 			return refused.WithHint("%s", fleet.AdviceOf(err))
 		case !modernise:
-			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req, "--modernise"))
+			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req.Request, "--modernise"))
 		}
 		for _, p := range fixes {
 			u.PatchesToModernise = append(u.PatchesToModernise, fmt.Sprintf("%s, patch %s", p.Layer, p.Patch))

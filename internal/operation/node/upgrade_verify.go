@@ -45,11 +45,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 
 // verifyUpgrade checks that the rebooted node runs what was installed. A node whose new Talos failed has rolled back by itself
 // and looks healthy.
-func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	u, err := upgradeKey.Get(run)
 	if err != nil {
 		return err

@@ -101,7 +101,7 @@ func (o *Operations) beforeWipeSteps(drain bool) []workflow.Step {
 	return steps
 }
 
-func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func (o *Operations) unlessWiped(do workflow.StepFunc) workflow.StepFunc {
 	return func(ctx context.Context, run *workflow.Run) error {
 		req, err := o.RequestOf(ctx, run)
 		if err != nil || o.isAlreadyWiped(ctx, req) {
@@ -112,11 +112,7 @@ func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) 
 }
 
 // resetUnlessWiped resets a node. If it was already wiped externally, it warns about the data that remains.
-func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) error {
-	req, err := o.RequestOf(ctx, run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if !o.isAlreadyWiped(ctx, req) {
 		return o.resetNode(ctx, run)
 	}

@@ -34,6 +34,20 @@ type Spec struct {
 	RunsNewImage func(ctx context.Context, child fleet.Operation, s fleet.Server) (bool, error)
 }
 
+// TypedOptions adapts f to Spec.Options. W is the type of the rollout's options, and O that of a node's.
+func TypedOptions[W, O any](f func(W) O) func(any) any {
+	return func(whole any) any { return f(whole.(W)) }
+}
+
+// TypedPreview adapts f to Spec.Preview, with the same type parameters as TypedOptions.
+func TypedPreview[W, O any](
+	f func(context.Context, W, operation.TypedRequest[O]) (Change, error),
+) func(context.Context, any, operation.Request) (Change, error) {
+	return func(ctx context.Context, whole any, req operation.Request) (Change, error) {
+		return f(ctx, whole.(W), operation.Typed[O](req))
+	}
+}
+
 // Steps returns a roll-out's two steps: the first chooses the nodes, and the second, named advanceStep, works through them.
 func (c *Controller) Steps(spec Spec, advanceStep string) []workflow.Step {
 	return []workflow.Step{
@@ -43,7 +57,9 @@ func (c *Controller) Steps(spec Spec, advanceStep string) []workflow.Step {
 }
 
 // RetryPointFunc returns the function that resumes a stopped roll-out with its remaining nodes.
-func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+func (c *Controller) RetryPointFunc(
+	spec Spec,
+) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
 	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 		if !operation.HasReachedStep(op, spec.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
