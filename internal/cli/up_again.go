@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -45,16 +44,6 @@ func (u *upRun) removeDeadContexts(ctx context.Context) error {
 		return err
 	}
 	return u.removeOwnContexts(c)
-}
-
-// saveEndpoint stores the endpoint that checkControlPlanes has chosen for an existing record.
-func (u *upRun) saveEndpoint(ctx context.Context) error {
-	op, err := u.client.SetClusterEndpoint(ctx, u.cluster.ID, client.ClusterEndpoint{Endpoint: u.cluster.Endpoint})
-	if err != nil {
-		return err
-	}
-	op, err = u.client.WaitOperation(ctx, op.ID, func(client.Event) {})
-	return cmp.Or(err, op.Err())
 }
 
 // finishFailedOrder retries a failed order operation whose servers have all joined since, so that status no longer reports it.

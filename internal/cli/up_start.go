@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ type upWork struct {
 	unavailable []client.Server    // members that up never installs
 
 	wasDestroyed bool
+	setsEndpoint bool // the cluster has none, and gets it from this run
 }
 
 // startInstalls asks for what is missing, starts the orders and installs that are left, and returns them with the running ones. It
@@ -88,8 +88,7 @@ func (u *upRun) chooseServersOrOrders(ctx context.Context, w *upWork, isNew bool
 }
 
 func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []watchedOperation, err error) {
-	lacksEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint
-	if err := u.checkControlPlanes(*w); err != nil {
+	if err := u.checkControlPlanes(ctx, w); err != nil {
 		return nil, err
 	}
 	if err := u.checkNoSecondControlPlane(*w); err != nil {
@@ -103,11 +102,6 @@ func (u *upRun) confirmAndStartWork(ctx context.Context, w *upWork) (started []w
 	}
 	if w.wasDestroyed {
 		if err := u.removeDeadContexts(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if lacksEndpoint && u.cluster.Endpoint != fleet.PendingEndpoint {
-		if err := u.saveEndpoint(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -225,8 +219,8 @@ func (w upWork) toInstall() []client.Server {
 	return slices.Concat(w.withRole(client.ControlPlane, w.unstarted, w.added), w.withRole(client.Worker, w.unstarted, w.added))
 }
 
-// checkControlPlanes refuses a new cluster that could not work, and chooses the endpoint of one that has none.
-func (u *upRun) checkControlPlanes(w upWork) error {
+// checkControlPlanes refuses a new cluster that could not work, and finds the endpoint of one that has none.
+func (u *upRun) checkControlPlanes(ctx context.Context, w *upWork) error {
 	if !u.cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
@@ -237,9 +231,11 @@ func (u *upRun) checkControlPlanes(w upWork) error {
 	if len(planes) == 0 {
 		return fleet.Errorf(fleet.Invalid, "cluster %s has no control plane", u.cluster.Name).WithHint("name a free server with --control-planes")
 	}
-	endpoint := "https://" + net.JoinHostPort(planes[0].Address(), "6443")
-	if u.cluster.ID == "" || u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0 {
-		u.cluster.Endpoint = endpoint
+	installsWithoutEndpoint := u.cluster.Endpoint == fleet.PendingEndpoint && len(w.toInstall()) > 0
+	if w.setsEndpoint = u.cluster.ID == "" || installsWithoutEndpoint; w.setsEndpoint {
+		if err := u.previewEndpoint(ctx, *w, planes[0]); err != nil {
+			return err
+		}
 	}
 
 	current, err := url.Parse(u.cluster.Endpoint)
@@ -249,7 +245,8 @@ func (u *upRun) checkControlPlanes(w upWork) error {
 	for _, s := range slices.Concat(w.members, w.free) {
 		if s.Address() == current.Hostname() && !containsServer(planes, s) {
 			return fleet.Errorf(fleet.Conflict, "the endpoint of cluster %s is the address of %s, which is not one of its control planes", u.cluster.Name, s.Name).
-				WithHint("make it one, or change the endpoint: talos-manager cluster endpoint %s %s", u.cluster.Name, endpoint)
+				WithHint("make it one, or change the endpoint: talos-manager cluster endpoint %s %s",
+					u.cluster.Name, fleet.EndpointAt(planes[0].Address()))
 		}
 	}
 	return nil
@@ -261,60 +258,6 @@ func (u *upRun) planInstalls(ctx context.Context, servers []string) (client.Inst
 
 func (u *upRun) installRequest(servers []string) client.InstallPlanRequest {
 	return client.InstallPlanRequest{Servers: servers, InstallOptions: client.InstallOptions{DiskPolicy: u.flags.diskPolicy}}
-}
-
-// assign creates the cluster if necessary, and adds the chosen servers with free node names, control planes first.
-func (u *upRun) assign(ctx context.Context, w upWork) (err error) {
-	if len(w.added) == 0 {
-		return nil
-	}
-	if err := u.checkStillFree(ctx, w.added); err != nil {
-		return err
-	}
-	if u.cluster.ID == "" {
-		if u.cluster, err = u.client.CreateCluster(ctx, client.NewCluster{Name: u.cluster.Name, Endpoint: u.cluster.Endpoint, Firewall: u.flags.firewall}); err != nil {
-			return err
-		}
-	}
-
-	taken := map[string]bool{}
-	for _, s := range w.members {
-		taken[s.Assignment.Hostname] = true
-	}
-	var notes []string
-	for _, role := range []string{client.ControlPlane, client.Worker} {
-		for _, s := range w.withRole(role, w.added) {
-			hostname := fleet.FreeNodeName(taken, s.Name)
-			taken[hostname] = true
-			assigned, err := u.client.AssignServer(ctx, s.ID, client.AssignmentChange{Cluster: &u.cluster.ID, Role: &role, Hostname: &hostname})
-			if err != nil {
-				return err
-			}
-			if note := assigned.Assignment.HostnameNote; note != "" {
-				notes = append(notes, note)
-			}
-		}
-	}
-
-	if len(notes) > 1 {
-		notes[0] += ". The same goes for " + fleet.FormatCount(len(notes)-1, "more server")
-	}
-	if len(notes) > 0 {
-		u.NoteWrapped("note: " + notes[0])
-	}
-	return nil
-}
-
-// checkStillFree refuses servers that somebody else took while the question was open.
-func (u *upRun) checkStillFree(ctx context.Context, chosen []client.Server) error {
-	now, err := u.client.Servers(ctx, client.ServerFilter{Missing: true})
-	problems := []error{err}
-	for _, s := range now.Items {
-		if containsServer(chosen, s) {
-			problems = append(problems, u.checkFree(s))
-		}
-	}
-	return errors.Join(problems...)
 }
 
 // start starts nothing if the manager knows that a new install would be refused, or would ask a script something.

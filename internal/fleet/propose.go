@@ -9,6 +9,14 @@ import (
 // AutomaticRole leaves a server's role to ResolveRoles, because it depends on which other servers are chosen.
 const AutomaticRole Role = "auto"
 
+// HasOtherControlPlanes reports whether members include a control plane that is neither missing nor among except.
+func HasOtherControlPlanes(members, except []Server) bool {
+	return slices.ContainsFunc(members, func(s Server) bool {
+		isExcepted := slices.ContainsFunc(except, func(other Server) bool { return other.ID == s.ID })
+		return s.Assignment.Role == ControlPlane && s.MissingAt.IsZero() && !isExcepted
+	})
+}
+
 // DefaultRoles returns each server's assigned role, or the role that its name suggests. If that leaves the cluster without a
 // control plane, the roles of unassigned servers are automatic.
 func DefaultRoles(servers []Server, hasPlanes bool) []Role {

@@ -1,9 +1,13 @@
 package fleet
 
 import (
+	"net"
 	"net/url"
 	"slices"
 )
+
+// EndpointAt returns the URL of the Kubernetes API on the control plane with this address.
+func EndpointAt(address string) string { return "https://" + net.JoinHostPort(address, "6443") }
 
 // HasSingleEndpoint reports whether the endpoint is the address of one of the control planes, or will become that of
 // the first one.

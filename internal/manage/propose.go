@@ -6,47 +6,34 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Proposal is a suggested assignment for a server.
+// Proposal is a suggested node name and private address for a server.
 type Proposal struct {
-	Role      fleet.Role
 	Hostname  string // unique in the cluster
 	PrivateIP string // free in the cluster's private network; "" if there is no network or it is full
 }
 
-// ProposeAssignments suggests an assignment for each server in a cluster with the given members. A server already in the cluster
-// keeps its assignment. The others get the role that their name suggests, a free hostname and a free address; one becomes a
-// control plane if the cluster has none. Nothing is validated or stored: Assign does that.
+// ProposeAssignments suggests an unused node name and private address for each server in a cluster with the given members.
+// A member keeps its own. Nothing is validated or stored: Assign does that.
 func ProposeAssignments(c fleet.Cluster, members, servers []fleet.Server) []Proposal {
-	names, addresses, planes := map[string]bool{}, map[netip.Addr]bool{}, 0
-	take := func(hostname, address string, role fleet.Role) {
+	names, addresses := map[string]bool{}, map[netip.Addr]bool{}
+	take := func(hostname, address string) {
 		names[hostname] = true
 		if ip, err := netip.ParseAddr(address); err == nil {
 			addresses[ip] = true
 		}
-		if role == fleet.ControlPlane {
-			planes++
-		}
 	}
 	for _, s := range members {
-		take(s.Hostname(), s.Assignment.PrivateIP, s.Assignment.Role)
+		take(s.Hostname(), s.Assignment.PrivateIP)
 	}
 
 	all := make([]Proposal, len(servers))
 	for i, s := range servers {
-		a := s.Assignment
-		if a.ClusterID == c.ID {
-			all[i] = Proposal{Role: a.Role, Hostname: s.Hostname(), PrivateIP: a.PrivateIP}
+		if a := s.Assignment; a.Assigned() && a.ClusterID == c.ID {
+			all[i] = Proposal{Hostname: s.Hostname(), PrivateIP: a.PrivateIP}
 		} else {
-			all[i] = Proposal{Role: fleet.GuessRole(s.Name), Hostname: fleet.FreeNodeName(names, s.Name), PrivateIP: freeAddress(c.PrivateNetwork, addresses)}
+			all[i] = Proposal{Hostname: fleet.FreeNodeName(names, s.Name), PrivateIP: freeAddress(c.PrivateNetwork, addresses)}
 		}
-		take(all[i].Hostname, all[i].PrivateIP, all[i].Role)
-	}
-
-	for i, s := range servers {
-		if planes == 0 && s.Assignment.ClusterID != c.ID {
-			all[i].Role = fleet.ControlPlane
-			break
-		}
+		take(all[i].Hostname, all[i].PrivateIP)
 	}
 	return all
 }

@@ -93,3 +93,12 @@ func Check(ctx context.Context, need Level, clusterIDs ...string) error {
 	}
 	return nil
 }
+
+// CheckAction is Check with the rule of an action. It is for requests that do more than the action of their route.
+func CheckAction(ctx context.Context, action string, clusterIDs ...string) error {
+	rule, _ := RuleOf(action)
+	if rule.Everywhere {
+		return Check(ctx, rule.Level)
+	}
+	return Check(ctx, rule.Level, clusterIDs...)
+}

@@ -103,6 +103,7 @@ var rules = map[string]Rule{
 	"find-foreign-nodes":          operateAll,
 	"change-server":               administer,
 	"assign-server":               administer,
+	"assign-servers":              administer, // everywhere, for a new cluster or an unassigned server
 	"recover-uuid":                administer,
 	"accept-running":              administer,
 	"open-disks":                  administer,

@@ -1,14 +1,11 @@
 package cloud
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"time"
 
-	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -106,64 +103,45 @@ func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, 
 	if s.Assignment.Assigned() && s.Assignment.ClusterID != order.ClusterID {
 		return stopError{error: errors.New("somebody has assigned its server to another cluster")}
 	}
-	if known, err := p.ensureEndpoint(ctx, order, *s, all); err != nil || !known {
-		*s = fleet.Server{}
-		return err
-	}
-	if s.Assignment.Assigned() {
-		return nil
-	}
-	if order.Role == fleet.ControlPlane {
-		if ok, err := p.mayAddControlPlane(ctx, order.ClusterID); err != nil || !ok {
-			*s = fleet.Server{}
-			return err
-		}
-	}
-
 	c, err := p.Store.Cluster(ctx, order.ClusterID)
 	if err != nil {
 		return err
 	}
+	if s.Assignment.Assigned() && c.Endpoint != fleet.PendingEndpoint {
+		return nil
+	}
+	if ok, err := p.mayAssign(ctx, c, *order, all); err != nil || !ok {
+		*s = fleet.Server{}
+		return err
+	}
+
 	attachment, err := p.attachmentOf(ctx, c, *s) // the cluster's patches may need ${private_ip}
 	if err != nil {
 		return err
 	}
-	change := client.AssignmentChange{Cluster: &c.ID, Role: new(string(order.Role)), PrivateIP: &attachment.IP}
-	assigned, err := p.Manager.AssignWithoutProbe(ctx, order.Actor, s.ID, change)
-	if err == nil {
-		*s = assigned
+	added, err := p.Manager.AssignOrdered(ctx, *order, *s, attachment.IP)
+	if err != nil {
+		return err
 	}
-	return err
+	if added.Cluster.Endpoint != c.Endpoint {
+		p.run.Log(ctx, "the endpoint of %s is %s", c.Name, added.Cluster.Endpoint)
+	}
+	*s = added.Members[0].Server
+	return nil
 }
 
-// ensureEndpoint replaces a pending endpoint with the balancer's, or else with the address of s if that is a control plane. It
-// reports whether the cluster has an endpoint.
-func (p *pass) ensureEndpoint(ctx context.Context, order *fleet.Order, s fleet.Server, all []fleet.Order) (bool, error) {
-	c, err := p.Store.Cluster(ctx, order.ClusterID)
-	if err != nil || c.Endpoint != fleet.PendingEndpoint {
-		return err == nil, err
+// mayAssign reports whether the server of an order can join c now. A worker waits until c can have an endpoint.
+func (p *pass) mayAssign(ctx context.Context, c fleet.Cluster, order fleet.Order, all []fleet.Order) (bool, error) {
+	isRunningPlane := func(other fleet.Order) bool { return isRunning(other) && other.Role == fleet.ControlPlane }
+	switch {
+	case order.Role == fleet.ControlPlane:
+		return p.mayAddControlPlane(ctx, c.ID)
+	case c.Endpoint != fleet.PendingEndpoint || c.Cloud.Balancer.Endpoint != "":
+		return true, nil
+	case slices.ContainsFunc(all, isRunningPlane):
+		return false, nil
 	}
-	updated := c
-	updated.Endpoint = c.Cloud.Balancer.Endpoint
-	if order.Role == fleet.ControlPlane {
-		updated.Endpoint = cmp.Or(updated.Endpoint, endpointAt(s))
-	}
-	if updated.Endpoint == "" {
-		if slices.ContainsFunc(all, func(other fleet.Order) bool { return isRunning(other) && other.Role == fleet.ControlPlane }) {
-			return false, nil
-		}
-		return false, stopError{errors.New("its server waits for a control plane"), retryPause}
-	}
-
-	if err := p.Store.PatchCluster(ctx, c, updated); err != nil {
-		return false, err
-	}
-	p.run.Log(ctx, "the endpoint of %s is %s", c.Name, updated.Endpoint)
-	return true, p.Audit(ctx, order.Actor, verb.Endpoint.Kind, "cluster", c.ID, c.Name+": endpoint "+updated.Endpoint)
-}
-
-func endpointAt(s fleet.Server) string {
-	return "https://" + net.JoinHostPort(s.Address(), operation.APIPort)
+	return false, stopError{errors.New("its server waits for a control plane"), retryPause}
 }
 
 // unusedWindow is how long a new server that is switched off is taken to hold nothing but the image that it came with.

@@ -108,7 +108,7 @@ func (o *Operations) stageServer(ctx context.Context, p manage.Purchase, s *flee
 	}
 	c := p.Cluster
 	if c.Endpoint == fleet.PendingEndpoint {
-		c.Endpoint = endpointAt(*s)
+		c.Endpoint = fleet.EndpointAt(s.Address())
 	}
 	records = records.Clone()
 	records.Clusters[c.ID] = c

@@ -22,6 +22,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "remove-server", "DELETE /servers/{ref}", "Remove a server that no account lists", a.removeServer)
 	addRoute(a, h, "probe-server", "POST /servers/{ref}/probe", "Check what answers at the address of a server that was added by hand", a.probeServer)
 	addRoute(a, h, "assign-server", "PATCH /servers/{ref}/assignment", "Assign a server to a cluster", a.assignServer)
+	addRoute(a, h, "assign-servers", "POST /servers/assign", "Add several servers to a new or existing cluster", a.assignServers)
 	addRoute(a, h, "boot-server", "POST /servers/{ref}/boot", "Restart a server from the rescue system into its own system", a.bootServer, statusAccepted)
 	addRoute(a, h, "let-in", "POST /servers/{ref}/ssh", "Let an SSH key log in to the rescue system of a server", a.authorizeSSHKey)
 	addRoute(a, h, "rescue-server", "POST /servers/{ref}/rescue", "Boot a server into the rescue system and read its facts", a.rescueServer, statusAccepted)

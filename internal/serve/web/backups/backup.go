@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -47,7 +48,7 @@ func (s *Site) BackUp(w http.ResponseWriter, r *http.Request) error {
 // setUp saves a cluster's first plan, with a new key unless the form has one, and starts the first backup.
 func (s *Site) setUp(w http.ResponseWriter, r *http.Request, c fleet.Cluster) error {
 	ctx := r.Context()
-	if err := page.Check(ctx, "set-backup-plan", c.ID); err != nil {
+	if err := rights.CheckAction(ctx, "set-backup-plan", c.ID); err != nil {
 		return err
 	}
 	plan, err := s.readPlanForm(r, fleet.BackupPlan{})

@@ -2,7 +2,6 @@ package installs
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -11,12 +10,10 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
-	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
-	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // PrepareServers handles the wizard's first page. It assigns the ticked servers, and reads the disks that are not known. No
@@ -28,14 +25,7 @@ func (s *Site) PrepareServers(w http.ResponseWriter, r *http.Request) error {
 	}
 	var result records.BulkResult
 	if r.PostForm.Has("target") || page.MayAnywhere(r.Context(), "assign-server") { // an operator's form keeps the assignments
-		cluster, roles, err := s.chooseClusterAndRoles(r, selected.Servers)
-		if err != nil {
-			return s.RejectForm(w, r, s.LoadServersPage, err)
-		}
-		r.PostForm.Set("target", cluster.ID) // a rejected form must not create the cluster again
-		if result, err = s.assignServers(r, cluster, selected.Servers, roles); err != nil {
-			return err
-		}
+		result = s.assignServers(r, selected.Servers)
 	}
 	if result.Err == nil {
 		result = s.readDisks(r, selected.Servers, selected.needsReading)
@@ -79,75 +69,31 @@ func (s *Site) listMatchingIDs(ctx context.Context, query string) ([]string, err
 	return records.ServerIDs(all[:min(len(all), page.MaxWizardServers)]), err
 }
 
-// chooseClusterAndRoles returns the form's cluster, which it creates if necessary, and the role of each server.
-func (s *Site) chooseClusterAndRoles(r *http.Request, servers []fleet.Server) (c fleet.Cluster, roles []fleet.Role, err error) {
-	if ref := r.PostFormValue("target"); ref != "" {
-		if c, err = s.Store.Cluster(r.Context(), ref); err != nil {
-			return c, nil, err
-		}
+// assignServers adds servers to the form's cluster, which it creates if necessary.
+func (s *Site) assignServers(r *http.Request, servers []fleet.Server) records.BulkResult {
+	ids := records.ServerIDs(servers)
+	req := client.AssignRequest{Cluster: r.PostFormValue("target")}
+	if req.Cluster == "" {
+		req.NewCluster = readNewCluster(r)
 	}
-	hasPlanes, err := s.hasControlPlanes(r.Context(), c, servers)
+	for _, id := range ids { // servers on other pages of the list have no field, and get their default role
+		req.Servers = append(req.Servers, client.ServerRole{Server: id, Role: r.PostFormValue("role-" + id)})
+	}
+
+	added, err := s.Manager.AssignServers(r.Context(), access.Actor(r.Context()), manage.AssignRequest{AssignRequest: req, Reassign: true})
 	if err != nil {
-		return c, nil, err
+		return records.BulkResult{Err: err}
 	}
-
-	roles = fleet.DefaultRoles(servers, hasPlanes) // servers on other pages of the list have no field
-	for i, v := range servers {
-		if role := r.PostFormValue("role-" + v.ID); role != "" {
-			roles[i] = fleet.Role(role)
-		}
-	}
-	fleet.ResolveRoles(roles, hasPlanes)
-	if c.ID != "" {
-		return c, roles, nil
-	}
-
-	first := slices.Index(roles, fleet.ControlPlane)
-	if first < 0 {
-		return c, nil, fleet.Errorf(fleet.Invalid, "a new cluster needs a control plane").WithHint("give one or three of the ticked servers that role")
-	}
-	c, err = s.createCluster(r, servers[first])
-	return c, roles, err
+	r.PostForm.Set("target", added.Cluster.ID) // a rejected form must not create the cluster again
+	return s.ForEachServer(r, ids, func(v fleet.Server) error { return added.Members[slices.Index(ids, v.ID)].Err })
 }
 
-func (s *Site) createCluster(r *http.Request, firstPlane fleet.Server) (fleet.Cluster, error) {
-	if err := page.Check(r.Context(), "create-cluster", rights.Everywhere); err != nil {
-		return fleet.Cluster{}, err
-	}
+func readNewCluster(r *http.Request) *client.NewCluster {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	n := client.NewCluster{
+	return &client.NewCluster{
 		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
 		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"), Firewall: field.IsTrue(value("firewall")),
 	}
-	if n.Endpoint == "" {
-		n.Endpoint = "https://" + net.JoinHostPort(firstPlane.Address(), "6443")
-	}
-	return s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), n)
-}
-
-// assignServers gives each server its role in c, with a free node name and private address.
-func (s *Site) assignServers(r *http.Request, c fleet.Cluster, servers []fleet.Server, roles []fleet.Role) (records.BulkResult, error) {
-	ctx, ids := r.Context(), records.ServerIDs(servers)
-	members, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
-	if err != nil {
-		return records.BulkResult{}, err
-	}
-	proposals := manage.ProposeAssignments(c, members, servers)
-	return s.ForEachServer(r, ids, func(v fleet.Server) error {
-		i := slices.Index(ids, v.ID)
-		if a := v.Assignment; a.ClusterID == c.ID && a.Role == roles[i] && !a.Draft {
-			return nil
-		}
-		for _, clusterID := range []string{c.ID, v.Assignment.ClusterID} {
-			if err := page.Check(ctx, "assign-server", clusterID); err != nil {
-				return err
-			}
-		}
-		role := string(roles[i])
-		change := client.AssignmentChange{Cluster: &c.ID, Role: &role, Hostname: &proposals[i].Hostname, PrivateIP: &proposals[i].PrivateIP}
-		_, err := s.Manager.Assign(ctx, access.Actor(ctx), v.ID, change)
-		return err
-	}), nil
 }
 
 // readDisks boots the rescue system on the servers that wanted accepts.

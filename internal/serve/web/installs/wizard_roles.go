@@ -2,7 +2,6 @@ package installs
 
 import (
 	"context"
-	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -16,8 +15,7 @@ func (s *Site) hasControlPlanes(ctx context.Context, c fleet.Cluster, except []f
 		return false, nil
 	}
 	planes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Role: fleet.ControlPlane, WithoutFacts: true})
-	ids := records.ServerIDs(except)
-	return slices.ContainsFunc(planes, func(v fleet.Server) bool { return !slices.Contains(ids, v.ID) }), err
+	return fleet.HasOtherControlPlanes(planes, except), err
 }
 
 // roleOptions returns the choices for a server with this default role.

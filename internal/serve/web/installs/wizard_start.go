@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -83,7 +84,7 @@ func (d planData) confirmedDisks(r *http.Request, ids []string) (map[string]disk
 
 func (s *Site) startInstall(ctx context.Context, v fleet.Server, disk diskOption, options install.Options) (fleet.Operation, error) {
 	if disk.DeletesData { // before the disk is saved; an empty one is the operator's choice, as it is in the install's question
-		if err := page.Check(ctx, "assign-server", v.Assignment.ClusterID); err != nil {
+		if err := rights.CheckAction(ctx, "assign-server", v.Assignment.ClusterID); err != nil {
 			return fleet.Operation{}, err
 		}
 	}

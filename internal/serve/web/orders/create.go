@@ -249,7 +249,7 @@ func (s *Site) CreateServers(w http.ResponseWriter, r *http.Request) error {
 	ctx := context.WithoutCancel(r.Context()) // a second click cancels the first request, and is itself ignored
 	n, err := parseNewServers(r.PostForm)
 	if err == nil && n.NewCluster != nil {
-		err = page.Check(ctx, "create-cluster", rights.Everywhere)
+		err = rights.CheckAction(ctx, "create-cluster", rights.Everywhere)
 	}
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadCreatePage, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -199,7 +200,7 @@ func (s *Site) DismissChecklistItem(w http.ResponseWriter, r *http.Request) erro
 	if err != nil {
 		return err
 	}
-	if err := page.Check(ctx, precautionRule(p), c.ID); err != nil {
+	if err := rights.CheckAction(ctx, precautionRule(p), c.ID); err != nil {
 		return err
 	}
 	if err := s.Manager.SetPrecautionDismissed(ctx, access.Actor(ctx), c, p, dismiss); err != nil {
