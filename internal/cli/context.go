@@ -288,10 +288,8 @@ func (p *program) contextList() *cobra.Command {
 			}
 			p.NoteIfEmpty(len(list.Items), "contexts", "talos-manager context add NAME --url URL")
 			return p.show(list, func(t *term.Table) {
-				for i, c := range list.Items {
-					if i == 0 {
-						t.Row("CURRENT", "NAME", "URL")
-					}
+				t.Header("CURRENT", "NAME", "URL")
+				for _, c := range list.Items {
 					t.Row(map[bool]string{true: "*", false: " "}[c.Current], c.Name, c.URL)
 				}
 			})

@@ -114,6 +114,7 @@ each server, with the scripts. Neither changes anything.`,
 	cmd.Flags().String("boot", "", "how Talos starts the first time: image (from the disk), "+
 		"kexec (directly from the rescue system) or auto (kexec when few restarts are left); the default is image")
 	completeFlagValues(cmd, "boot", client.BootImage, client.BootKexec, client.BootAuto)
+	cmd.Flags().Bool("via-manager", false, "servers fetch the image from the manager, which downloads it once; needs HOST")
 	addStructFlags(cmd, client.InstallOptions{})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each server, and print the scripts")
 	cmd.Flags().BoolVar(&plan, "plan", false, "only show how long it takes, and what it waits for")
