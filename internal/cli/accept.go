@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -34,7 +35,7 @@ To change the nodes instead, use "server apply".`,
 			for _, ref := range servers {
 				accepted, err := do(ctx, ref, request)
 				if err != nil {
-					problems = append(problems, addCLIHint(err))
+					problems = append(problems, clierr.AddHint(err))
 					continue
 				}
 				all.Items = append(all.Items, accepted)

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -83,13 +85,13 @@ func (p *program) accessInfo() *cobra.Command {
 func (p *program) readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
 	text, err := p.readInput(file)
 	if err != nil {
-		return nil, withFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
+		return nil, clierr.WithFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
 	}
 	all, err := machineconfig.ParseIdentities(incoming.Normalize(text))
 	if _, asItIs := machineconfig.ParseIdentities(text); err == nil && asItIs != nil {
 		p.Notef("warning: talosctl and kubectl cannot read %s as it is: %v", file, asItIs)
 	}
-	return all, withFileName(file, err)
+	return all, clierr.WithFileName(file, err)
 }
 
 func (p *program) accessRenew() *cobra.Command {
@@ -110,12 +112,12 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			}
 			current, err := findClusterContext(all, cluster)
 			if err != nil {
-				return withFileName(file, err)
+				return clierr.WithFileName(file, err)
 			}
-			kind := credentialKind{name: "talosconfig", api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
+			kind := credentialKind{name: "talosconfig", api: string(current.API), merge: creds.MergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
 			request := client.NewAccess{Opens: kind.api}
 			if current.API == fleet.KubernetesAPI {
-				kind.name, kind.merge = "kubeconfig", mergeKubeconfig
+				kind.name, kind.merge = "kubeconfig", creds.MergeKubeconfig
 			} else {
 				request.Endpoints, request.Nodes = current.Endpoints, current.Nodes
 			}
@@ -135,10 +137,10 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if !current.isAdmin() {
 				request.For, request.As, request.Lasts = cmp.Or(current.Name, request.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
 			}
-			if err := checkDestination(file, true); err != nil {
+			if err := creds.CheckDestination(file, true); err != nil {
 				return err
 			}
-			kind.merge = keepingCurrentContext(kind.merge)
+			kind.merge = creds.KeepingCurrentContext(kind.merge)
 			text, err := kind.issueAndMerge(ctx, c, cluster, request, file, known)
 			if fleet.KindOf(err) == fleet.Refused {
 				return fleet.Errorf(fleet.Refused, "%w", err).WithHint("if it is the same cluster, from before a CA rotation, add --force")
@@ -146,7 +148,7 @@ renewed; the others in the file stay as they are. This also works after a CA rot
 			if err != nil {
 				return err
 			}
-			if err := savePrivateFile(file, text, true); err != nil {
+			if err := creds.SavePrivateFile(file, text, true); err != nil {
 				return err
 			}
 			p.Notef("%s opens %s with a new certificate", file, cluster)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -10,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
@@ -84,7 +85,7 @@ func (in *credentialsInput) read(ctx context.Context, p *program, account *clien
 	if err != nil {
 		return err
 	}
-	fillCredentialsFromEnv(account, os.Getenv)
+	creds.FillFromEnv(account, os.Getenv)
 	if !p.IsInteractive() {
 		return nil
 	}
@@ -133,22 +134,6 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 	in.addFlags(cmd)
 	addStructFlags(cmd, client.Credentials{})
 	return cmd
-}
-
-// fillCredentialsFromEnv infers the provider and takes missing credentials from the environment.
-func fillCredentialsFromEnv(account *client.NewAccount, getenv func(string) string) {
-	if account.Provider == "" {
-		account.Provider = client.HetznerCloud
-		if account.Token == "" && (account.User != "" || account.Password != "") {
-			account.Provider = client.HetznerRobot
-		}
-	}
-	if account.Provider == client.HetznerCloud {
-		account.Token = cmp.Or(account.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
-		return
-	}
-	account.User = cmp.Or(account.User, getenv("HETZNER_WEBSERVICE_USER"))
-	account.Password = cmp.Or(account.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
 }
 
 var accountList = listCommand[client.Account]{
@@ -205,7 +190,7 @@ func (p *program) accountCheck() *cobra.Command {
 			for _, ref := range refs {
 				a, err := c.CheckAccount(ctx, ref)
 				if err != nil {
-					problems = append(problems, addCLIHint(err))
+					problems = append(problems, clierr.AddHint(err))
 					continue
 				}
 				l.Items = append(l.Items, a)

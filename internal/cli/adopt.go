@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -126,7 +127,7 @@ func (p *program) showAdoption(adoption client.Adoption) error {
 			adopted = append(adopted, n)
 			continue
 		}
-		problems = append(problems, addCLIHint(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
+		problems = append(problems, clierr.AddHint(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
 	}
 	title := "taken over from the nodes"
 	if adoption.DryRun {

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
-	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
 func (p *program) clusterApproval() *cobra.Command {
@@ -54,28 +51,6 @@ func (p *program) showApproval(a client.Approval) error {
 		t.Field("second person", "required")
 		t.Field("administrators", strings.Join(a.Administrators, ", "))
 	})
-}
-
-// awaitsApproval reports whether o asks for a second person's yes. It also works for the operations of a list.
-func awaitsApproval(o client.Operation) bool {
-	return o.State == client.Asking && o.Step == verb.ApprovalStep
-}
-
-// approvalHint returns the two ways to go on with an operation that waits for a second person.
-func approvalHint(id string) string {
-	return fmt.Sprintf("a second person runs: talos-manager operation approve %s\nif you are alone: talos-manager operation approve %[1]s --alone --reason WHY", id)
-}
-
-// announceApproval tells the user at a terminal that o waits for a second person. It does not prompt, because the user who waits is
-// usually the requester.
-func (p *program) announceApproval(o client.Operation) {
-	p.announcedApprovals = append(p.announcedApprovals, o.ID+o.Question)
-	text, _, _ := strings.Cut(o.Question, " To say yes, answer ")
-	p.Notef("\n%s\n%s\nWaiting. If you stop this command, the operation goes on waiting.\n", term.StripControlChars(term.WrapText(text, term.MaxTextWidth)), approvalHint(o.ID))
-}
-
-func (p *program) isAnnounced(o client.Operation) bool {
-	return slices.Contains(p.announcedApprovals, o.ID+o.Question)
 }
 
 // continueAlone implements operation approve --alone.

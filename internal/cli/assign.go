@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -74,7 +75,7 @@ control-plane, master or cp are control planes, all others workers.`,
 		for _, ref := range servers {
 			s, err := c.AssignServer(ctx, ref, change)
 			if err != nil {
-				problems = append(problems, addCLIHint(err))
+				problems = append(problems, clierr.AddHint(err))
 				continue
 			}
 			assigned.Items = append(assigned.Items, s)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
 )
@@ -56,7 +57,7 @@ FILE "-" is stdin, as it is for backup check.`,
 				return err
 			}
 			if settings.DatabaseURL == "" && cmd != restore {
-				settings.DataDir = p.existingDataDir(settings)
+				settings.DataDir = contexts.ExistingDataDir(&p.Terminal, p.context, settings)
 			}
 			if identity != "" {
 				if settings.BackupIdentity, err = p.readIdentityFile(identity); err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -89,7 +90,7 @@ func (p *program) addCertificateHint(err error) error {
 		e.Hint = `until it is back, use an admin talosconfig that was kept for emergencies; "talosctl kubeconfig" makes a kubeconfig from it`
 		return err
 	}
-	return p.addTokenSourceHint(addCLIHint(err))
+	return p.addTokenSourceHint(clierr.AddHint(err))
 }
 
 // cachedCertificate renews under a lock, so that many kubectl at once get one certificate.

@@ -17,6 +17,7 @@ import (
 	clientauth "k8s.io/client-go/pkg/apis/clientauthentication/v1"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -149,8 +150,8 @@ func TestTheCredentialCommandSendsATokenOnlyToItsManager(t *testing.T) {
 	t.Setenv("TALOS_MANAGER_URL", "")
 	l.want("a token without an address", 0, false, 0, "TALOS_MANAGER_URL")
 
-	contexts := contextConfig{Context: "other", Contexts: map[string]managerContext{"other": {URL: other.URL, Token: "tm_other"}, "own": {URL: l.url + "/", Token: l.token}}}
-	if err := contexts.write(os.Getenv("TALOS_MANAGER_CONFIG")); err != nil {
+	saved := contexts.File{Context: "other", Contexts: map[string]contexts.Manager{"other": {URL: other.URL, Token: "tm_other"}, "own": {URL: l.url + "/", Token: l.token}}}
+	if err := contexts.Update(t.Context(), func(f *contexts.File) error { *f = saved; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("TALOS_MANAGER_TOKEN", "tm_for_the_current_context")

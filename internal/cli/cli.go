@@ -23,6 +23,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -63,10 +65,9 @@ type program struct {
 	cmd           *cobra.Command
 	sensitiveArgs []string          // inline texts, which may be secret
 	chosenServers map[string]string // IDs that the user chose for ambiguous names
-	sharedAnswers []string          // answers that the user gave for all servers, such as "smallest"
+	asker         *progress.Asker
 
-	announcedApprovals []string // operations, with their question, that the user knows to wait for a second person
-	stdinTaken         bool     // by a text
+	stdinTaken bool // by a text
 
 	agent string // replaces client.CommandAgent; set it before newClient
 
@@ -164,22 +165,13 @@ func unjoin(err error) []error {
 }
 
 func hintOf(err error) string {
-	if u, ok := errors.AsType[*term.UsageError](err); ok {
-		return u.Hint
+	if o, ok := errors.AsType[*waitTimeoutError](err); ok {
+		return "follow it: " + progress.FollowCommand(progress.IDs(o.ops))
 	}
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		if strings.HasPrefix(e.Hint, "/openapi.json") { // that hint is for API clients
-			return ""
-		}
+	if e, ok := errors.AsType[*progress.NeedsInputError](err); ok {
 		return e.Hint
 	}
-	if o, ok := errors.AsType[*waitTimeoutError](err); ok {
-		return "follow it: " + followCommand(operationIDsOf(o.ops))
-	}
-	if e, ok := errors.AsType[*needsPersonError](err); ok {
-		return e.hint
-	}
-	return fleet.HintOf(err)
+	return clierr.HintOf(err)
 }
 
 // exitCode maps an error to its exit code. The help of talos-manager lists the same codes.
@@ -190,7 +182,7 @@ func exitCode(err error) int {
 	if _, ok := errors.AsType[*waitTimeoutError](err); ok {
 		return 8
 	}
-	if _, ok := errors.AsType[*needsPersonError](err); ok {
+	if _, ok := errors.AsType[*progress.NeedsInputError](err); ok {
 		return 11
 	}
 
@@ -204,7 +196,7 @@ func exitCode(err error) int {
 	case client.NotFound:
 		return 4
 	case client.Conflict:
-		return 5
+		return clierr.ConflictExitCode
 	case client.Refused:
 		return 6
 	case client.Unauthorized, client.Forbidden:

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -14,6 +12,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -44,7 +44,7 @@ func (p *program) clientOptions() (client.Options, error) {
 			if p.token == "" && (o.Token == "" || p.context != "") {
 				o.Token = c.Token
 			}
-		case err == nil && sameAddress(o.URL, c.URL):
+		case err == nil && contexts.SameAddress(o.URL, c.URL):
 			o.Token = c.Token
 		}
 	}
@@ -65,13 +65,6 @@ func commandName(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 }
 
-// sameAddress reports whether two URLs refer to the same manager.
-func sameAddress(a, b string) bool {
-	x, err := url.Parse(a)
-	y, errB := url.Parse(b)
-	return err == nil && errB == nil && strings.EqualFold(x.Scheme, y.Scheme) && strings.EqualFold(x.Host, y.Host) && strings.TrimRight(x.Path, "/") == strings.TrimRight(y.Path, "/")
-}
-
 // withClient adapts f to a cobra RunE function that provides a client, settles ambiguous names of servers and adds hints to errors.
 func (p *program) withClient(f func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
@@ -85,41 +78,15 @@ func (p *program) withClient(f func(ctx context.Context, c *client.Client, args 
 		if err == nil {
 			err = f(cmd.Context(), c, args)
 		}
-		return p.addStoppedManagerHint(p.addTokenSourceHint(addCLIHint(err)))
+		return p.upEnv().AddStoppedManagerHint(p.addTokenSourceHint(clierr.AddHint(err)))
 	}
 }
 
 // addTokenSourceHint points out that a rejected token comes from TALOS_MANAGER_TOKEN. It would still be used after a new login.
 func (p *program) addTokenSourceHint(err error) error {
 	fromEnvironment := p.token == "" && os.Getenv("TALOS_MANAGER_TOKEN") != ""
-	if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, errNotLoggedIn) && fromEnvironment {
+	if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, clierr.ErrNotLoggedIn) && fromEnvironment {
 		e.Hint = "it comes from TALOS_MANAGER_TOKEN: unset TALOS_MANAGER_TOKEN, then " + e.Hint
-	}
-	return err
-}
-
-// isMissingRoute reports whether err may come from a manager of an earlier release that lacks the route.
-func isMissingRoute(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
-}
-
-// errNotLoggedIn marks the errors with which the manager, not a provider, has rejected credentials.
-var errNotLoggedIn = errors.New("not logged in")
-
-const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
-
-// addCLIHint adds command-line advice to errors of the API client.
-func addCLIHint(err error) error {
-	var e *client.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	switch {
-	case e.Kind == client.Unauthorized && (e.Hint == "" || e.Message == "log in first"): // other such errors concern a provider's credentials
-		e.Hint, e.Err = loginHint, errNotLoggedIn
-	case e.Kind == client.Unavailable && e.Status == 0:
-		e.Hint = "is it running? Start one with talos-manager serve, or name another with --url"
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/snapshot"
@@ -168,10 +169,10 @@ Nothing stays on this computer.`,
 			}
 			facts, files, err := extractBackup(file, identity, "")
 			if err != nil {
-				return withFileName(b.Name, err)
+				return clierr.WithFileName(b.Name, err)
 			}
 			if isRecorded && facts.Revision != b.Revision {
-				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
+				return clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
 			}
 			p.Notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
@@ -208,7 +209,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 				_, _, err = extractBackup(file, identity, into)
 			}
 			if err != nil {
-				return errors.Join(withFileName(b.Name, err), os.RemoveAll(into))
+				return errors.Join(clierr.WithFileName(b.Name, err), os.RemoveAll(into))
 			}
 			p.Notef("%s has the backup of %s. It holds the cluster's secrets unencrypted: delete it when you are done", into, b.At.Local().Format(term.LayoutWithZone))
 			return nil
@@ -251,7 +252,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); b.SHA256 != "" && got != b.SHA256 {
 		file.Close()
-		return nil, withFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
+		return nil, clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
 	}
 	_, err = file.Seek(0, io.SeekStart)
 	return file, err
@@ -267,7 +268,7 @@ func (p *program) readIdentityFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the key file from age-keygen with --identity")
 	}
-	return key, withFileName(name, backup.CheckKey(key))
+	return key, clierr.WithFileName(name, backup.CheckKey(key))
 }
 
 // extractBackup decrypts a whole backup and inspects its etcd snapshot. It writes the files to dir, unless that is empty.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/drill"
@@ -42,13 +43,13 @@ command reports "not started". It then exits with an error, as it does if the te
 			}
 			d, drillErr := p.runDrill(ctx, c, args[0], b, identity, dir)
 			if d.Result == "" {
-				return withFileName(b.Name, drillErr)
+				return clierr.WithFileName(b.Name, drillErr)
 			}
 			if d, err = c.NoteDrill(ctx, args[0], b.ID, d); err != nil {
-				return errors.Join(drillErr, withFileName("record the result of the restore test ("+string(d.Result)+")", err))
+				return errors.Join(drillErr, clierr.WithFileName("record the result of the restore test ("+string(d.Result)+")", err))
 			}
 			if drillErr != nil && p.Output == "table" {
-				return withFileName(b.Name, drillErr)
+				return clierr.WithFileName(b.Name, drillErr)
 			}
 			return errors.Join(drillErr, p.show(d, func(t *term.Table) {
 				t.Field("drill", string(d.Result))

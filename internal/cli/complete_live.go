@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -43,7 +44,7 @@ func skippableOperationIDs(ctx context.Context, c *client.Client) (ids []string,
 // clustersWithRollout completes the clusters that have an unfinished roll-out; with resumable, only one that can be resumed.
 func clustersWithRollout(resumable bool) nameLister {
 	return func(ctx context.Context, c *client.Client) (names []string, _ error) {
-		l, err := c.Operations(ctx, client.OperationFilter{States: []string{"active"}, Limit: searchedOperations})
+		l, err := c.Operations(ctx, client.OperationFilter{States: []string{"active"}, Limit: progress.SearchedOperations})
 		for _, o := range l.Items {
 			if !verb.ByKind(o.Kind).IsRollout() {
 				continue

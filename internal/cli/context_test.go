@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -15,13 +16,13 @@ func TestTheContextFileSurvivesTenCommandsAtOnce(t *testing.T) {
 	for i := range 10 {
 		wg.Go(func() {
 			p := &program{Terminal: term.Terminal{Err: t.Output()}}
-			if err := p.useContext(t.Context(), fmt.Sprint("manager-", i), managerContext{URL: "https://manager.example.com"}); err != nil {
+			if err := p.useContext(t.Context(), fmt.Sprint("manager-", i), contexts.Manager{URL: "https://manager.example.com"}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wg.Wait()
-	if all, err := readContexts(); err != nil || len(all.Contexts) != 10 {
+	if all, err := contexts.Read(); err != nil || len(all.Contexts) != 10 {
 		t.Errorf("the file has %d contexts: %v", len(all.Contexts), err)
 	}
 }

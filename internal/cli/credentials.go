@@ -1,24 +1,19 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -29,7 +24,7 @@ import (
 type credentialKind struct {
 	name, short, long string
 	fetch             func(*client.Client) func(context.Context, string) ([]byte, error)
-	merge             mergeFunc
+	merge             creds.MergeFunc
 	envVar            string   // overrides the default path
 	homePath          []string // default path, relative to the home directory
 	api               string   // "talos" or "kubernetes"
@@ -41,7 +36,7 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 		name: "talosconfig", short: "Create an admin talosconfig",
 		long:  "Create an admin talosconfig. Its endpoints are the control planes of the cluster; talosctl queries one of them unless you name a node.",
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Talosconfig },
-		merge: mergeTalosconfig, envVar: "TALOSCONFIG", homePath: []string{".talos", "config"}, api: "talos",
+		merge: creds.MergeTalosconfig, envVar: "TALOSCONFIG", homePath: []string{".talos", "config"}, api: "talos",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.StringSliceVar(&n.As, "role", nil, "what it may do: os:admin, os:operator, os:reader, os:etcd:backup (default os:admin)")
 			f.StringVar(&n.For, "for", "", "who will use it, for cluster access list")
@@ -72,7 +67,7 @@ With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubec
 			}
 			return c.Kubeconfig
 		},
-		merge: mergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
+		merge: creds.MergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.BoolVar(&login, "login", false, "use your login to the manager, instead of a certificate that lasts")
 			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from --rights or your own bindings")
@@ -105,15 +100,15 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			if merge && file == "" {
-				if file, err = prepareConfigPath(kind.envVar, kind.homePath...); err != nil {
+				if file, err = creds.PrepareConfigPath(kind.envVar, kind.homePath...); err != nil {
 					return err
 				}
 			}
-			if err := checkDestination(file, force || merge); err != nil {
+			if err := creds.CheckDestination(file, force || merge); err != nil {
 				return err
 			}
 			var text []byte
-			if merge && !isSpecialFile(file) {
+			if merge && !creds.IsSpecialFile(file) {
 				text, err = kind.issueAndMerge(ctx, c, args[0], request, file, force)
 			} else {
 				text, err = kind.issue(ctx, c, args[0], request)
@@ -131,7 +126,7 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 				_, err = p.Out.Write(text)
 				return err
 			}
-			if err := savePrivateFile(file, text, force || merge); err != nil {
+			if err := creds.SavePrivateFile(file, text, force || merge); err != nil {
 				return err
 			}
 			if merge {
@@ -197,38 +192,20 @@ func (k credentialKind) issueAndMerge(ctx context.Context, c *client.Client, ref
 	if err != nil {
 		return nil, err
 	}
-	existing, err := readMergeTarget(file)
+	existing, err := creds.ReadMergeTarget(file)
 	if err == nil && existing != nil {
 		err = k.checkMergeable(existing, cluster, force)
 	}
 	if err != nil {
-		return nil, wrapMergeError(file, err)
+		return nil, creds.WrapMergeError(file, err)
 	}
 
 	text, err := k.issue(ctx, c, ref, request)
 	if err != nil {
 		return nil, err
 	}
-	k.merge = allowingRotatedCAs(k.merge, cluster.FormerAuthorities)
-	return k.mergeWithFile(file, text, force)
-}
-
-// mergeWithFile returns the contents of file with the credentials in text merged in. It writes nothing.
-func (k credentialKind) mergeWithFile(file string, text []byte, force bool) ([]byte, error) {
-	existing, err := readMergeTarget(file)
-	if err == nil && existing != nil {
-		text, err = k.merge(existing, text, force)
-	}
-	return text, wrapMergeError(file, err)
-}
-
-// readMergeTarget returns nil for a file that is missing or empty.
-func readMergeTarget(file string) ([]byte, error) {
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(text)) == 0 {
-		return nil, nil
-	}
-	return incoming.Normalize(text), err
+	k.merge = creds.AllowingRotatedCAs(k.merge, cluster.FormerAuthorities)
+	return creds.MergeWithFile(k.merge, file, text, force)
 }
 
 // checkMergeable returns the error that merging the credentials of a cluster into existing would end with.
@@ -240,105 +217,8 @@ func (k credentialKind) checkMergeable(existing []byte, cluster client.Cluster, 
 		return nil
 	}
 	own := slices.Concat(cluster.Authorities, cluster.FormerAuthorities)
-	if cas, found := caFingerprints(existing)[cluster.Name]; found && !slices.ContainsFunc(cas, func(ca string) bool { return slices.Contains(own, ca) }) {
-		return nameConflictError(cluster.Name)
+	if cas, found := creds.CAFingerprints(existing)[cluster.Name]; found && !slices.ContainsFunc(cas, func(ca string) bool { return slices.Contains(own, ca) }) {
+		return creds.NameConflictError(cluster.Name)
 	}
 	return nil
-}
-
-func wrapMergeError(file string, err error) error {
-	if err != nil && fleet.KindOf(err) == fleet.Internal {
-		err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name another file with -f")
-	}
-	return withFileName(file, err)
-}
-
-// checkDestination returns an error if savePrivateFile would fail. It runs before the manager records credentials as issued.
-func checkDestination(file string, replace bool) error {
-	if file == "" || isSpecialFile(file) {
-		return nil
-	}
-	switch err := checkNotExists(file); {
-	case fleet.KindOf(err) == fleet.Refused && !replace:
-		return fleet.Errorf(fleet.Refused, "%w", err).WithHint("add the cluster to it with --merge, or replace the file with --force")
-	case fleet.KindOf(err) != fleet.Refused && err != nil:
-		return err
-	}
-
-	if real, err := filepath.EvalSymlinks(file); err == nil {
-		file = real
-	}
-	probe, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*")
-	if err != nil {
-		return wrapWriteError(fmt.Errorf("write %s: %w", file, cmp.Or(errors.Unwrap(err), err)))
-	}
-	return wrapWriteError(errors.Join(probe.Close(), os.Remove(probe.Name())))
-}
-
-// checkNotExists returns an error if writing file would overwrite something. Special files are allowed.
-func checkNotExists(file string) error {
-	info, err := os.Lstat(file)
-	switch {
-	case errors.Is(err, fs.ErrNotExist), err == nil && isSpecialFile(file):
-		return nil
-	case err != nil:
-		return wrapWriteError(err)
-	case info.IsDir():
-		return fleet.Errorf(fleet.Invalid, "%s is a directory", file).WithHint("name a file")
-	}
-	return fleet.Errorf(fleet.Refused, "%s exists already", file).WithHint("name another file, or overwrite it with --force")
-}
-
-// isSpecialFile reports whether file can be written to but not replaced, like /dev/null, /dev/stdout or a pipe.
-func isSpecialFile(file string) bool {
-	info, err := os.Stat(file)
-	return err == nil && !info.Mode().IsRegular() && !info.IsDir()
-}
-
-// savePrivateFile writes a file that only its owner can read. With force it replaces an existing file atomically. Otherwise it
-// fails if the file exists.
-func savePrivateFile(file string, text []byte, force bool) error {
-	switch {
-	case isSpecialFile(file):
-		return writePrivateFile(file, os.O_WRONLY, text)
-	case !force:
-		err := writePrivateFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, text)
-		if errors.Is(err, fs.ErrExist) {
-			return checkNotExists(file)
-		}
-		if err != nil {
-			os.Remove(file) // it may be half written
-		}
-		return err
-	}
-	if real, err := filepath.EvalSymlinks(file); err == nil {
-		file = real // otherwise the rename would replace the link itself
-	}
-	if info, err := os.Stat(file); err == nil && info.IsDir() {
-		return checkNotExists(file)
-	}
-	return wrapWriteError(atomicfile.Write(file, text, 0o600))
-}
-
-// writePrivateFile opens file with flags and writes text. With O_CREATE it sets mode 0600.
-func writePrivateFile(file string, flags int, text []byte) error {
-	f, err := os.OpenFile(file, flags, 0o600)
-	if err != nil {
-		return wrapWriteError(err)
-	}
-	_, err = f.Write(text)
-	if err == nil && flags&os.O_CREATE != 0 {
-		err = f.Chmod(0o600)
-	}
-	return wrapWriteError(errors.Join(err, f.Close()))
-}
-
-func wrapWriteError(err error) error {
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, syscall.ENOSPC) {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("free some space on that disk")
-	}
-	return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name a file that you may write")
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -76,7 +77,7 @@ func (p *program) showUnified(old, updated []byte) error {
 func attributeParseError(names []string, texts [2][]byte, err error) error {
 	for i, text := range texts {
 		if _, err := diff.Compare(text, nil, nil); err != nil {
-			return withFileName(names[i], err)
+			return clierr.WithFileName(names[i], err)
 		}
 	}
 	return err

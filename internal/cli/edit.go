@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -127,7 +128,7 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 			e.patches = result.Items
 			return &e, nil
 		}
-		if rejection = err; !hasKind(err, client.Invalid) {
+		if rejection = err; !clierr.HasKind(err, client.Invalid) {
 			break
 		}
 	}

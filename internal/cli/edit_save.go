@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -73,13 +74,13 @@ func previewEdits(ctx context.Context, c *client.Client, edits []pendingEdit, op
 			continue
 		}
 		preview, err := c.PreviewEdit(ctx, e.server.ID, client.EditPreview{Edit: e.ConfigEdit, Options: options})
-		if isMissingRoute(err) { // an earlier release does not know what the node would do
+		if clierr.IsMissingRoute(err) { // an earlier release does not know what the node would do
 			preview, err = client.OperationPreview{Question: "Save the change, and apply it to " + e.server.Name + "? It may reboot.", Answer: e.server.Name}, nil
 		}
 		for i, q := range preview.Problems { // an apply alone would lack the edit, which is not saved
 			preview.Problems[i].Hint = strings.ReplaceAll(q.Hint, " server apply ", " "+e.command()+" ")
 		}
-		all, problems = append(all, targetPreview{e.server.ID, preview}), append(problems, previewError(preview, err))
+		all, problems = append(all, targetPreview{e.server.ID, preview}), append(problems, clierr.OfPreview(preview, err))
 	}
 	return all, errors.Join(problems...)
 }

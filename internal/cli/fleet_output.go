@@ -15,6 +15,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/agekey"
@@ -92,7 +93,7 @@ func (p *program) writeFleetFolder(o fleetOutput, e client.Export) error {
 		return err
 	}
 	if err := os.MkdirAll(o.folder, 0o755); err != nil {
-		return wrapWriteError(err)
+		return creds.WrapWriteError(err)
 	}
 
 	if e.Secrets != "" { // first, so that the documents never refer to a missing secret
@@ -118,7 +119,7 @@ func (p *program) saveIfChanged(path, text string, changed bool) error {
 		p.Notef("%s is up to date", path)
 		return nil
 	}
-	if err := savePrivateFile(path, []byte(text), true); err != nil {
+	if err := creds.SavePrivateFile(path, []byte(text), true); err != nil {
 		return err
 	}
 	p.Notef("wrote %s", path)
@@ -132,7 +133,7 @@ func readReplaceable(path, export string, replace bool) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", wrapWriteError(err)
+		return "", creds.WrapWriteError(err)
 	}
 
 	const hint = "move it away, or name another folder with --to"

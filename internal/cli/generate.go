@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -42,7 +43,7 @@ func (f *outputFlags) write(p *program, file string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return fleet.Errorf(fleet.Invalid, "--output: %w", err)
 	}
-	if err := savePrivateFile(file, text, f.force); err != nil {
+	if err := creds.SavePrivateFile(file, text, f.force); err != nil {
 		return err
 	}
 	p.Notef("%s written", file)
@@ -170,7 +171,7 @@ func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 	for t, name := range out {
 		out[t] = filepath.Join(f.path, name)
 		if slices.Contains(types, t) && !f.force {
-			if err := checkNotExists(out[t]); err != nil { // fail before anything is written
+			if err := creds.CheckNotExists(out[t]); err != nil { // fail before anything is written
 				return nil, err
 			}
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
@@ -140,7 +142,7 @@ func checkServersExist(ctx context.Context, c *client.Client, servers []string) 
 	var problems []error
 	for _, ref := range servers {
 		if _, err := c.Server(ctx, ref); err != nil {
-			problems = append(problems, addCLIHint(err))
+			problems = append(problems, clierr.AddHint(err))
 		}
 	}
 	return errors.Join(problems...)
@@ -157,15 +159,15 @@ func (p *program) checkServersExistAtTerminal(ctx context.Context, c *client.Cli
 // startOperations calls start for each server or cluster and shows or follows the operations. A rejection does not keep the
 // others from starting.
 func (p *program) startOperations(ctx context.Context, c *client.Client, refs []string, w waitFlags, start func(context.Context, string) (client.Operation, error)) error {
-	var started []watchedOperation
+	var started []progress.Operation
 	var problems []error
 	for _, ref := range refs {
 		o, err := start(ctx, ref)
 		if err != nil {
-			problems = append(problems, addCLIHint(err))
+			problems = append(problems, clierr.AddHint(err))
 			continue
 		}
-		started = append(started, watchedOperation{Operation: o})
+		started = append(started, progress.Operation{Operation: o})
 	}
 	if len(started) == 0 {
 		return errors.Join(problems...)
@@ -175,7 +177,7 @@ func (p *program) startOperations(ctx context.Context, c *client.Client, refs []
 
 // continueOperation calls resume on an existing operation and follows only the new log lines.
 func (p *program) continueOperation(ctx context.Context, c *client.Client, id string, w waitFlags, resume func(context.Context, string) (client.Operation, error)) error {
-	seq, err := lastLogSeq(ctx, c, id)
+	seq, err := progress.LastLogSeq(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -183,16 +185,16 @@ func (p *program) continueOperation(ctx context.Context, c *client.Client, id st
 	if err != nil {
 		return err
 	}
-	return p.awaitAndShow(ctx, c, []watchedOperation{{Operation: o, afterSeq: seq}}, w)
+	return p.awaitAndShow(ctx, c, []progress.Operation{{Operation: o, AfterSeq: seq}}, w)
 }
 
 // awaitAndShow prints the operations. With --wait it first follows them to their end.
-func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watchedOperation, w waitFlags) error {
+func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []progress.Operation, w waitFlags) error {
 	if !w.wait {
 		if p.Output == "table" {
 			defer p.Notef("follow it: talos-manager operation logs %s --follow", ops[0].ID)
-			if ops[0].Step == verb.ApprovalStep && ops[0].State == client.Pending && ops[0].afterSeq == 0 {
-				defer p.Notef("%s", approvalHint(ops[0].ID))
+			if ops[0].Step == verb.ApprovalStep && ops[0].State == client.Pending && ops[0].AfterSeq == 0 {
+				defer p.Notef("%s", progress.ApprovalHint(ops[0].ID))
 			}
 		}
 		return p.showWatched(ops, w.single)
@@ -215,7 +217,7 @@ func (p *program) awaitAndShow(ctx context.Context, c *client.Client, ops []watc
 // waitTimeoutError means that --timeout expired before the operations finished.
 type waitTimeoutError struct {
 	after time.Duration
-	ops   []watchedOperation
+	ops   []progress.Operation
 }
 
 func (e *waitTimeoutError) Error() string {
@@ -225,18 +227,23 @@ func (e *waitTimeoutError) Error() string {
 	return fmt.Sprintf("not all %d operations are over after %s. They continue", len(e.ops), e.after)
 }
 
-// followCommand returns the command line that follows the operations again.
-func followCommand(ids []string) string {
-	if len(ids) == 1 {
-		return "talos-manager operation logs " + ids[0] + " --follow"
-	}
-	return "talos-manager operation list --state active"
-}
-
-func (p *program) showWatched(ops []watchedOperation, single bool) error {
-	l := client.List[client.Operation]{Items: lists.Map(ops, func(w watchedOperation) client.Operation { return w.Operation })}
+func (p *program) showWatched(ops []progress.Operation, single bool) error {
+	l := client.List[client.Operation]{Items: lists.Map(ops, func(w progress.Operation) client.Operation { return w.Operation })}
 	if single {
 		return p.showOperations(l, l.Items[0])
 	}
 	return p.showOperations(l, l)
+}
+
+// watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
+func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []progress.Operation) error {
+	view, ids := progress.NewView(p.Err), progress.IDs(ops)
+	err := p.asker.FollowAndAsk(ctx, c, ids, func(ctx context.Context, onEvent func(client.Event)) error { return view.Follow(ctx, c, ops, onEvent) })
+	if ctx.Err() != nil {
+		if _, timedOut := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !timedOut {
+			fmt.Fprintf(p.Err, "the work continues; follow it: %s\n", progress.FollowCommand(ids))
+		}
+		return context.Cause(ctx)
+	}
+	return err
 }

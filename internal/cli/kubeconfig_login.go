@@ -16,6 +16,7 @@ import (
 	clientauth "k8s.io/client-go/pkg/apis/clientauthentication/v1"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -119,19 +120,19 @@ func (p *program) ownLogin() (client.Options, error) {
 	if p.url == "" {
 		return client.Options{}, &term.UsageError{Text: "cluster credential: --url is missing", Hint: "a kubeconfig from cluster kubeconfig --login has it"}
 	}
-	all, err := readContexts()
+	all, err := contexts.Read()
 	usual := cmp.Or(os.Getenv("TALOS_MANAGER_URL"), all.Contexts[all.Context].URL)
 
-	var logins []managerContext
+	var logins []contexts.Manager
 	if named, ok := all.Contexts[p.context]; ok {
 		logins = append(logins, named)
 	}
-	logins = append(logins, managerContext{URL: usual, Token: os.Getenv("TALOS_MANAGER_TOKEN")}, all.Contexts[all.Context])
+	logins = append(logins, contexts.Manager{URL: usual, Token: os.Getenv("TALOS_MANAGER_TOKEN")}, all.Contexts[all.Context])
 	for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
 		logins = append(logins, all.Contexts[name])
 	}
 	for _, login := range logins {
-		if login.Token != "" && sameAddress(login.URL, p.url) {
+		if login.Token != "" && contexts.SameAddress(login.URL, p.url) {
 			return client.Options{URL: p.url, Token: login.Token}, nil
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -53,7 +54,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 					return err
 				}
 				if err := machineconfig.CheckFileType(text); err != nil {
-					return withFileName(file, err)
+					return clierr.WithFileName(file, err)
 				}
 				texts[i] = machineconfig.Patch{Name: file, Text: string(text)}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -35,7 +36,7 @@ func (p *program) watchList(ctx context.Context, list func() error) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // somebody has seen enough
-		case err != nil && (!p.watch.started || hasKind(err, client.Unauthorized) || exitCode(err) == 2):
+		case err != nil && (!p.watch.started || clierr.HasKind(err, client.Unauthorized) || exitCode(err) == 2):
 			return err
 		}
 		p.reportError(ctx, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -111,7 +112,7 @@ func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 }
 
 func formatNodeLogLine(l client.NodeLine, now time.Time) string {
-	text := term.FormatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + term.RefName(&l.Node) + "  " + cmp.Or(l.Service, "-") + ": " + levelPrefix(l.Level) +
+	text := term.FormatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + term.RefName(&l.Node) + "  " + cmp.Or(l.Service, "-") + ": " + progress.LevelPrefix(l.Level) +
 		strings.ReplaceAll(strings.TrimRight(l.Text, "\n"), "\n", "\n  ")
 	if l.Service != "kernel" {
 		for _, k := range slices.Sorted(maps.Keys(l.Fields)) {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -27,7 +29,7 @@ The login is a token that has your rights as they change, and lasts 30 days. Wit
 		Example: "  talos-manager login --url https://manager.example.com\n  talos-manager login --no-browser",
 		Args:    expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return addCLIHint(p.loginAsPerson(cmd.Context(), noBrowser))
+			return clierr.AddHint(p.loginAsPerson(cmd.Context(), noBrowser))
 		},
 	}
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print a link, and ask for the code that its page shows")
@@ -44,7 +46,7 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 	if err != nil {
 		return &term.UsageError{Text: "--url: " + err.Error(), Hint: hintOf(err)}
 	}
-	if _, err := c.Version(ctx); err != nil && !hasKind(err, client.Unauthorized) { // a browser would explain a wrong address less well
+	if _, err := c.Version(ctx); err != nil && !clierr.HasKind(err, client.Unauthorized) { // a browser would explain a wrong address less well
 		return err
 	}
 
@@ -69,26 +71,26 @@ func (p *program) loginAsPerson(ctx context.Context, noBrowser bool) error {
 }
 
 // contextToLogIn returns the context that login replaces or adds, without a token.
-func (p *program) contextToLogIn() (name string, _ managerContext, err error) {
-	all, err := readContexts()
+func (p *program) contextToLogIn() (name string, _ contexts.Manager, err error) {
+	all, err := contexts.Read()
 	if err != nil {
-		return "", managerContext{}, err
+		return "", contexts.Manager{}, err
 	}
 	name = cmp.Or(p.context, all.Context)
 	address := p.url
 	if all.Contexts[p.context].URL == "" { // as in newClient, --context wins over the environment
 		address = cmp.Or(address, os.Getenv("TALOS_MANAGER_URL"))
 	}
-	m := managerContext{URL: strings.TrimRight(cmp.Or(address, all.Contexts[name].URL), "/")}
+	m := contexts.Manager{URL: strings.TrimRight(cmp.Or(address, all.Contexts[name].URL), "/")}
 	if m.URL == "" {
 		return "", m, &term.UsageError{Text: "login: which manager?", Hint: "name it with --url https://manager.example.com"}
 	}
-	if p.context != "" || sameAddress(all.Contexts[name].URL, m.URL) {
+	if p.context != "" || contexts.SameAddress(all.Contexts[name].URL, m.URL) {
 		return name, m, nil
 	}
 
 	for _, name := range p.contextNames() {
-		if sameAddress(all.Contexts[name].URL, m.URL) {
+		if contexts.SameAddress(all.Contexts[name].URL, m.URL) {
 			return name, m, nil
 		}
 	}
@@ -96,11 +98,11 @@ func (p *program) contextToLogIn() (name string, _ managerContext, err error) {
 	if u, err := url.Parse(m.URL); err == nil {
 		host = u.Hostname()
 	}
-	return firstUsableName(host, func(name string) bool { return all.Contexts[name].URL == "" }), m, nil
+	return contexts.FirstUsableName(host, func(name string) bool { return all.Contexts[name].URL == "" }), m, nil
 }
 
 // whoIs describes the token of a context.
-func (p *program) whoIs(ctx context.Context, m managerContext) (client.Me, error) {
+func (p *program) whoIs(ctx context.Context, m contexts.Manager) (client.Me, error) {
 	c, err := p.connect(client.Options{URL: m.URL, Token: m.Token})
 	if err != nil {
 		return client.Me{}, err
@@ -113,7 +115,7 @@ func (p *program) whoIs(ctx context.Context, m managerContext) (client.Me, error
 }
 
 // revokeLogin revokes the token of a context if login made it. Other tokens may be in use elsewhere.
-func (p *program) revokeLogin(ctx context.Context, m managerContext) error {
+func (p *program) revokeLogin(ctx context.Context, m contexts.Manager) error {
 	if m.LoginID == "" {
 		return nil
 	}
@@ -121,7 +123,7 @@ func (p *program) revokeLogin(ctx context.Context, m managerContext) error {
 	if err != nil {
 		return err
 	}
-	if err := c.DeleteToken(ctx, m.LoginID); !hasKind(err, client.Unauthorized) { // then it has ended already
+	if err := c.DeleteToken(ctx, m.LoginID); !clierr.HasKind(err, client.Unauthorized) { // then it has ended already
 		return err
 	}
 	return nil
@@ -134,13 +136,13 @@ func (p *program) logoutCommand() *cobra.Command {
 saved is only forgotten, because it may be in use elsewhere.`,
 		Example: "  talos-manager logout\n  talos-manager logout --context staging", Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return addCLIHint(p.logout(cmd.Context()))
+			return clierr.AddHint(p.logout(cmd.Context()))
 		},
 	}
 }
 
 func (p *program) logout(ctx context.Context) error {
-	all, err := readContexts()
+	all, err := contexts.Read()
 	if err != nil {
 		return err
 	}
@@ -150,7 +152,7 @@ func (p *program) logout(ctx context.Context) error {
 			return err
 		}
 	}
-	m, err := all.find(name)
+	m, err := all.Find(name)
 	if p.context != "" && err != nil {
 		return err
 	}
@@ -162,9 +164,9 @@ func (p *program) logout(ctx context.Context) error {
 	if err := p.revokeLogin(ctx, m); err != nil {
 		return err
 	}
-	err = updateContexts(ctx, func(all *contextConfig) error {
+	err = contexts.Update(ctx, func(all *contexts.File) error {
 		if all.Contexts[name] == m {
-			all.Contexts[name] = managerContext{URL: m.URL, DataDir: m.DataDir}
+			all.Contexts[name] = contexts.Manager{URL: m.URL, DataDir: m.DataDir}
 		}
 		return nil
 	})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -39,7 +41,7 @@ nodes do the same with the old patch and the new one. A part that only control p
 			}
 			result, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
 			if err != nil {
-				return withFileName(args[0], err)
+				return clierr.WithFileName(args[0], err)
 			}
 			if p.Output != "table" {
 				if err := p.show(result, nil); err != nil {
@@ -85,7 +87,7 @@ func (p *program) writeModernised(file, version string, result *modernise.Result
 		return &term.UsageError{Text: "a part of the result is for control planes only, and needs a file of its own", Hint: "name it: --control-plane-output planes.yaml; or name the role that gets the patch: --role"}
 	}
 	if output.path != "-" && !output.force {
-		if err := checkNotExists(output.path); err != nil {
+		if err := creds.CheckNotExists(output.path); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/move"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -62,7 +63,7 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 		return err
 	}
 	m, err := move.Open(move.Options{
-		Local: local, Server: server, Host: o.host, Program: o.program, TokenName: newTokenName(),
+		Local: local, Server: server, Host: o.host, Program: o.program, TokenName: contexts.NewTokenName(),
 		Build: move.Build{Version: p.build.Version, Commit: p.build.Commit}, Progress: p.Notef,
 	})
 	if err != nil {
@@ -102,7 +103,7 @@ func (p *program) moveManager(ctx context.Context, server string, o moveFlags) e
 // readMoveSettings reads only what names the database and its key. A move takes all other settings from the manager's last start.
 func (p *program) readMoveSettings(dataDir string) (s app.Settings, err error) {
 	if dataDir == "" {
-		dataDir, err = p.localDataDir()
+		dataDir, err = contexts.LocalDataDir(p.context)
 	} else {
 		dataDir, err = filepath.Abs(dataDir)
 	}
@@ -119,7 +120,7 @@ func (p *program) readMoveSettings(dataDir string) (s app.Settings, err error) {
 
 // confirmMove checks the move, shows its plan and asks.
 func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (plan *move.Plan, err error) {
-	if _, err := readContexts(); err != nil {
+	if _, err := contexts.Read(); err != nil {
 		return nil, err
 	}
 	if o.https == (move.HTTPS{}) {
@@ -175,8 +176,8 @@ func writeMovePlan(t *term.Table, dataDir string, plan *move.Plan) {
 // switchContexts points the contexts of the moved manager to its new address. If there is none, it adds one with the move's token.
 func (p *program) switchContexts(ctx context.Context, dataDir string, mark app.MoveMark) (usesToken bool, err error) {
 	var current string
-	err = updateContexts(ctx, func(all *contextConfig) (err error) {
-		usesToken, err = all.followMove(dataDir, mark)
+	err = contexts.Update(ctx, func(all *contexts.File) (err error) {
+		usesToken, err = followMove(all, dataDir, mark)
 		current = all.Context
 		return err
 	})
@@ -187,11 +188,11 @@ func (p *program) switchContexts(ctx context.Context, dataDir string, mark app.M
 	return usesToken, nil
 }
 
-func (c *contextConfig) followMove(dataDir string, mark app.MoveMark) (usesToken bool, err error) {
+func followMove(c *contexts.File, dataDir string, mark app.MoveMark) (usesToken bool, err error) {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
 		m := c.Contexts[name]
-		wasHere := m.DataDir == "" && slices.ContainsFunc(mark.OldURLs, func(old string) bool { return sameAddress(m.URL, old) })
+		wasHere := m.DataDir == "" && slices.ContainsFunc(mark.OldURLs, func(old string) bool { return contexts.SameAddress(m.URL, old) })
 		if m.DataDir == dataDir || wasHere || m.Token == mark.Token {
 			m.URL = mark.URL
 			c.Contexts[name], names, usesToken = m, append(names, name), usesToken || m.Token == mark.Token
@@ -207,7 +208,7 @@ func (c *contextConfig) followMove(dataDir string, mark app.MoveMark) (usesToken
 		if _, taken := c.Contexts[name]; taken {
 			name = mark.TokenName
 		}
-		c.Contexts[name], names, usesToken = managerContext{URL: mark.URL, Token: mark.Token}, []string{name}, true
+		c.Contexts[name], names, usesToken = contexts.Manager{URL: mark.URL, Token: mark.Token}, []string{name}, true
 	}
 	if !slices.Contains(names, c.Context) {
 		c.Context = names[0]

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -93,15 +94,7 @@ func operationDetail(o client.Operation) string {
 		return o.Outcome
 	}
 	if o.State == client.Running {
-		return formatPercent(o)
-	}
-	return ""
-}
-
-// formatPercent returns the current step's progress, or "" if it is unknown.
-func formatPercent(o client.Operation) string {
-	if pr := o.Progress; pr != nil && pr.Total > 0 {
-		return fmt.Sprintf("%d%%", 100*min(pr.Done, pr.Total)/pr.Total)
+		return progress.FormatPercent(o)
 	}
 	return ""
 }
@@ -221,7 +214,7 @@ func formatProgress(o client.Operation) string {
 	if pr.Unit != "bytes" {
 		text += " " + pr.Unit
 	}
-	if share := formatPercent(o); share != "" {
+	if share := progress.FormatPercent(o); share != "" {
 		text += " (" + share + ")"
 	}
 	return strings.TrimSpace(text)
@@ -273,7 +266,7 @@ func (p *program) operationLogs() *cobra.Command {
 }
 
 func formatLogLine(l client.LogLine, now time.Time) string {
-	return term.FormatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + levelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(term.StripControlChars(l.Text), "\n"), "\n", "\n  ")
+	return term.FormatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + progress.LevelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(term.StripControlChars(l.Text), "\n"), "\n", "\n  ")
 }
 
 // followOperationLog prints log lines to stdout as they arrive. Questions and the result go to stderr.
@@ -281,9 +274,9 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var last client.Operation
-	seq, outages := int64(0), outageTracker{}
+	seq, outages := int64(0), progress.OutageTracker{}
 	show := func(e client.Event) {
-		if message := outages.observe(id, e); message != "" {
+		if message := outages.Observe(id, e); message != "" {
 			p.Notef("%s", message)
 		}
 		if e.Operation != nil {
@@ -302,7 +295,7 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 	}
 
 	p.NoteTimeZone(1)
-	err := p.followAndAsk(ctx, c, []string{id}, func(ctx context.Context, onEvent func(client.Event)) error {
+	err := p.asker.FollowAndAsk(ctx, c, []string{id}, func(ctx context.Context, onEvent func(client.Event)) error {
 		return c.Follow(ctx, id, seq, func(e client.Event) { show(e); onEvent(e) })
 	})
 	if err != nil {
@@ -379,7 +372,7 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 		return "", &client.Error{Kind: client.Conflict, Message: "operation " + id + " asks nothing: it is " + o.State}
 	}
 	if o.Approval != nil && o.Approval.Own {
-		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " asked for this, and is the same person as you: a second one has to say yes", Hint: approvalHint(id)}
+		return "", &client.Error{Kind: client.Refused, Message: o.Approval.Requester + " asked for this, and is the same person as you: a second one has to say yes", Hint: progress.ApprovalHint(id)}
 	}
 	if !p.IsInteractive() {
 		return "", &term.UsageError{Text: "operation approve: --answer is missing; the question is: " + o.Question, Hint: "talos-manager operation approve " + id + " --answer …"}
@@ -393,7 +386,7 @@ func (p *program) promptForAnswer(ctx context.Context, c *client.Client, id stri
 	if err != nil {
 		return "", err
 	}
-	if waits, err := stillWaits(ctx, c, o); err != nil || waits {
+	if waits, err := progress.StillWaits(ctx, c, o); err != nil || waits {
 		return answer, err
 	}
 	return "", &client.Error{Kind: client.Conflict, Message: "somebody else has answered that question meanwhile: nothing was done"}

@@ -10,11 +10,10 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
-
-// searchedOperations is how many of the newest operations are searched for a short ID. It is the manager's largest page.
-const searchedOperations = 1000
 
 // resolveOperationArgs replaces the arguments of a command that takes operations with their IDs.
 func (p *program) resolveOperationArgs(ctx context.Context, c *client.Client, cmd *cobra.Command, args []string) error {
@@ -56,7 +55,7 @@ func operationsWithShortID(ctx context.Context, c *client.Client, short string) 
 	if !fleet.IsShortID(short) {
 		return nil, nil
 	}
-	l, err := c.Operations(ctx, client.OperationFilter{Limit: searchedOperations})
+	l, err := c.Operations(ctx, client.OperationFilter{Limit: progress.SearchedOperations})
 	return slices.DeleteFunc(l.Items, func(o client.Operation) bool {
 		return !strings.HasSuffix(o.ID, short) && !strings.HasPrefix(o.ID, short)
 	}), err
@@ -71,9 +70,9 @@ func (p *program) currentOperationsOf(ctx context.Context, c *client.Client, nam
 	}
 	var exists bool
 	for _, f := range []client.OperationFilter{{Server: servers[0]}, {Cluster: name}} {
-		f.Limit = searchedOperations
+		f.Limit = progress.SearchedOperations
 		l, err := c.Operations(ctx, f)
-		if hasKind(err, client.NotFound) {
+		if clierr.HasKind(err, client.NotFound) {
 			continue
 		}
 		if err != nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -127,7 +129,7 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 		if _, known := lastSeq[id]; known || !w.wait {
 			continue
 		}
-		seq, err := lastLogSeq(ctx, c, id)
+		seq, err := progress.LastLogSeq(ctx, c, id)
 		if err != nil {
 			return err
 		}
@@ -138,17 +140,17 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 	if err != nil {
 		return err
 	}
-	var resumed []watchedOperation
+	var resumed []progress.Operation
 	var problems []error
 	for _, o := range all.Items {
 		if o.Error == nil {
-			resumed = append(resumed, watchedOperation{Operation: o.Operation, afterSeq: lastSeq[o.Operation.ID]})
+			resumed = append(resumed, progress.Operation{Operation: o.Operation, AfterSeq: lastSeq[o.Operation.ID]})
 			continue
 		}
 		if name := o.Operation.Subject(); !strings.Contains(o.Error.Message, name) {
 			o.Error.Message = name + ": " + o.Error.Message
 		}
-		problems = append(problems, addCLIHint(o.Error))
+		problems = append(problems, clierr.AddHint(o.Error))
 	}
 
 	if len(resumed) == 0 {

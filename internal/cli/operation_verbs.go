@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -129,14 +130,14 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 // may start at any moment. It must not fail a script's backup, and cannot replace it, because its snapshot is older.
 func (p *program) retryWhileBusy(ctx context.Context, w waitFlags, start func() (client.Operation, error)) (client.Operation, error) {
 	op, err := start()
-	if !hasKind(err, client.Conflict) {
+	if !clierr.HasKind(err, client.Conflict) {
 		return op, err
 	}
 
 	p.Notef("%v: waiting for its end", err)
 	canceled := wait.Until(ctx, "the other operation to end", time.Second, func(context.Context) (bool, error) {
 		op, err = start()
-		return !hasKind(err, client.Conflict) || w.timeout > 0 && time.Since(w.since) > w.timeout, nil
+		return !clierr.HasKind(err, client.Conflict) || w.timeout > 0 && time.Since(w.since) > w.timeout, nil
 	})
 	return op, cmp.Or(canceled, err)
 }
@@ -221,7 +222,7 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 	var problems []error
 	for i, ref := range refs {
 		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
-		previews[i], problems = targetPreview{ref, preview}, append(problems, previewError(preview, err))
+		previews[i], problems = targetPreview{ref, preview}, append(problems, clierr.OfPreview(preview, err))
 	}
 	if err := errors.Join(problems...); err != nil {
 		return nil, err
@@ -233,15 +234,6 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 type targetPreview struct {
 	ref string
 	client.OperationPreview
-}
-
-// previewError returns err, or else the error with which the previewed operation would be rejected.
-func previewError(preview client.OperationPreview, err error) error {
-	if err != nil || len(preview.Problems) == 0 {
-		return addCLIHint(err)
-	}
-	q := preview.Problems[0]
-	return fleet.Errorf(fleet.Kind(cmp.Or(q.Kind, client.Refused)), "%s", q.Text).WithHint("%s", q.Hint) // earlier releases name no kind
 }
 
 // confirmEach has the user confirm the question of each preview by the name of its target.
@@ -279,7 +271,7 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 			return err
 		}
 		l.Items = append(l.Items, preview)
-		if err := previewError(preview, nil); err != nil {
+		if err := clierr.OfPreview(preview, nil); err != nil {
 			refusals = append(refusals, fleet.Errorf(fleet.KindOf(err), "%s %s would be refused", v.Kind, preview.Name))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -32,7 +33,7 @@ func TestABackupWaitsForTheOneBeingMade(t *testing.T) {
 				started++
 				return client.Operation{}, nil
 			})
-			if c.want == "" && (err != nil || started != 1) || c.want != "" && !hasKind(err, c.want) {
+			if c.want == "" && (err != nil || started != 1) || c.want != "" && !clierr.HasKind(err, c.want) {
 				t.Errorf("%s: started %d times, error %#v", c.why, started, err)
 			}
 		})

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"regexp"
-	"strings"
-
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -30,7 +28,7 @@ func (p *program) readSecretsBundle(flag, name, hint string) ([]byte, error) {
 		return nil, inputError(err, flag, path, hint)
 	}
 	bundle, err := machineconfig.ExtractSecrets(text, p.Now())
-	return bundle, withFileName(path, err)
+	return bundle, clierr.WithFileName(path, err)
 }
 
 // readCheckedConfig reads a machine config or patch. For another kind of file, the error says what it is.
@@ -39,15 +37,7 @@ func (p *program) readCheckedConfig(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return text, withFileName(name, machineconfig.CheckConfigOrPatch(text))
-}
-
-// withFileName prefixes err with a file name and fills that name into its hint. It returns nil for nil.
-func withFileName(file string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fleet.Errorf(fleet.KindOf(err), "%s: %w", file, err).WithHint("%s", fillFilePlaceholder(file, fleet.HintOf(err)))
+	return text, clierr.WithFileName(name, machineconfig.CheckConfigOrPatch(text))
 }
 
 func withPatchNameInHint(err error) error {
@@ -55,17 +45,7 @@ func withPatchNameInHint(err error) error {
 	if len(locations) == 0 || locations[0].Patch == "" {
 		return err
 	}
-	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", fillFilePlaceholder(locations[0].Patch, fleet.HintOf(err)))
-}
-
-var filePlaceholder = regexp.MustCompile(`\bFILE\b`)
-
-// fillFilePlaceholder replaces FILE in a hint, unless the name is "-" or would need shell quoting.
-func fillFilePlaceholder(file, hint string) string {
-	if file == "-" || strings.ContainsAny(file, " '\"$\\") {
-		return hint
-	}
-	return filePlaceholder.ReplaceAllLiteralString(hint, file)
+	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", clierr.FillFilePlaceholder(locations[0].Patch, fleet.HintOf(err)))
 }
 
 func (p *program) configPatch() *cobra.Command {
@@ -87,7 +67,7 @@ JSON patches, in YAML or JSON. To check the result, use config validate.`,
 			}
 			out, err := machineconfig.PatchFile(text, texts)
 			if err != nil {
-				return withFileName(args[0], withPatchNameInHint(err))
+				return clierr.WithFileName(args[0], withPatchNameInHint(err))
 			}
 			if output.path == "-" { // talosctl adds a newline on stdout only
 				out = append(out, '\n')
@@ -120,7 +100,7 @@ func (p *program) configValidate() *cobra.Command {
 				p.Notef("WARNING: %s", w)
 			}
 			if err != nil {
-				return withFileName(file, err)
+				return clierr.WithFileName(file, err)
 			}
 			p.Notef("%s is valid for %s mode", file, mode)
 			return nil

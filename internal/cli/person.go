@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
 	"github.com/talos-manager/talos-manager/internal/serve/app"
@@ -211,7 +212,7 @@ database: run it where the manager runs, with the same settings. The manager can
 			return err
 		}
 		if settings.DatabaseURL == "" {
-			settings.DataDir = p.existingDataDir(settings)
+			settings.DataDir = contexts.ExistingDataDir(&p.Terminal, p.context, settings)
 		}
 		wasOff, err := app.EnableFirstAdministrator(cmd.Context(), settings)
 		if err != nil {

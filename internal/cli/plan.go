@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -104,7 +105,7 @@ func planDifferenceError(plan client.Plan, running bool) error {
 // runPlan fetches a plan and prints it. draft tells that the change would be saved as a draft, which may break servers.
 func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest, draft bool) error {
 	plan, err := p.fetchAndShowPlan(ctx, c, r)
-	if draft && len(plan.Broken) > 0 && hasKind(err, client.Invalid) {
+	if draft && len(plan.Broken) > 0 && clierr.HasKind(err, client.Invalid) {
 		p.Notef("that holds for publishing it: the draft itself would be saved")
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -21,7 +22,7 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 	for _, ref := range servers {
 		v, err := c.PreviewInstall(ctx, ref, o)
 		if err != nil {
-			problems = append(problems, addCLIHint(err))
+			problems = append(problems, clierr.AddHint(err))
 			continue
 		}
 		l.Items, problems = append(l.Items, v), append(problems, installProblemError(v.Server, v.Problems))
@@ -127,7 +128,7 @@ func installProblemError(server string, problems []client.Problem) error {
 func joinRefusalsFirst(all []error) error {
 	var refusals, failures []error
 	for _, err := range all {
-		if hasKind(err, client.OperationFailed) {
+		if clierr.HasKind(err, client.OperationFailed) {
 			failures = append(failures, err)
 		} else {
 			refusals = append(refusals, err)

@@ -7,12 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // root builds the tree of all commands.
 func (p *program) root() *cobra.Command {
+	p.asker = &progress.Asker{Terminal: &p.Terminal}
 	root := p.newGroupCommand("talos-manager", "From rented servers to healthy Talos clusters",
 		`Talos Manager turns rented Hetzner servers into healthy Talos Linux clusters.
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -126,21 +125,13 @@ func (f *createCommand) confirm(ctx context.Context, q client.Quote) error {
 	return f.ConfirmYes(ctx, "Order "+fleet.FormatCount(len(q.Servers), "server")+"?")
 }
 
-// describeDuration returns "" for the quote of an earlier release.
-func describeDuration(q client.Quote) string {
-	if q.Seconds == 0 {
-		return ""
-	}
-	return "This takes about " + term.FormatDuration(time.Duration(q.Seconds)*time.Second) + "."
-}
-
 func writeServersQuote(t *term.Table, q client.Quote) {
 	t.Row("NAME", "ROLE", "TYPE", "LOCATION", q.Monthly.Currency+" NET A MONTH")
 	for _, s := range q.Servers {
 		t.Row(s.Name, s.Role, s.Type, s.Location, s.Monthly.Net)
 	}
 	fmt.Fprintln(t)
-	for _, note := range slices.Concat(q.Notes, []string{describeReplaced(q.Replaces), q.Limits, describeDuration(q)}) {
+	for _, note := range slices.Concat(q.Notes, []string{term.DescribeReplaced(q.Replaces), q.Limits, term.DescribeDuration(q)}) {
 		if note != "" {
 			fmt.Fprintln(t, term.StripControlChars(note))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -65,7 +66,7 @@ func resolveServers(ctx context.Context, c *client.Client, cluster string, names
 		return nil, nil
 	}
 	l, err := c.ResolveServers(ctx, client.ServerNames{Names: names, Cluster: cluster})
-	if isMissingRoute(err) {
+	if clierr.IsMissingRoute(err) {
 		return nil, nil
 	}
 	return l.Items, err

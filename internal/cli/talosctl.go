@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/internal/base/atomicfile"
+	"github.com/talos-manager/talos-manager/internal/cli/creds"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -91,5 +92,5 @@ func (p *program) writeTalosconfig(ctx context.Context, cluster string) (path, r
 	if err != nil {
 		return "", "", err
 	}
-	return file + talosconfigSuffix, pair.As, wrapWriteError(atomicfile.Write(file+talosconfigSuffix, text, 0o600))
+	return file + talosconfigSuffix, pair.As, creds.WrapWriteError(atomicfile.Write(file+talosconfigSuffix, text, 0o600))
 }

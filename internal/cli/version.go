@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/clierr"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
@@ -51,7 +52,7 @@ func (p *program) versionCommand() *cobra.Command {
 			c, managerErr := p.newClient()
 			if managerErr == nil && !clientOnly {
 				s, err := c.Version(cmd.Context())
-				if managerErr = addCLIHint(err); err == nil {
+				if managerErr = clierr.AddHint(err); err == nil {
 					v.Server = &s
 				}
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -188,7 +189,7 @@ func (w *workersCommand) awaitGroup(ctx context.Context, c *client.Client, g cli
 			if err != nil {
 				return g, err
 			}
-			ops := []watchedOperation{{Operation: op}}
+			ops := []progress.Operation{{Operation: op}}
 			if err := w.watchOperations(ctx, c, ops); err != nil {
 				return g, err
 			}

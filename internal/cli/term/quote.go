@@ -1,0 +1,27 @@
+package term
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// DescribeDuration says how long the quoted servers take. It returns "" for the quote of an earlier release.
+func DescribeDuration(q client.Quote) string {
+	if q.Seconds == 0 {
+		return ""
+	}
+	return "This takes about " + FormatDuration(time.Duration(q.Seconds)*time.Second) + "."
+}
+
+// DescribeReplaced names the unfilled orders that a quote replaces, or returns "".
+func DescribeReplaced(orders []client.Order) string {
+	if len(orders) == 0 {
+		return ""
+	}
+	names := lists.Map(orders, func(o client.Order) string { return fmt.Sprintf("%s (%s in %s)", o.Name, o.Type, o.Location) })
+	return "This drops " + fleet.FormatCount(len(orders), "unfilled order") + ": " + SummarizeNames(names) + "."
+}

@@ -1,0 +1,158 @@
+package up
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// confirm shows what will happen, and asks once.
+func (u *upRun) confirm(ctx context.Context, w upWork) error {
+	servers := append(serverIDs(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Server.ID })...)
+	note, err := u.findDeliveryNote(ctx, w, servers)
+	if err != nil {
+		return err
+	}
+	if note != "" && u.local != nil { // a server waits in maintenance mode until it gets its config
+		note += " Keep this computer awake until the servers have joined."
+	}
+	u.Notef("\n%s\n", term.StripControlChars(u.describeWork(w, note)))
+
+	sum, ordered := w.addedCost()
+	switch {
+	case u.flags.Yes:
+		return nil
+	case ordered+len(servers)+len(w.toRetry()) == 0: // it only drops unfilled orders, which needs no confirmation
+		return nil
+	case !u.IsInteractive():
+		return missingConfirmation(ordered > 0)
+	case ordered > 0:
+		return u.ConfirmYes(ctx, fmt.Sprintf("Create %s for %s a month?", fleet.FormatCount(ordered, "server"), sum))
+	}
+	return u.ConfirmYes(ctx, "Install Talos on "+fleet.FormatCount(len(servers)+len(w.toRetry()), "server")+"?")
+}
+
+// findDeliveryNote returns what it means for safety if a machine config is pushed, or "".
+func (u *upRun) findDeliveryNote(ctx context.Context, w upWork, servers []string) (note string, err error) {
+	if u.local != nil && len(w.quote.Servers) > 0 { // no plan knows them yet, but they cannot reach this computer
+		note = fleet.Push.Note()
+	}
+	if len(servers) == 0 {
+		return note, nil
+	}
+	plan, err := u.planInstalls(ctx, servers)
+	for _, s := range plan.Servers { // the plan's own note leaves out servers that are not assigned yet
+		note = cmp.Or(note, fleet.Delivery(s.Delivery).Note())
+	}
+	return note, err
+}
+
+func (u *upRun) describeWork(w upWork, deliveryNote string) string {
+	lines := []string{"Cluster " + u.cluster.Name}
+	if u.cluster.ID == "" {
+		lines[0] = "New cluster " + u.cluster.Name
+	}
+	if u.cluster.Endpoint != "" && u.cluster.Endpoint != fleet.PendingEndpoint {
+		lines[0] += ", at " + u.cluster.Endpoint
+	}
+	list := func(title string, names []string) {
+		const indent = 18
+		if text := term.WrapText(strings.Join(names, ", "), term.MaxTextWidth-indent); text != "" {
+			lines = append(lines, fmt.Sprintf("  %-*s%s", indent-2, title, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent))))
+		}
+	}
+	list("control planes", append(namesOf(w.withRole(client.ControlPlane, w.toInstall())), w.quotedNames(client.ControlPlane)...))
+	list("workers", append(namesOf(w.withRole(client.Worker, w.toInstall())), w.quotedNames(client.Worker)...))
+	if len(w.quote.Servers) > 0 {
+		list("new servers", append(describeQuote(w.quote), "paid by account "+w.quote.Account))
+	}
+	if u.cluster.ID == "" && u.flags.Firewall {
+		list("firewall", []string{"on: only the Kubernetes API and what the manager and the nodes need are open. For none, add --firewall=false"})
+	}
+	list("try again", lists.Map(w.stopped, func(o client.Operation) string { return fmt.Sprintf("%s (%s at %q)", o.Subject(), o.State, o.Step) }))
+
+	for _, o := range w.toRetry() {
+		list("try again", []string{describeStoppedOrder(o)})
+	}
+
+	paragraphs := slices.Concat([]string{term.DescribeReplaced(w.replaced), describeCost(w), w.quote.Limits, u.describeRestarts(w), deliveryNote}, w.quote.Notes)
+	if silent := filterServers(w.toInstall(), u.isSilent); len(silent) > 0 {
+		paragraphs = append(paragraphs, "Warning: "+describeSilent(silent))
+	}
+	if warning := fleet.SingleEndpointWarning(u.cluster.Name); u.installsBehindOneAddress(w) && !slices.Contains(paragraphs, warning) {
+		paragraphs = append(paragraphs, warning)
+	}
+	if w.countRole(client.ControlPlane) == 2 {
+		paragraphs = append(paragraphs, "Warning: with two control planes, the cluster stops if either is lost. Take one or three.")
+	}
+	if w.countRole(client.Worker) == 0 {
+		paragraphs = append(paragraphs, "Warning: the cluster has no worker, and by default control planes do not run your pods. "+
+			"The recipe control-plane-workloads changes that.")
+	}
+	for _, text := range paragraphs {
+		if text != "" {
+			lines = append(lines, "", term.WrapText(text, term.MaxTextWidth))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// installsBehindOneAddress reports whether the run installs one of three or more control planes, while the endpoint is
+// the address of one. For new Cloud servers, the quote has the warning.
+func (u *upRun) installsBehindOneAddress(w upWork) bool {
+	endpoint, err := url.Parse(u.cluster.Endpoint)
+	if err != nil || w.countRole(client.ControlPlane) < 3 || len(w.withRole(client.ControlPlane, w.toInstall())) == 0 {
+		return false
+	}
+	isEndpoint := func(s client.Server) bool { return s.Address() == endpoint.Hostname() }
+	return slices.ContainsFunc(w.withRole(client.ControlPlane, w.members, w.added), isEndpoint)
+}
+
+func describeCost(w upWork) string {
+	sum, servers := w.addedCost()
+	if servers == 0 {
+		return ""
+	}
+	return "This adds " + sum.String() + " a month, at today's prices and with IPv4 addresses. Hetzner bills a server until you destroy it."
+}
+
+// describeRestarts returns what happens to the servers that exist, or "" if the run touches none.
+func (u *upRun) describeRestarts(w upWork) string {
+	names := append(namesOf(w.toInstall()), lists.Map(w.stopped, func(o client.Operation) string { return o.Subject() })...)
+	if len(names) == 0 {
+		return ""
+	}
+	subject := "These servers"
+	if len(w.quote.Servers)+len(w.toRetry()) > 0 {
+		subject = "The servers that you have (" + term.SummarizeNames(names) + ")"
+	}
+	return subject + " restart, and whatever runs on them stops. Talos replaces the system on one disk of each. " + u.describeDiskPolicy(w)
+}
+
+// describeDiskPolicy names the most permissive policy that may apply.
+func (u *upRun) describeDiskPolicy(w upWork) string {
+	policies := []string{u.flags.DiskPolicy}
+	if u.flags.DiskPolicy == "" {
+		policies = []string{u.cluster.DiskPolicy}
+		for _, s := range w.unstarted {
+			policies = append(policies, s.Assignment.DiskPolicy)
+		}
+	}
+	switch {
+	case slices.Contains(policies, client.WipeAll):
+		return "The disk policy wipe-all deletes data there without a question."
+	case slices.Contains(policies, client.WipeOurs):
+		return "The disk policy wipe-ours deletes an earlier Talos of this manager without a question; other data needs the disk's serial number."
+	case len(w.stopped) > 0:
+		return "An install that is tried again keeps the disk policy and the answers that it had."
+	}
+	return "If that disk has data, it is deleted only after you give its serial number."
+}

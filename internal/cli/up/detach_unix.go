@@ -1,0 +1,11 @@
+//go:build unix
+
+package up
+
+import (
+	"os/exec"
+	"syscall"
+)
+
+// detach starts cmd in a session of its own, so that neither Ctrl-C nor the end of the terminal reaches it.
+func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }

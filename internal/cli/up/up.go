@@ -1,0 +1,279 @@
+package up
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+	"github.com/talos-manager/talos-manager/internal/base/wait"
+	"github.com/talos-manager/talos-manager/internal/cli/contexts"
+	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+const defaultClusterName = "first"
+
+// Flags hold the answers to the questions of up.
+type Flags struct {
+	TokenStdin, PasswordStdin bool
+	User                      string
+	Servers, ControlPlanes    []string
+	Cloud                     CloudFlags
+	Answers                   []string
+	DiskPolicy                string
+	Yes                       bool
+	Firewall                  bool
+	NamesFirewall             bool // --firewall was given, also as false
+	Timeout                   time.Duration
+}
+
+// upRun is one run of up. It keeps no state between runs: each one reads from the manager what is left to do.
+type upRun struct {
+	Env
+	flags   Flags
+	local   *localManager // nil for a manager that up does not start
+	client  *client.Client
+	cluster client.Cluster // without an ID until it is created
+	answers installAnswers
+
+	retriedOrders     []client.Order                // as they were before
+	hasUnfilledOrders bool                          // the run has failed for servers that were not created
+	wantedSize        int                           // the servers that the cluster has once this run has succeeded
+	account           client.Ref                    // has the given credentials; zero if none were given
+	foreignNodes      map[string]client.ForeignNode // by server ID; set by findForeignNodes
+}
+
+// Run runs up for a cluster. If cluster is "", it takes the manager's only cluster, or creates one.
+func Run(ctx context.Context, env Env, cluster string, flags Flags) error {
+	u := &upRun{Env: env, flags: flags, cluster: client.Cluster{Name: cluster}}
+	if err := u.checkFlags(); err != nil {
+		return err
+	}
+	return u.run(ctx)
+}
+
+func (o *Flags) namesServers() bool { return len(o.Servers)+len(o.ControlPlanes) > 0 }
+
+func (o *Flags) addsServers() bool { return o.namesServers() || o.Cloud.isSet() }
+
+// checkFlags refuses mistakes that show without a manager.
+func (u *upRun) checkFlags() (err error) {
+	if u.Token != "" && !strings.HasPrefix(u.Token, "tm_") {
+		return &term.UsageError{Text: "up: --token is for the API token of a manager, which begins with tm_", Hint: "give the token of a Cloud project by HCLOUD_TOKEN or --token-stdin"}
+	}
+	if u.answers, err = parseInstallAnswers(u.flags.Answers); err != nil {
+		return err
+	}
+	if err := u.checkCloudFlags(); err != nil {
+		return err
+	}
+	if err := fleet.CheckName("cluster", cmp.Or(u.cluster.Name, defaultClusterName)); err != nil {
+		return err
+	}
+	return fleet.DiskPolicy(u.flags.DiskPolicy).Check()
+}
+
+// checkAnswersForNewManager lists everything that a script must add, before a manager is started for nothing.
+func (u *upRun) checkAnswersForNewManager() error {
+	if u.IsInteractive() {
+		return nil
+	}
+	problems := []error{u.checkCredentialsGiven()}
+	if !u.flags.addsServers() {
+		problems = append(problems, missingServers())
+	}
+	if !u.flags.Yes {
+		problems = append(problems, missingConfirmation(u.flags.Cloud.isSet()))
+	}
+	return errors.Join(problems...)
+}
+
+func missingAnswer(what, hint string) error {
+	return &term.UsageError{Text: "up: nobody is at a terminal to name " + what, Hint: hint}
+}
+
+func missingServers() error {
+	return missingAnswer("the servers", "add --servers NAME,NAME or --servers all. For new Cloud servers, add --type, --location and --count")
+}
+
+func missingConfirmation(orders bool) error {
+	effect := "restart"
+	if orders {
+		effect = "be ordered"
+	}
+	return fleet.Errorf(fleet.Refused, "up: servers will %s, and nobody is at a terminal to confirm it", effect).WithHint("add --yes if you want that")
+}
+
+func (u *upRun) run(ctx context.Context) error {
+	unlock, err := u.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := u.connect(ctx); err != nil {
+		return err
+	}
+	clusters, err := u.client.Clusters(ctx)
+	if err != nil {
+		return err
+	}
+	if u.cluster.Name == "" && len(clusters.Items) > 1 {
+		return u.listClusters(clusters)
+	}
+	u.cluster = chooseCluster(clusters.Items, u.cluster.Name)
+	if u.cluster.ID != "" && u.flags.NamesFirewall && u.flags.Firewall != u.cluster.Firewall {
+		return &term.UsageError{Text: "up: --firewall is for a new cluster, and " + u.cluster.Name + " exists", Hint: "leave it out, and use the command cluster firewall"}
+	}
+
+	installs, err := u.startInstalls(ctx)
+	if err != nil {
+		return err
+	}
+	if err := u.updateOwnContexts(ctx); err != nil {
+		return err
+	}
+	unlock()
+	health, err := u.awaitCluster(ctx, installs)
+	if err != nil && u.hasUnfilledOrders {
+		return errors.Join(err, u.saveKubeconfigOfPartialCluster(ctx))
+	}
+	if err != nil {
+		return err
+	}
+	return u.finish(ctx, health)
+}
+
+// lock keeps two runs of one user from starting the same things. Without a writable folder there is no lock; the manager still
+// refuses a second install on a server. unlock may be called twice.
+func (u *upRun) lock(ctx context.Context) (unlock func(), err error) {
+	lock, err := tryUpLock()
+	if err != nil {
+		return func() {}, nil //nolint:nilerr // see above
+	}
+	if !lock.Locked() {
+		u.Notef("waiting for another talos-manager up on this computer; it may have a question")
+		err = wait.Until(ctx, "another up", managerPollInterval, func(context.Context) (bool, error) { return lock.TryLock() })
+	}
+	if err != nil {
+		return nil, err
+	}
+	return func() { lock.Close() }, nil
+}
+
+// tryUpLock returns the lock, which is not acquired if another run holds it.
+func tryUpLock() (*flock.Flock, error) {
+	file, err := contexts.Path()
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return nil, err
+	}
+	lock := flock.New(file + ".lock")
+	_, err = lock.TryLock()
+	return lock, err
+}
+
+// chooseCluster returns the named cluster, or the only one if name is empty. A cluster that does not exist has only its name.
+func chooseCluster(all []client.Cluster, name string) client.Cluster {
+	if i := slices.IndexFunc(all, func(c client.Cluster) bool { return name == "" || c.Name == name || c.ID == name }); i >= 0 {
+		return all[i]
+	}
+	return client.Cluster{Name: cmp.Or(name, defaultClusterName)}
+}
+
+func (u *upRun) listClusters(all client.List[client.Cluster]) error {
+	if u.flags.addsServers() {
+		names := lists.Map(all.Items, func(c client.Cluster) string { return c.Name })
+		return &term.UsageError{Text: "up: which cluster? There are " + term.SummarizeNames(names), Hint: u.CommandLineWith("CLUSTER")}
+	}
+	defer u.Notef("To continue with one of them, or for a new one: talos-manager up CLUSTER")
+	return u.ShowClusters(all)
+}
+
+// finish saves the kubeconfig if Kubernetes answers, and reports the cluster's health.
+func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) {
+	if u.cluster, err = u.client.Cluster(ctx, u.cluster.ID); err != nil {
+		return err
+	}
+	kubectl := ""
+	if h.Kubernetes.Version != "" {
+		kubectl, err = u.ensureKubeconfig(ctx)
+	}
+	if !isComplete(h) {
+		problem := fmt.Errorf("cluster %s is not healthy:\n  %s", u.cluster.Name, strings.Join(healthProblems(h), "\n  "))
+		return errors.Join(u.Print(u.cluster, func(t *term.Table) { u.WriteHealth(t, h) }), problem, err)
+	}
+	if err != nil {
+		return err
+	}
+
+	defer u.noteWhyNoPodStarts(h.Kubernetes)
+	return u.Print(u.cluster, func(t *term.Table) {
+		state := "healthy"
+		if len(h.Kubernetes.Awaits) > 0 {
+			state = "installed"
+		}
+		fmt.Fprintf(t, "Cluster %s is %s: %s, Kubernetes %s.\n",
+			u.cluster.Name, state, fleet.FormatCount(len(h.Nodes), "node"), term.StripControlChars(h.Kubernetes.Version))
+		fmt.Fprintf(t, "  use it\t%s get nodes\n", kubectl)
+		fmt.Fprintf(t, "  look at it\t%s\n", u.client.URL())
+		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
+		if u.cluster.Firewall {
+			fmt.Fprintf(t, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
+		}
+		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
+		if u.local != nil {
+			fmt.Fprintf(t, "  for lasting use\ttalos-manager move USER@SERVER --host NAME\n")
+			fmt.Fprintf(t, "Until then, only this computer has the cluster's keys: back up the data folder.\n")
+		}
+	})
+}
+
+func (u *upRun) noteWhyNoPodStarts(k client.KubernetesHealth) {
+	if k.SchedulingWarning != "" {
+		u.Notef("Warning: %s", term.StripControlChars(k.SchedulingWarning))
+	}
+	if len(k.Awaits) > 0 {
+		u.Notef("Install your %s now. Until then, no ordinary pod can start.", term.StripControlChars(strings.Join(k.Awaits, " and ")))
+	}
+}
+
+func (u *upRun) flagsForMoreServers(nodes int) string {
+	if f := u.flags.Cloud; f.ServerType != "" && len(f.Locations) > 0 {
+		return fmt.Sprintf("--type %s --location %s --count %d", f.ServerType, strings.Join(f.Locations, ","), nodes+1)
+	}
+	return "--servers NAME"
+}
+
+// isComplete reports whether the cluster is healthy, or only lacks what the user installs with its kubeconfig.
+func isComplete(h client.ClusterHealth) bool {
+	return len(healthProblems(h)) == 0 || len(h.Kubernetes.Awaits) > 0
+}
+
+// healthProblems also counts nodes that are still joining, which the health check only notes.
+func healthProblems(h client.ClusterHealth) []string {
+	if len(h.Problems) > 0 {
+		return h.Problems
+	}
+	var problems []string
+	for _, n := range h.Nodes {
+		if !slices.ContainsFunc(h.Kubernetes.Nodes, func(k client.KubernetesNode) bool { return k.Name == n.Hostname && k.Ready }) {
+			problems = append(problems, "node "+n.Hostname+" is not Ready")
+		}
+	}
+	if len(h.Nodes) == 0 {
+		problems = append(problems, "it has no nodes")
+	}
+	return problems
+}
