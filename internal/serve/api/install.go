@@ -124,7 +124,7 @@ func toProblem(p install.Problem) client.Problem {
 	return client.Problem{Text: p.Text, Hint: p.Hint, Kind: client.Kind(p.Kind)}
 }
 
-// convertSliceOrNil is like convertSlice, but returns nil for an empty slice, so that JSON omits it.
+// convertSliceOrNil is like lists.Map, but returns nil for an empty slice, so that JSON omits it.
 func convertSliceOrNil[T, U any](all []T, f func(T) U) []U {
 	if len(all) == 0 {
 		return nil
