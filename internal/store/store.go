@@ -10,6 +10,10 @@
 // A read sees only the clusters of its context's rights.Scope, and a hidden record is NotFound: see scope.go.
 //
 // It makes no decisions: higher layers check whether an operator may do something, and whether it is wise.
+//
+// Each record lists its columns once, and columns.go builds the statements from that list. scope_tables.go has the
+// visible rows of each table; write transactions see all rows. The audit log is written in the transaction of each
+// change and event, so a new table of settings needs a line in audit_fields.go.
 package store
 
 import (

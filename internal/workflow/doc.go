@@ -35,4 +35,6 @@
 // The package deliberately does not hold a database transaction or block in a step while a server boots (the step checks and
 // returns [Wait]). It runs no compensations: steps are retried, and OnCancel and OnFail release resources. Steps cannot be
 // renamed, because their names are stored.
+//
+// Its record is fleet.Operation. A type of its own would need a conversion in each of store, api and web.
 package workflow

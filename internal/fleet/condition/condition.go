@@ -1,9 +1,3 @@
-// Package condition derives the state of a server, a cluster or an operation: one word, since when, and why. Pages, REST and CLI
-// all show this word, so one state never has two names. It also reduces faults to their causes, each with its remedies; see Causes.
-// It reads only records and changes nothing.
-//
-// Problems take precedence over work: a question comes first, then what is broken, then what is in progress. Something is OK
-// only if that is known.
 package condition
 
 import (

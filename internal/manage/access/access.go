@@ -1,5 +1,3 @@
-// Package access finds the caller of a request, by a password, a web session or an API token, and refuses what package rights does
-// not allow. It also keeps people and what they log in with, creates tokens and login links, and rate-limits guesses.
 package access
 
 import (

@@ -1,9 +1,3 @@
-// Package patches manages the inputs of machine configs: layers of patches and variables, with their history. Renderer renders
-// machine configs from the records for the whole program. Layers shows, plans and saves changes.
-//
-// Each change is tried on every affected server, and then written in one transaction with its event. A change that would break a
-// server is rejected or saved as a draft. Package manage decides about other records and tries its changes here. This package
-// contacts no server itself, and its reports about patches contain no secrets.
 package patches
 
 import (

@@ -1,7 +1,3 @@
-// Package cloud implements the operations that create and delete Cloud servers. Package operation has the shared parts.
-//
-// Every server that it creates has an order, which is stored before the provider is asked: see fleet.OrderState. No order makes two
-// servers, and nothing is ordered at a price that nobody has agreed to.
 package cloud
 
 import (

@@ -1,7 +1,3 @@
-// Package install puts Talos on servers and joins them to their clusters: rescue system, disks, image, config, first boot.
-// Package operation has the shared parts.
-//
-// No data on a disk is lost before "write the image". An image and a machine config go only to the machine that they are meant for.
 package install
 
 import (

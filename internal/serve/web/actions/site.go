@@ -2,6 +2,9 @@
 //
 // All have one shape: a sentence, at most two choices, what happens to each node, "More", and one button. The page comes from the
 // records at once. The dry run follows through the page's stream (check.go), and again whenever a choice changes.
+//
+// A click confirms only what its page showed. It repeats the dry run, and shows the page again if there are new
+// warnings (warnings.go).
 package actions
 
 import (
