@@ -31,8 +31,8 @@ func IsMissingRoute(err error) bool {
 // ErrNotLoggedIn marks the errors with which the manager, not a provider, has rejected credentials.
 var ErrNotLoggedIn = errors.New("not logged in")
 
-// LoginHint tells a user without valid credentials how to log in.
-const LoginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
+// loginHint tells a user without valid credentials how to log in.
+const loginHint = "log in: talos-manager login, or with the manager's password: talos-manager context add NAME --url URL; or give a token with --token or TALOS_MANAGER_TOKEN"
 
 // AddHint adds command-line advice to errors of the API client.
 func AddHint(err error) error {
@@ -42,7 +42,7 @@ func AddHint(err error) error {
 	}
 	switch {
 	case e.Kind == client.Unauthorized && (e.Hint == "" || e.Message == "log in first"): // other such errors concern a provider's credentials
-		e.Hint, e.Err = LoginHint, ErrNotLoggedIn
+		e.Hint, e.Err = loginHint, ErrNotLoggedIn
 	case e.Kind == client.Unavailable && e.Status == 0:
 		e.Hint = "is it running? Start one with talos-manager serve, or name another with --url"
 	}
