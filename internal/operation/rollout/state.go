@@ -103,5 +103,4 @@ func (s *State) Names(indexes []int) (names []string) {
 func (c *Controller) State(ctx context.Context, id string) (State, error) {
 	state, _, err := StateKey.Read(ctx, c.ops.Store, id)
 	return state, err
-	return state, err
 }
