@@ -1,6 +1,10 @@
 package fleet
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+)
 
 // ChooseDisk returns the disk to install on. wanted is a WWID in Talos' notation, "serial:…" or "rule:…"; if it is empty,
 // exactly one disk must be large enough. The error is Refused, and lists the disks, if no disk or several disks match.
@@ -12,12 +16,7 @@ func ChooseDisk(server, wanted string, disks []Disk) (Disk, error) {
 		return chooseDiskByRule(server, wanted, disks)
 	}
 
-	var found []Disk
-	for _, d := range disks {
-		if d.MatchesID(wanted) {
-			found = append(found, d)
-		}
-	}
+	found := lists.Filter(disks, func(d Disk) bool { return d.MatchesID(wanted) })
 
 	switch {
 	case len(found) == 0:
@@ -50,12 +49,7 @@ func chooseDiskByRule(server, rule string, disks []Disk) (Disk, error) {
 }
 
 func chooseOnlyDisk(server string, disks []Disk) (Disk, error) {
-	var fit []Disk
-	for _, d := range disks {
-		if d.SizeBytes >= MinDiskBytes {
-			fit = append(fit, d)
-		}
-	}
+	fit := lists.Filter(disks, func(d Disk) bool { return d.SizeBytes >= MinDiskBytes })
 	switch {
 	case len(fit) == 1:
 		return fit[0], nil

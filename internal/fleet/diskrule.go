@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // MinDiskBytes is the size of the smallest disk that Talos installs on. Source: Talos' system requirements.
@@ -156,12 +158,7 @@ func (c diskCondition) matchesSize(size int64) bool {
 
 // Choose returns the disk that the rule selects. The error is Refused if there is none, or more than one.
 func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
-	var fit []Disk
-	for _, d := range disks {
-		if r.Matches(d) {
-			fit = append(fit, d)
-		}
-	}
+	fit := lists.Filter(disks, r.Matches)
 
 	if len(fit) == 0 {
 		return Disk{}, Errorf(Refused, "no disk of server %s matches %q", server, r.text).WithHint("its disks are %s", DescribeDisks(disks))

@@ -32,9 +32,6 @@ func (e Extension) ID() string {
 	return e.Name + "." + e.Digest[:min(len(e.Digest), ShortDigestLength)]
 }
 
-// Architectures returns the supported architectures, sorted.
-func (e Extension) Architectures() []Architecture { return slices.Sorted(maps.Keys(e.Sizes)) }
-
 var extensionID = regexp.MustCompile(`^(.+)\.([0-9a-f]{16})$`)
 
 // ParseExtensionID splits the ID of an own extension. ok is false for the IDs of official extensions, such as "0" and "modules.dep".

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // Facts describes a machine as read in the rescue system. The zero value means that it was never read.
@@ -192,24 +194,12 @@ func (d Disk) hasDevice(device string) bool {
 
 // ArraysOn returns the arrays that have a member on d.
 func (f *Facts) ArraysOn(d Disk) []Array {
-	var arrays []Array
-	for _, a := range f.Arrays {
-		if slices.ContainsFunc(a.Members, d.hasDevice) {
-			arrays = append(arrays, a)
-		}
-	}
-	return arrays
+	return lists.Filter(f.Arrays, func(a Array) bool { return slices.ContainsFunc(a.Members, d.hasDevice) })
 }
 
 // DisksOf returns the disks that hold a member of a.
 func (f *Facts) DisksOf(a Array) []Disk {
-	var disks []Disk
-	for _, d := range f.Disks {
-		if slices.ContainsFunc(a.Members, d.hasDevice) {
-			disks = append(disks, d)
-		}
-	}
-	return disks
+	return lists.Filter(f.Disks, func(d Disk) bool { return slices.ContainsFunc(a.Members, d.hasDevice) })
 }
 
 // Disk finds a disk by its WWID or "serial:…".

@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // NodeImage is the content of the image that a node was last seen to run.
@@ -118,13 +120,8 @@ func CompareImage(seen *NodeImage, wanted WantedImage) (d ImageDrift) {
 }
 
 // difference returns the elements of all that are not in others, or nil.
-func difference(all, others []string) (rest []string) {
-	for _, v := range all {
-		if !slices.Contains(others, v) {
-			rest = append(rest, v)
-		}
-	}
-	return rest
+func difference(all, others []string) []string {
+	return lists.Filter(all, func(v string) bool { return !slices.Contains(others, v) })
 }
 
 // IsZero reports whether the node runs the image of the settings.

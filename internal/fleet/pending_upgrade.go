@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // PendingUpgrade is the upgrade that gives nodes of one cluster the image of their settings. They keep their Talos versions.
@@ -23,10 +25,7 @@ func (u PendingUpgrade) Command() Remedy {
 	case len(u.Nodes) > maxRefs:
 		return Command("cluster upgrade", u.Cluster, "--talos", "current")
 	}
-	var refs []string
-	for _, s := range u.Nodes {
-		refs = append(refs, s.Ref())
-	}
+	refs := lists.Map(u.Nodes, Server.Ref)
 	slices.SortFunc(refs, CompareNames)
 	return Command("cluster upgrade", u.Cluster, "--talos", "current", "--nodes", strings.Join(refs, ","))
 }

@@ -1,5 +1,7 @@
 package fleet
 
+import "github.com/talos-manager/talos-manager/internal/base/lists"
+
 // NoCNIReason is why a node is not Ready if its kubelet only lacks a pod network, and the cluster has no CNI.
 // It is stored as a server's StateReason.
 // It is stored and compared, so its text must not change.
@@ -15,13 +17,8 @@ var StartupTaint = Taint{Key: "talos-manager/rules-pending", Effect: NoSchedule}
 const UninitializedTaint = "node.cloudprovider.kubernetes.io/uninitialized"
 
 // TaintingRules returns the rules that taint the node of s, or would if it had the right labels.
-func TaintingRules(s *Server, rules []Rule) (tainting []Rule) {
-	for _, r := range rules {
-		if !r.Off && len(r.Taints) > 0 && r.MayMatch(s) {
-			tainting = append(tainting, r)
-		}
-	}
-	return tainting
+func TaintingRules(s *Server, rules []Rule) []Rule {
+	return lists.Filter(rules, func(r Rule) bool { return !r.Off && len(r.Taints) > 0 && r.MayMatch(s) })
 }
 
 // ControlPlanePodsCommand returns the command that lets a cluster's control planes run ordinary pods.

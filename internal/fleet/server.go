@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // Power is a server's power state as reported by its provider.
@@ -305,4 +307,9 @@ of this UUID and with the one present here it doesn't work.
 
 Downtime for the server while solving this is fine, we won't be making use of it until this is solved.
 `, strings.TrimSpace(f.Dmidecode), problem)
+}
+
+// ServerNames returns the name of each server.
+func ServerNames(servers []Server) []string {
+	return lists.Map(servers, func(s Server) string { return s.Name })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
 )
 
@@ -121,10 +122,7 @@ func (d *documents) merge(patch []config.Document) error {
 
 // toProvider converts the documents to the library's config type. It fails if they conflict.
 func (d *documents) toProvider() (coreconfig.Provider, error) {
-	list := make([]config.Document, len(d.list))
-	for i, doc := range d.list {
-		list[i] = doc.Document
-	}
+	list := lists.Map(d.list, func(doc document) config.Document { return doc.Document })
 	return container.New(list...)
 }
 

@@ -1,6 +1,7 @@
 package machineconfig
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -21,12 +22,7 @@ func explainProblem(text fleet.Message, contract *config.VersionContract) fleet.
 // written for another Talos version. contract is the form of the config.
 func hintForError(text string, contract *config.VersionContract) fleet.Message {
 	has := func(parts ...string) bool {
-		for _, p := range parts {
-			if strings.Contains(text, p) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(parts, func(p string) bool { return strings.Contains(text, p) })
 	}
 	hasKubeDocuments := contract.Greater(config.TalosVersion1_13) // the form has the documents of Talos 1.14
 	switch {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/parse"
@@ -139,11 +140,7 @@ func lintPatches(talos, kubernetes string, patches ...Patch) (found []schema.Fin
 				continue
 			}
 		}
-		for _, f := range all {
-			if !slices.Contains(found, f) {
-				found = append(found, f)
-			}
-		}
+		found = lists.Union(found, all)
 	}
 
 	return found

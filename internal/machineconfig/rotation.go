@@ -18,6 +18,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -102,10 +103,7 @@ func (t trustedCAs) setV1Alpha1CAs(c *v1alpha1.Config, hasKubernetesCADoc bool) 
 
 // setKubernetesCAs writes the Kubernetes CAs into their document (Talos 1.14 and later). A worker accepts all of them and issues nothing.
 func (t trustedCAs) setKubernetesCAs(d *k8s.KubeAPIServerCAConfigV1Alpha1, isControlPlane bool) {
-	var have [][]byte
-	for _, crt := range d.APIAcceptedCAs {
-		have = append(have, []byte(crt))
-	}
+	have := lists.Map(d.APIAcceptedCAs, func(crt string) []byte { return []byte(crt) })
 	d.APIIssuingCA, d.APIAcceptedCAs = nil, nil
 	if isControlPlane {
 		d.APIIssuingCA = &meta.CertificateAndKey{Cert: string(t.kubernetes.Crt), Key: string(t.kubernetes.Key)}

@@ -12,6 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client/config"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -51,11 +52,7 @@ func ParseAdminContext(raw []byte, context string, now time.Time) (tc TalosConte
 		return tc, fleet.Errorf(fleet.Invalid, "the talosconfig has no context %q", tc.Context).WithHint("choose one with --talos-context: it has %s", strings.Join(names, ", "))
 	}
 
-	for _, address := range slices.Concat(selected.Endpoints, selected.Nodes) {
-		if !slices.Contains(tc.Addresses, address) {
-			tc.Addresses = append(tc.Addresses, address)
-		}
-	}
+	tc.Addresses = lists.Union(tc.Addresses, slices.Concat(selected.Endpoints, selected.Nodes))
 	if err := checkCanReadSecrets(tc.Context, selected, now); err != nil {
 		return tc, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
@@ -167,10 +168,7 @@ func syntaxError(text string, err error) error {
 // substitute returns a copy of the documents with all variables replaced. Nodes keep their positions in the original text.
 func (t *template) substitute(v Variables) ([]*yaml.Node, error) {
 	sub := substitution{template: t, variables: v, copies: map[*yaml.Node]*yaml.Node{}}
-	out := make([]*yaml.Node, len(t.docs))
-	for i, doc := range t.docs {
-		out[i] = sub.copyNode(doc, false)
-	}
+	out := lists.Map(t.docs, func(doc *yaml.Node) *yaml.Node { return sub.copyNode(doc, false) })
 	return out, sub.combinedError()
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -115,15 +116,9 @@ func loadAffectedServers(ctx context.Context, s *store.Store, clusterID string, 
 	if err != nil {
 		return nil, err
 	}
-	servers := map[string]fleet.Server{}
-	for _, v := range all {
-		servers[v.ID] = v
-	}
+	servers := lists.KeyBy(all, func(v fleet.Server) string { return v.ID })
 
-	var ids []string
-	for _, f := range snapshot.Faults {
-		ids = append(ids, f.ServerID)
-	}
+	ids := lists.Map(snapshot.Faults, func(f fleet.Fault) string { return f.ServerID })
 	for _, op := range snapshot.Stopped {
 		ids = append(ids, op.ServerID)
 	}

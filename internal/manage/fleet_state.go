@@ -148,10 +148,7 @@ func (x nameIndex) find(kind, name string) (string, error) {
 	if len(ids) == 1 {
 		return ids[0], nil
 	}
-	var names []string
-	for _, id := range ids {
-		names = append(names, x.nameOf(id))
-	}
+	names := lists.Map(ids, x.nameOf)
 	slices.Sort(names)
 	return "", fleet.Errorf(fleet.Invalid, "%q means more than one %s", name, kind).WithHint("write one of these: %s", fleet.JoinTruncated(names, 5))
 }

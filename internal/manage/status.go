@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -104,10 +105,7 @@ func (s FleetStatus) IsCordoned(serverID string) bool {
 
 // ClusterCondition returns the condition of a cluster with the given nodes.
 func (s FleetStatus) ClusterCondition(c fleet.Cluster, nodes []fleet.Server) condition.Cluster {
-	all := make([]condition.Node, len(nodes))
-	for i, v := range nodes {
-		all[i] = s.conditionNode(v, 0)
-	}
+	all := lists.Map(nodes, func(v fleet.Server) condition.Node { return s.conditionNode(v, 0) })
 	return s.clusterCondition(c, all)
 }
 

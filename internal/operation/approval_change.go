@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
@@ -83,12 +82,7 @@ func (r *Runner) findRequest(ctx context.Context, clusterID string, change Guard
 }
 
 func (r *Runner) isUnusedRequestFor(ctx context.Context, id string, change GuardedChange) (bool, error) {
-	input, err := r.Store.OperationInput(ctx, id)
-	if err != nil {
-		return false, err
-	}
-	var requested GuardedChange
-	if err := json.Unmarshal(input, &requested); err != nil || requested != change {
+	if requested, err := InputOf[GuardedChange](ctx, r, id); err != nil || requested != change {
 		return false, err
 	}
 	if requesterID, err := r.requesterID(ctx, id); err != nil || requesterID != callerID(ctx) {

@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"regexp"
 
@@ -16,12 +15,8 @@ var credentials = regexp.MustCompile(`^(\w+://)?[^/@]*:[^/@]*@`)
 
 // AuditRequested records the request of a new operation, with its options. The store records its outcome.
 func (r *Runner) AuditRequested(ctx context.Context, op fleet.Operation, text string) error {
-	input, err := r.Store.OperationInput(rights.Unscoped(ctx), op.ID)
+	values, err := InputOf[map[string]any](rights.Unscoped(ctx), r, op.ID)
 	if err != nil {
-		return err
-	}
-	var values map[string]any
-	if err := json.Unmarshal(input, &values); err != nil {
 		return err
 	}
 	options := map[string]string{}

@@ -30,7 +30,7 @@ type Definition struct {
 	TextChanges func(ctx context.Context, in Request) ([]client.TextChange, error)
 	// RetryPoint returns the step at which to resume a stopped operation ("" for where it stopped) and the values to set. If
 	// nil, RetryStep is used.
-	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values []workflow.Edit, err error)
+	RetryPoint RetryFunc
 	// WritesImage is set if the operation accepts RetryOptions.
 	WritesImage bool
 }
@@ -83,3 +83,6 @@ func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, e
 func FixedSteps(steps ...workflow.Step) func(*workflow.Run) ([]workflow.Step, error) {
 	return func(*workflow.Run) ([]workflow.Step, error) { return steps, nil }
 }
+
+// RetryFunc is the type of Definition.RetryPoint.
+type RetryFunc func(context.Context, fleet.Operation, fleet.Server) (step string, values []workflow.Edit, err error)

@@ -196,12 +196,7 @@ const (
 func (r *Runner) roomOf(ctx context.Context, s fleet.Server, boot *talos.BootInfo) (room, error) {
 	found := room{memory: s.Facts.MemoryBytes}
 	if boot != nil {
-		node, err := r.Connect(ctx, s)
-		if err != nil {
-			return found, err
-		}
-		defer node.Close()
-		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		err := r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 			if found.memory, err = node.MemoryBytes(ctx); err == nil {
 				found.boot, err = node.BootPartition(ctx, boot.BootedWithUKI)
 			}

@@ -84,13 +84,7 @@ type RunningNode struct {
 
 // IdentifyNode queries the machine at the server's address, using the cluster's certificates.
 func (r *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
-	node, err := r.ConnectWith(ctx, cluster, s)
-	if err != nil {
-		return n, err
-	}
-	defer node.Close()
-
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = r.WithClusterNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err

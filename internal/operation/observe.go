@@ -15,13 +15,8 @@ func (r *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, e
 }
 
 func (r *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (configs nodeConfigs, observed fleet.Observed, err error) {
-	node, err := r.Connect(ctx, s)
-	if err != nil {
-		return configs, observed, err
-	}
-	defer node.Close()
 	var image fleet.NodeImage
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		if err = configs.read(ctx, node); err != nil {
 			return err
 		}

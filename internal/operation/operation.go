@@ -223,6 +223,16 @@ func (r *Runner) WithClusterNode(ctx context.Context, cluster *fleet.Cluster, s 
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
+// WithMaintenanceNode is like WithNode for a server in maintenance mode whose certificate has the given fingerprint.
+func (r *Runner) WithMaintenanceNode(ctx context.Context, s fleet.Server, fingerprint string, do NodeFunc) error {
+	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, r.ClientDialer())
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
+}
+
 // ImageCache serves images to machines from the manager's disk.
 type ImageCache interface {
 	// Prepare starts to fetch an image and returns once the source has confirmed that it exists. sha256 may be "".

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 
@@ -214,10 +215,7 @@ func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 		return Request{}, err
 	}
 	op := run.Operation()
-	ref := op.ServerID
-	if ref == "" {
-		ref = op.ClusterID
-	}
+	ref := cmp.Or(op.ServerID, op.ClusterID)
 	_, req, err := r.loadRequest(ctx, op.Kind, ref, options)
 	req.Actor = op.Actor
 	return req, err

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -36,4 +37,14 @@ func TypedPreview[O, T any](
 	f func(context.Context, TypedRequest[O]) (T, error),
 ) func(context.Context, Request) (T, error) {
 	return func(ctx context.Context, req Request) (T, error) { return f(ctx, Typed[O](req)) }
+}
+
+// InputOf decodes the stored input of an operation. Its steps use Run.Input instead.
+func InputOf[T any](ctx context.Context, r *Runner, operationID string) (input T, err error) {
+	data, err := r.Store.OperationInput(ctx, operationID)
+	if err != nil {
+		return input, err
+	}
+	err = json.Unmarshal(data, &input)
+	return input, err
 }

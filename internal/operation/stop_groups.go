@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -23,11 +24,7 @@ type StopGroup struct {
 func (s StopGroup) IsAsking() bool { return s.Operations[0].State == fleet.Asking }
 
 func (s StopGroup) IDs() []string {
-	ids := make([]string, len(s.Operations))
-	for i, op := range s.Operations {
-		ids[i] = op.ID
-	}
-	return ids
+	return lists.Map(s.Operations, func(op fleet.Operation) string { return op.ID })
 }
 
 // StopGroups groups the operations that wait for a person, in one cluster or, if clusterID is "", in all. Questions come first,
@@ -45,10 +42,7 @@ func (r *Runner) GroupStopped(ctx context.Context, ops []fleet.Operation) ([]Sto
 	if len(ops) == 0 {
 		return nil, nil
 	}
-	ids := make([]string, len(ops))
-	for i, op := range ops {
-		ids[i] = op.ServerID
-	}
+	ids := lists.Map(ops, func(op fleet.Operation) string { return op.ServerID })
 
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {

@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 )
 
@@ -21,11 +20,7 @@ func trialKey(serverID string) string { return "trial." + serverID }
 
 // ActiveTrial returns the node's recorded trial, and whether it is still running.
 func (r *Runner) ActiveTrial(ctx context.Context, serverID string) (t Trial, active bool, err error) {
-	text, err := r.Store.Setting(ctx, trialKey(serverID))
-	if err != nil || text == "" {
-		return t, false, err
-	}
-	if err := json.Unmarshal([]byte(text), &t); err != nil {
+	if err := r.Store.JSONSetting(ctx, trialKey(serverID), &t); err != nil {
 		return t, false, err
 	}
 	return t, r.Now().Before(t.Until), nil
@@ -33,11 +28,7 @@ func (r *Runner) ActiveTrial(ctx context.Context, serverID string) (t Trial, act
 
 // RecordTrial records the trial that a node is about to start.
 func (r *Runner) RecordTrial(ctx context.Context, serverID string, t Trial) error {
-	text, err := json.Marshal(t)
-	if err != nil {
-		return err
-	}
-	return r.Store.SetSetting(ctx, trialKey(serverID), string(text))
+	return r.Store.SetJSONSetting(ctx, trialKey(serverID), t)
 }
 
 func (r *Runner) ClearTrial(ctx context.Context, serverID string) error {

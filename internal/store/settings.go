@@ -1,6 +1,9 @@
 package store
 
-import "context"
+import (
+	"context"
+	"encoding/json"
+)
 
 // Setting returns a setting, or "" if it was never set.
 func (s *Store) Setting(ctx context.Context, name string) (string, error) {
@@ -55,4 +58,22 @@ func (s *Store) EnsureSetting(ctx context.Context, name, value string) (stored s
 		return t.QueryRowContext(ctx, `SELECT value FROM settings WHERE name = $1`, name).Scan(&stored)
 	})
 	return stored, err
+}
+
+// JSONSetting decodes a setting into the pointer v. It leaves v unchanged if the setting was never set.
+func (s *Store) JSONSetting(ctx context.Context, name string, v any) error {
+	text, err := s.Setting(ctx, name)
+	if err != nil || text == "" {
+		return err
+	}
+	return json.Unmarshal([]byte(text), v)
+}
+
+// SetJSONSetting stores the JSON encoding of v as a setting.
+func (s *Store) SetJSONSetting(ctx context.Context, name string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return s.SetSetting(ctx, name, string(text))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -172,13 +173,7 @@ func (e *Engine) runSliceInSlot(ctx context.Context, id string, h *heldOperation
 func (e *Engine) filterUnheld(ids []string) []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var out []string
-	for _, id := range ids {
-		if e.held[id] == nil {
-			out = append(out, id)
-		}
-	}
-	return out
+	return lists.Filter(ids, func(id string) bool { return e.held[id] == nil })
 }
 
 // scheduleCheck triggers an immediate check, by signalling the operation's job on this replica or inserting a new one. scanLoop

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -210,10 +211,7 @@ func (r *Run) enterStepChange(name string, running bool) Change {
 // newStepsChange records the steps that have no record yet, so that people see the whole list from the start. A step that is
 // added later goes behind its predecessor.
 func newStepsChange(recorded []fleet.OperationStep, steps []Step) (c Change) {
-	var order []string
-	for _, s := range recorded {
-		order = append(order, s.Name)
-	}
+	order := lists.Map(recorded, func(s fleet.OperationStep) string { return s.Name })
 	previous := -1
 	for _, s := range steps {
 		i := slices.Index(order, s.Name)

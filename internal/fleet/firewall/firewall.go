@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -79,10 +80,7 @@ func (s Service) HasPort(protocol fleet.Protocol, port uint16) bool {
 
 // PortsText returns the protocol and the ports: "tcp 80,443".
 func (s Service) PortsText() string {
-	texts := make([]string, len(s.Ports))
-	for i, r := range s.Ports {
-		texts[i] = r.String()
-	}
+	texts := lists.Map(s.Ports, fleet.PortRange.String)
 	return string(s.Protocol) + " " + strings.Join(texts, ",")
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -26,10 +27,7 @@ func Contains(networks []netip.Prefix, a netip.Addr) bool {
 
 // Merge returns the fewest networks that hold exactly the same addresses, sorted.
 func Merge(networks []netip.Prefix) []netip.Prefix {
-	sorted := make([]netip.Prefix, len(networks))
-	for i, p := range networks {
-		sorted[i] = p.Masked()
-	}
+	sorted := lists.Map(networks, netip.Prefix.Masked)
 	slices.SortFunc(sorted, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 
 	var merged []netip.Prefix

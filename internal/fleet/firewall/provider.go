@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -140,9 +141,6 @@ func tooManyPortsError(role fleet.Role, format string, args ...any) *fleet.Error
 
 // listPorts returns the ports of rules for a sentence.
 func listPorts(rules []ProviderRule) string {
-	texts := make([]string, len(rules))
-	for i, r := range rules {
-		texts[i] = r.PortsText()
-	}
+	texts := lists.Map(rules, ProviderRule.PortsText)
 	return strings.Join(texts, ", ")
 }

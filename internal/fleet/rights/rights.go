@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -130,10 +131,7 @@ func (s Set) Intersect(other Set) (out Set) {
 
 // clusterIDs returns the distinct ClusterIDs in order, so Everywhere comes first.
 func (s Set) clusterIDs() []string {
-	ids := make([]string, len(s))
-	for i, b := range s {
-		ids[i] = b.ClusterID
-	}
+	ids := lists.Map(s, func(b Binding) string { return b.ClusterID })
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }

@@ -1,6 +1,10 @@
 package verb
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
+)
 
 // Choice is a value of an option, as pages show it.
 type Choice struct{ Value, Name, Meaning string }
@@ -37,11 +41,6 @@ var enumChoices = map[string][]Choice{
 }
 
 // Choices returns the allowed values of an enum, or nil for other options.
-func (o Option) Choices() (all []Choice) {
-	for _, c := range enumChoices[o.Name] {
-		if slices.Contains(o.Values, c.Value) {
-			all = append(all, c)
-		}
-	}
-	return all
+func (o Option) Choices() []Choice {
+	return lists.Filter(enumChoices[o.Name], func(c Choice) bool { return slices.Contains(o.Values, c.Value) })
 }

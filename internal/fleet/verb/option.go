@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
@@ -204,9 +205,6 @@ func (v Verb) defaultsJSON() []byte {
 }
 
 func (v Verb) optionsError(reason string) error {
-	var names []string
-	for _, o := range v.OptionList() {
-		names = append(names, o.Name)
-	}
+	names := lists.Map(v.OptionList(), func(o Option) string { return o.Name })
 	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), reason).WithHint("it accepts %s", cmp.Or(strings.Join(names, ", "), "nothing"))
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -134,11 +135,7 @@ var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint
 func All() []Verb { return slices.Clone(registry) }
 
 func Kinds() []string {
-	kinds := make([]string, len(registry))
-	for i, v := range registry {
-		kinds[i] = v.Kind
-	}
-	return kinds
+	return lists.Map(registry, func(v Verb) string { return v.Kind })
 }
 
 // ByKind returns the description of a kind. For an unknown kind, e.g. from a later release, it uses the kind as every title.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // systemVolumes lists the system volumes that can be encrypted, and the consequence if a node cannot open them.
@@ -40,10 +42,7 @@ func describeVolumeLosses(before, after []document) string {
 }
 
 func joinLosses(all []volumeLoss) string {
-	parts := make([]string, len(all))
-	for i, l := range all {
-		parts[i] = l.message
-	}
+	parts := lists.Map(all, func(l volumeLoss) string { return l.message })
 	return strings.Join(parts, "; ")
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
@@ -216,10 +217,7 @@ func describeCertificate(text string) string {
 func formatFlow(v any) string {
 	switch v := v.(type) {
 	case []any:
-		parts := make([]string, len(v))
-		for i, item := range v {
-			parts[i] = formatFlow(item)
-		}
+		parts := lists.Map(v, formatFlow)
 		return "[" + strings.Join(parts, ", ") + "]"
 	case map[string]any:
 		parts := make([]string, 0, len(v))

@@ -29,11 +29,7 @@ func formatMultiline(before, after any) []string {
 }
 
 func prefixLines(mark string, lines []string) []string {
-	out := make([]string, len(lines))
-	for i, line := range lines {
-		out[i] = mark + line
-	}
-	return out
+	return lists.Map(lines, func(line string) string { return mark + line })
 }
 
 // formatBlock returns the lines of a string, or of another value as YAML with long strings truncated.
@@ -59,11 +55,7 @@ func formatBlock(v any) []string {
 func truncateStrings(v any) any {
 	switch v := v.(type) {
 	case []any:
-		out := make([]any, len(v))
-		for i, item := range v {
-			out[i] = truncateStrings(item)
-		}
-		return out
+		return lists.Map(v, truncateStrings)
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for key, item := range v {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/base/linediff"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // listRule defines how the elements of a list are identified and whether their order matters to Talos. The zero value is a plain
@@ -125,11 +126,7 @@ func (c *comparer) compareByKey(rule listRule, s, elem *shape, loc location, a, 
 }
 
 func toAnySlice(in []string) []any {
-	out := make([]any, len(in))
-	for i, s := range in {
-		out[i] = s
-	}
-	return out
+	return lists.Map(in, func(s string) any { return s })
 }
 
 // indexByKey converts a list to a map. It fails if a key is missing or repeated.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -105,11 +106,7 @@ func (p *Prediction) add(o Outcome) {
 	if p.Reboots {
 		p.PendingReboot = false // the reboot applies it
 	}
-	for _, s := range o.Services {
-		if !slices.Contains(p.Services, s) {
-			p.Services = append(p.Services, s)
-		}
-	}
+	p.Services = lists.Union(p.Services, o.Services)
 }
 
 // parseMinor returns 13 for v1.13.9, v1.13 and 1.13.0-alpha.1.

@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -182,11 +183,7 @@ func (v *value) toPlain() any {
 	}
 	switch v.kind {
 	case kindList:
-		out := make([]any, len(v.items))
-		for i, item := range v.items {
-			out[i] = item.toPlain()
-		}
-		return out
+		return lists.Map(v.items, (*value).toPlain)
 	case kindDict:
 		out := make(map[string]any, len(v.dict))
 		for key, item := range v.dict {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // WithCommentsFrom copies comments into a generated patch from the same paths in other texts. The first text with a comment wins.
@@ -24,10 +26,7 @@ func WithCommentsFrom(patch string, sources ...string) (string, error) {
 		}
 	}
 
-	var roots []*yaml.Node
-	for _, d := range docs {
-		roots = append(roots, d.root)
-	}
+	roots := lists.Map(docs, func(d document) *yaml.Node { return d.root })
 	return encodePatch(roots)
 }
 

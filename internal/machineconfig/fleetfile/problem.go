@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -33,10 +34,7 @@ func (p Problem) FileProblem() client.FileProblem {
 type Problems []Problem
 
 func (ps Problems) Error() string {
-	var lines []string
-	for _, p := range ps[:min(len(ps), maxProblemsShown)] {
-		lines = append(lines, p.String())
-	}
+	lines := lists.Map(ps[:min(len(ps), maxProblemsShown)], Problem.String)
 	if len(ps) > maxProblemsShown {
 		lines = append(lines, fmt.Sprintf("and %d more", len(ps)-maxProblemsShown))
 	}

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
@@ -210,10 +211,7 @@ func formatWord(s string) string {
 }
 
 func formatList(items []string) string {
-	words := make([]string, len(items))
-	for i, item := range items {
-		words[i] = formatWord(item)
-	}
+	words := lists.Map(items, formatWord)
 	return "[" + strings.Join(words, ", ") + "]"
 }
 

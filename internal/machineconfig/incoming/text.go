@@ -11,6 +11,7 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -214,12 +215,7 @@ func anyNode(n *yaml.Node, match func(*yaml.Node) bool) bool {
 	if match(n) {
 		return true
 	}
-	for _, child := range n.Content {
-		if anyNode(child, match) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.Content, func(child *yaml.Node) bool { return anyNode(child, match) })
 }
 
 func hasKeys(n *yaml.Node, keys ...string) bool {

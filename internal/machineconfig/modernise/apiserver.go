@@ -1,6 +1,7 @@
 package modernise
 
 import (
+	"cmp"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -131,10 +132,7 @@ func anonymousAuthNode(flag string) *yaml.Node {
 
 func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.Node {
 	url := flags["oidc-issuer-url"]
-	claim := flags["oidc-username-claim"]
-	if claim == "" {
-		claim = "sub"
-	}
+	claim := cmp.Or(flags["oidc-username-claim"], "sub")
 
 	prefix, given := flags["oidc-username-prefix"]
 	switch {

@@ -23,13 +23,7 @@ func collectChanges(path string, from, to any, out map[string]any) {
 	a, aMap := from.(map[string]any)
 	b, bMap := to.(map[string]any)
 	if aMap && bMap || aMap && to == nil || bMap && from == nil {
-		keys := slices.Sorted(maps.Keys(a))
-		for k := range b {
-			if _, ok := a[k]; !ok {
-				keys = append(keys, k)
-			}
-		}
-		for _, k := range keys {
+		for _, k := range sortedKeysOfBoth(a, b) {
 			collectChanges(fleet.JoinFieldPath(path, k), a[k], b[k], out)
 		}
 		return
@@ -88,15 +82,7 @@ func stringify(v any) string {
 // base config already has it.
 func compareEffects(old, new map[string]any, oldView, newView map[string]any) []Difference {
 	var out []Difference
-	keys := slices.Sorted(maps.Keys(old))
-	for k := range new {
-		if _, ok := old[k]; !ok {
-			keys = append(keys, k)
-		}
-	}
-
-	slices.Sort(keys)
-	for _, k := range keys {
+	for _, k := range sortedKeysOfBoth(old, new) {
 		a, inOld := old[k]
 		b, inNew := new[k]
 		if inOld && inNew && stringify(a) == stringify(b) {
@@ -197,4 +183,10 @@ func knownDifferenceReason(path string) string {
 	}
 
 	return ""
+}
+
+func sortedKeysOfBoth(a, b map[string]any) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }

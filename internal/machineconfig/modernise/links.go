@@ -11,6 +11,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
@@ -287,10 +288,7 @@ func (c *interfaceConverter) writeDHCPv6(link string, options, metric *yaml.Node
 		return
 	}
 	if raw, err := hex.DecodeString(duid); err == nil { // the document needs colons
-		parts := make([]string, len(raw))
-		for i, b := range raw {
-			parts[i] = fmt.Sprintf("%02x", b)
-		}
+		parts := lists.Map(raw, func(b byte) string { return fmt.Sprintf("%02x", b) })
 		duid = strings.Join(parts, ":")
 	}
 	doc.set(nil, yamlnode.String("duid"), "clientIdentifier")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -126,10 +127,7 @@ func (r Recipe) resolveParams(minor int, params Params) (map[string]any, []Probl
 
 func (r Recipe) checkUnknownParams(params Params) []Problem {
 	var problems []Problem
-	names := make([]string, len(r.Parameters))
-	for i, p := range r.Parameters {
-		names[i] = p.Name
-	}
+	names := lists.Map(r.Parameters, func(p Parameter) string { return p.Name })
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		if slices.Contains(names, name) {
 			continue

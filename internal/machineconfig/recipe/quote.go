@@ -8,6 +8,8 @@ import (
 	"strings"
 	"text/template"
 	"unicode"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 func templateFuncs(minor int) template.FuncMap {
@@ -66,10 +68,7 @@ func quote(s string) string {
 
 // quoteList formats a list as a flow sequence of quoted scalars.
 func quoteList(list []string) string {
-	quoted := make([]string, len(list))
-	for i, s := range list {
-		quoted[i] = quote(s)
-	}
+	quoted := lists.Map(list, quote)
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 //go:embed earlier.txt
@@ -82,11 +84,7 @@ func (l *linter) findLegacyFieldsInMap(prefix string, n *yaml.Node) (legacy, mis
 		}
 		found, unmatched := l.findLegacyFields(field, n.Content[i+1])
 		missing = append(missing, unmatched...)
-		for _, f := range found {
-			if !slices.Contains(legacy, f) {
-				legacy = append(legacy, f)
-			}
-		}
+		legacy = lists.Union(legacy, found)
 	}
 	return legacy, missing
 }

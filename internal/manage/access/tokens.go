@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -22,11 +23,7 @@ func (a *Access) Tokens(ctx context.Context) ([]client.Token, error) {
 		return nil, err
 	}
 	names, err := a.store.ClusterNames(ctx)
-	all := make([]client.Token, len(h.tokens))
-	for i, t := range h.tokens {
-		all[i] = a.describeToken(t, names)
-	}
-	return all, err
+	return lists.Map(h.tokens, func(t store.Token) client.Token { return a.describeToken(t, names) }), err
 }
 
 func (a *Access) describeToken(t store.Token, clusterNames map[string]string) client.Token {

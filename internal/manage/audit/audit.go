@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/rights"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -26,11 +27,7 @@ func List(ctx context.Context, s *store.Store, f client.AuditFilter, limit int) 
 	}
 	query.Limit = limit
 	found, err := s.AuditEntries(ctx, query)
-	all := make([]client.AuditEntry, len(found))
-	for i, e := range found {
-		all[i] = toWire(e)
-	}
-	return all, err
+	return lists.Map(found, toWire), err
 }
 
 func storeFilter(ctx context.Context, s *store.Store, f client.AuditFilter) (store.AuditFilter, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -79,10 +80,7 @@ func patchNotFoundError(ref LayerRef, name string, c *fleet.Contents) error {
 	if len(c.Patches) == 0 {
 		return e.WithHint("it has none")
 	}
-	names := make([]string, len(c.Patches))
-	for i, p := range c.Patches {
-		names[i] = p.Name
-	}
+	names := lists.Map(c.Patches, func(p fleet.Patch) string { return p.Name })
 	return e.WithHint("it has %s", fleet.JoinTruncated(names, maxNamesShown))
 }
 

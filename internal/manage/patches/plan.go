@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -199,10 +200,7 @@ func (t *Trial) selectServers(ctx context.Context, c Change, o PlanOptions) erro
 	if len(o.Servers) == 0 && !c.isEmpty() {
 		return nil
 	}
-	touched := map[string]trialServer{}
-	for _, s := range t.servers {
-		touched[s.before.ID] = s
-	}
+	touched := lists.KeyBy(t.servers, func(s trialServer) string { return s.before.ID })
 
 	t.servers, t.indexByID = nil, map[string]int{}
 	if len(o.Servers) == 0 {

@@ -47,10 +47,7 @@ func (r *Renderer) ClusterSchematicNote(ctx context.Context, c fleet.Cluster) (s
 }
 
 func unknownImagesNote(c fleet.Cluster, schematic fleet.Schematic, nodes []fleet.Server) string {
-	var names []string
-	for _, s := range nodes {
-		names = append(names, s.Name)
-	}
+	names := fleet.ServerNames(nodes)
 	return fmt.Sprintf("it is unknown whether schematic %s runs on %s. An upgrade installs the image factory's image of it: %s",
 		schematic.Name, fleet.JoinTruncated(names, 3), fleet.PendingUpgrade{Cluster: c.Name, Nodes: nodes}.Command().Command)
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -87,11 +88,7 @@ func (t *Trial) addServers(servers []fleet.Server, include func(s *fleet.Server)
 func anyServer(*fleet.Server) bool { return true }
 
 func (t *Trial) serversAfter() []*fleet.Server {
-	all := make([]*fleet.Server, len(t.servers))
-	for i, s := range t.servers {
-		all[i] = s.after
-	}
-	return all
+	return lists.Map(t.servers, func(s trialServer) *fleet.Server { return s.after })
 }
 
 // addAffectedServers adds the assigned servers that use a changed layer or cluster.

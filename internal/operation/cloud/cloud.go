@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -48,10 +49,7 @@ func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, er
 	case 1:
 		return all[0], nil
 	}
-	var names []string
-	for _, a := range all {
-		names = append(names, a.Name)
-	}
+	names := lists.Map(all, func(a fleet.Account) string { return a.Name })
 	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are several Cloud projects: %s", fleet.JoinTruncated(names, 5)).
 		WithHint("name one: --account %s", names[0]).WithSuggestedField("account")
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -82,10 +83,7 @@ func (o *Operations) lookAtGroup(ctx context.Context, f *groupFacts) error {
 
 // addReport sets what follows from a report. A node that was not queried counts as neither well nor silent.
 func (f *groupFacts) addReport(report health.ClusterReport) {
-	nodes := map[string]health.KubeNode{}
-	for _, n := range report.Kubernetes.Nodes {
-		nodes[n.Name] = n
-	}
+	nodes := lists.KeyBy(report.Kubernetes.Nodes, func(n health.KubeNode) string { return n.Name })
 
 	f.seesCluster = report.Kubernetes.Problem == ""
 	for _, n := range report.Nodes {

@@ -273,16 +273,8 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 
 // probeKubernetesVersion returns the version of the cluster's API, or "" if none answers with its certificates. A working API
 // implies a running etcd.
-func (o *Operations) probeKubernetesVersion(ctx context.Context, cluster fleet.Cluster) (version string) {
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		k, err := o.Kubernetes(ctx, cluster.ID)
-		if err != nil {
-			return err
-		}
-		defer k.Close()
-		version, err = k.Version(ctx)
-		return err
-	})
+func (o *Operations) probeKubernetesVersion(ctx context.Context, cluster fleet.Cluster) string {
+	version, err := o.fetchKubernetesVersion(ctx, cluster)
 	if err != nil {
 		return ""
 	}
@@ -352,16 +344,7 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run, 
 }
 
 func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
-	version := ""
-	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		k, err := o.Kubernetes(ctx, cluster.ID)
-		if err != nil {
-			return err
-		}
-		defer k.Close()
-		version, err = k.Version(ctx)
-		return err
-	})
+	version, err := o.fetchKubernetesVersion(ctx, cluster)
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
 		return o.WaitAtMost("the Kubernetes API of "+cluster.Name+" to answer", bootstrapPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
@@ -393,4 +376,17 @@ func bootstrapSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{"wait for the Kubernetes API": {
 		Consequence: "The manager does not wait for the Kubernetes API to answer at the cluster's endpoint. The Kubernetes version is recorded once one of its nodes is Ready.",
 	}}
+}
+
+func (o *Operations) fetchKubernetesVersion(ctx context.Context, cluster fleet.Cluster) (version string, err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+		k, err := o.Kubernetes(ctx, cluster.ID)
+		if err != nil {
+			return err
+		}
+		defer k.Close()
+		version, err = k.Version(ctx)
+		return err
+	})
+	return version, err
 }

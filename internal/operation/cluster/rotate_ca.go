@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -165,10 +166,7 @@ func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.
 
 func (o *Operations) rotateQuestion(ctx context.Context, req rotateCARequest) (q fleet.Question, err error) {
 	options := req.Options
-	var apiNames []string
-	for _, api := range options.APIs() {
-		apiNames = append(apiNames, api.Title())
-	}
+	apiNames := lists.Map(options.APIs(), fleet.API.Title)
 	grants, err := o.Store.Grants(ctx, req.Cluster.ID)
 	if err != nil {
 		return q, err

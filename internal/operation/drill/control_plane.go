@@ -4,6 +4,7 @@ package drill
 
 import (
 	"cmp"
+	"maps"
 	"strings"
 
 	"github.com/siderolabs/crypto/x509"
@@ -108,9 +109,7 @@ func defaultEtcdImage(versions Versions) string {
 func buildEncryptionConfig(c config.Provider) ([]byte, error) {
 	all := map[string]any{}
 	if doc := c.K8sEtcdEncryptionConfig(); doc != nil {
-		for key, value := range doc.EtcdEncryptionConfig() {
-			all[key] = value
-		}
+		maps.Copy(all, doc.EtcdEncryptionConfig())
 	} else {
 		var providers []any
 		for _, provider := range []struct{ kind, name, key string }{

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -31,10 +32,7 @@ type providerGroup struct {
 
 // Names returns the servers' names for a message.
 func (g providerGroup) Names() string {
-	names := make([]string, len(g.Servers))
-	for i, s := range g.Servers {
-		names[i] = s.Name
-	}
+	names := fleet.ServerNames(g.Servers)
 	return fleet.JoinTruncated(names, 5)
 }
 
@@ -42,11 +40,7 @@ func (g providerGroup) Names() string {
 func (g providerGroup) IsRobot() bool { return g.Servers[0].Provider == fleet.HetznerRobot }
 
 func (g providerGroup) providerIDs() []string {
-	ids := make([]string, len(g.Servers))
-	for i, s := range g.Servers {
-		ids[i] = s.ProviderID
-	}
-	return ids
+	return lists.Map(g.Servers, func(s fleet.Server) string { return s.ProviderID })
 }
 
 // groupFirewalls groups records by account, cluster and key.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -121,13 +122,10 @@ func (r ClusterReport) isFirewalled(n operation.NodeReport) bool {
 	return n.Problem != "" && n.Talos == "" && !n.Skipped && !n.OtherCluster && r.isNodeReady(n.Server.Hostname())
 }
 
-func (r ClusterReport) controlPlanes() (all []operation.NodeReport) {
-	for _, n := range r.Nodes {
-		if n.Server.Assignment.Role == fleet.ControlPlane {
-			all = append(all, n)
-		}
-	}
-	return all
+func (r ClusterReport) controlPlanes() []operation.NodeReport {
+	return lists.Filter(r.Nodes, func(n operation.NodeReport) bool {
+		return n.Server.Assignment.Role == fleet.ControlPlane
+	})
 }
 
 func (r ClusterReport) urgentFault(check, why string, hint fleet.Advice) fleet.Fault {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
@@ -44,11 +45,7 @@ func ApproveServingRequests(ctx context.Context, r *operation.Runner, k *kube.Cl
 // serversByHostname returns the servers that are nodes of the cluster.
 func serversByHostname(ctx context.Context, r *operation.Runner, cluster fleet.Cluster) (map[string]fleet.Server, error) {
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
-	all := map[string]fleet.Server{}
-	for _, s := range servers {
-		all[s.Hostname()] = s
-	}
-	return all, err
+	return lists.KeyBy(servers, func(s fleet.Server) string { return s.Hostname() }), err
 }
 
 // recordedAddresses returns the server's addresses from its provider, its private network and its network cards.

@@ -3,7 +3,6 @@ package install
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -19,13 +18,11 @@ func (o *Operations) withDelivery(s fleet.Server, options Options) Options {
 
 // StoredDelivery returns the delivery method that was decided when an install was requested.
 func (o *Operations) StoredDelivery(ctx context.Context, id string) (fleet.Delivery, error) {
-	input, err := o.Store.OperationInput(ctx, id)
+	options, err := operation.InputOf[Options](ctx, o.Runner, id)
 	if err != nil {
 		return "", err
 	}
-	var options Options
-	err = json.Unmarshal(input, &options)
-	return cmp.Or(options.Delivery, fleet.Pull), err
+	return cmp.Or(options.Delivery, fleet.Pull), nil
 }
 
 // deliveryMethod returns whether this install's config is pushed or pulled.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -93,19 +94,13 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 		return nil
 	}
 
-	ids := make([]string, len(active))
-	for i, op := range active {
-		ids[i] = op.ServerID
-	}
+	ids := lists.Map(active, func(op fleet.Operation) string { return op.ServerID })
 	all, err := o.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
 
-	servers := map[string]fleet.Server{}
-	for _, s := range all {
-		servers[s.ID] = s
-	}
+	servers := lists.KeyBy(all, func(s fleet.Server) string { return s.ID })
 	byKexec, err := o.Store.ActiveOperationIDsWithStep(ctx, stepLoadKernel)
 	if err != nil {
 		return err

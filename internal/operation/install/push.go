@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -179,12 +180,7 @@ func wrongTalosError(s fleet.Server, running, installed string) error {
 
 // queryMaintenance reads the version and facts of the machine in maintenance mode with the given certificate.
 func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, fingerprint string) (version talos.Version, facts fleet.Facts, err error) {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, o.ClientDialer())
-	if err != nil {
-		return version, facts, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
+	err = o.WithMaintenanceNode(ctx, s, fingerprint, func(ctx context.Context, node *talos.Node) error {
 		if version, err = node.Version(ctx); err != nil {
 			return err
 		}
@@ -316,9 +312,6 @@ func mergeRescueFacts(facts fleet.Facts, s fleet.Server) fleet.Facts {
 }
 
 func formatNICs(f fleet.Facts) string {
-	var all []string
-	for _, n := range f.NICs {
-		all = append(all, n.MAC)
-	}
+	all := lists.Map(f.NICs, func(n fleet.NIC) string { return n.MAC })
 	return "network cards " + strings.Join(all, ", ")
 }

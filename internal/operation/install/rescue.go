@@ -65,9 +65,7 @@ func (o *Operations) rescueDefinition() operation.Definition {
 }
 
 // rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
-func (o *Operations) rescueRetryPoint(
-	v verb.Verb,
-) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+func (o *Operations) rescueRetryPoint(v verb.Verb) operation.RetryFunc {
 	return func(ctx context.Context, _ fleet.Operation, s fleet.Server) (string, []workflow.Edit, error) {
 		return v.RetryStep, workflow.Clear(rescueStateKey, rebootedAtKey, talosResetsKey), o.checkRescuable(ctx, s)
 	}

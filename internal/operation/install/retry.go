@@ -2,7 +2,6 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -40,16 +39,12 @@ func (o *Operations) SuspectChecksum(ctx context.Context, op fleet.Operation) (s
 	if op.Kind != verb.Install.Kind || op.State != fleet.Failed || op.Step != stepWriteImage || otherCause {
 		return "", nil
 	}
-	input, err := o.Store.OperationInput(ctx, op.ID)
+	options, err := operation.InputOf[Options](ctx, o.Runner, op.ID)
 	if err != nil {
 		return "", err
 	}
 	change, _, err := operation.RetryOptionsKey.Read(ctx, o.Store, op.ID)
 	if err != nil {
-		return "", err
-	}
-	var options Options
-	if err := json.Unmarshal(input, &options); err != nil {
 		return "", err
 	}
 	return withRetryOptions(options, change).ImageSHA256, nil

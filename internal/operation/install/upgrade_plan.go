@@ -115,12 +115,7 @@ func (o *Operations) decideUpgrade(ctx context.Context, run *workflow.Run, s fle
 
 // queryMaintenanceBoot returns the version and the secure boot state of a Talos in maintenance mode.
 func (o *Operations) queryMaintenanceBoot(ctx context.Context, s fleet.Server, fingerprint string) (b talos.BootInfo, err error) {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, o.ClientDialer())
-	if err != nil {
-		return b, err
-	}
-	defer node.Close()
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.WithMaintenanceNode(ctx, s, fingerprint, func(ctx context.Context, node *talos.Node) (err error) {
 		b, err = node.MaintenanceBootInfo(ctx)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -166,10 +167,7 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 	if all, err = o.listMoves(ctx, s.AccountID, v.ID, maxVSwitchMembers); err != nil {
 		return false, err
 	}
-	ids := make([]string, len(all))
-	for i, m := range all {
-		ids[i] = m.server.ProviderID
-	}
+	ids := lists.Map(all, func(m vswitchMove) string { return m.server.ProviderID })
 
 	moved, err := driver.SetVSwitch(ctx, ids, v.ProviderID)
 	if kind := fleet.KindOf(err); len(ids) > 1 && (kind == fleet.Invalid || kind == fleet.NotFound || kind == fleet.Refused) {
@@ -240,19 +238,13 @@ func (o *Operations) listMoves(ctx context.Context, accountID, vswitchID string,
 	if err != nil || len(active) == 0 {
 		return nil, err
 	}
-	ids := make([]string, len(active))
-	for i, op := range active {
-		ids[i] = op.ServerID
-	}
+	ids := lists.Map(active, func(op fleet.Operation) string { return op.ServerID })
 
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{AccountID: accountID, IDs: ids, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}
-	byID := map[string]fleet.Server{}
-	for _, s := range servers {
-		byID[s.ID] = s
-	}
+	byID := lists.KeyBy(servers, func(s fleet.Server) string { return s.ID })
 	return filterMoves(active, byID, vswitchID, limit, func(id string) ([]byte, error) { return o.Store.OperationInput(ctx, id) })
 }
 

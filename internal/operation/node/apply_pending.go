@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/remote/talos"
@@ -34,10 +35,6 @@ func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run,
 	if previous.BootID == boot && !previous.Staged {
 		pending.Since, pending.Settings = previous.Since, slices.Clone(previous.Settings)
 	}
-	for _, name := range state.DeferredSettings {
-		if !slices.Contains(pending.Settings, name) {
-			pending.Settings = append(pending.Settings, name)
-		}
-	}
+	pending.Settings = lists.Union(pending.Settings, state.DeferredSettings)
 	return o.Store.SetPendingReboot(ctx, req.Server.ID, previous, pending)
 }

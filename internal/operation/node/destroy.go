@@ -256,7 +256,7 @@ func (o *Operations) deleteDestroyedNode(ctx context.Context, run *workflow.Run)
 	if err != nil {
 		return err
 	}
-	return o.deleteNodeOf(ctx, run, req)
+	return o.deleteNode(ctx, run, req)
 }
 
 // deleteServer notes what stays, which no longer names the server afterwards, and deletes the server.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -146,10 +147,7 @@ func (o *Operations) finishDestroyCluster(ctx context.Context, run *workflow.Run
 	}
 	balancer.Update(ctx, o.Runner, run, run.Operation().ClusterID)
 
-	var orderIDs []string
-	for _, s := range d.Servers {
-		orderIDs = append(orderIDs, s.OrderID)
-	}
+	orderIDs := lists.Map(d.Servers, func(s doomedServer) string { return s.OrderID })
 	return o.tidyUp(ctx, run, orderIDs, d.Stays)
 }
 

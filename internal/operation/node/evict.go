@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -39,14 +40,10 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 		return run.NotNeeded(nil)
 	}
 	to := ""
-	node, err := o.Connect(ctx, req.Server)
-	if err == nil {
-		defer node.Close()
-		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-			to, err = node.ForfeitEtcdLeadership(ctx)
-			return err
-		})
-	}
+	err := o.WithNode(ctx, req.Server, func(ctx context.Context, node *talos.Node) (err error) {
+		to, err = node.ForfeitEtcdLeadership(ctx)
+		return err
+	})
 	switch {
 	case err != nil && strings.Contains(err.Error(), "only one member"): // Talos has no code for this
 		run.Log(ctx, "etcd has no other member")
@@ -314,10 +311,7 @@ func formatPodsWithReasons(all []kube.DrainPod) string {
 }
 
 func joinPods(all []kube.DrainPod, format func(kube.DrainPod) string) string {
-	names := make([]string, len(all))
-	for i, pod := range all {
-		names[i] = format(pod)
-	}
+	names := lists.Map(all, format)
 	return fleet.JoinTruncated(names, maxPodsListed)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -161,10 +162,7 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 	if err != nil {
 		return talos.ErrorText(err), nil
 	}
-	var names []string
-	for _, s := range servers {
-		names = append(names, s.Hostname())
-	}
+	names := lists.Map(servers, func(s fleet.Server) string { return s.Hostname() })
 	if waits := kube.DescribeUnready(nodes, names...); waits != "" {
 		return "it waits for " + waits, nil
 	}

@@ -38,8 +38,8 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernet
 	q = fleet.Question{Title: kubernetesTitle(req.Cluster, u), Answers: []string{req.Cluster.Name}}
 	text := []string{
 		q.Title, "All nodes fetch the images first.",
-		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(controlPlanes), maxNamesInPlan)),
-		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(serverNames(servers), maxNamesInPlan)),
+		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(fleet.ServerNames(controlPlanes), maxNamesInPlan)),
+		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(fleet.ServerNames(servers), maxNamesInPlan)),
 		"No node reboots, and pods stay where they are.",
 	}
 	if len(controlPlanes) == 1 {
@@ -185,11 +185,4 @@ func estimateKubernetesUpgrade(req operation.Request, controlPlanes, nodes int) 
 	const restartsPerControlPlane = 4 // three static pods and the kubelet
 	restarts := restartsPerControlPlane*controlPlanes + (nodes-controlPlanes+parallel-1)/parallel
 	return "This takes about " + fleet.FormatDuration(time.Duration(restarts)*componentRestartTime) + "."
-}
-
-func serverNames(all []fleet.Server) (names []string) {
-	for _, s := range all {
-		names = append(names, s.Name)
-	}
-	return names
 }

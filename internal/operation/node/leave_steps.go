@@ -18,7 +18,7 @@ import (
 // removeFromClusterSteps returns the steps that remove a wiped or lost node from etcd and Kubernetes.
 func (o *Operations) removeFromClusterSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "take it out of etcd", Do: o.RequestStep(o.ensureRemovedFromEtcd)},
+		{Name: "take it out of etcd", Do: o.RequestStep(o.removeFromEtcd)},
 		{Name: "delete its node", Do: o.RequestStep(o.deleteNode)},
 	}
 }
@@ -43,12 +43,8 @@ func memberIndexOf(view etcd.View, s fleet.Server) int {
 	return slices.IndexFunc(view.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
 }
 
-// ensureRemovedFromEtcd removes the control plane from etcd if the others still list it. A node whose etcd was not running is
+// removeFromEtcd removes the control plane from etcd if the others still list it. A node whose etcd was not running is
 // wiped without leaving.
-func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	return o.removeFromEtcd(ctx, run, req)
-}
-
 func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if !operation.HasVote(req) {
 		return nil
@@ -86,10 +82,6 @@ func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req 
 
 // deleteNode deletes the node from Kubernetes, which then starts its pods elsewhere.
 func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run, req operation.Request) error {
-	return o.deleteNodeOf(ctx, run, req)
-}
-
-func (o *Operations) deleteNodeOf(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	if !req.Server.Assignment.Assigned() || req.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}

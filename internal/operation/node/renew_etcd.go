@@ -99,12 +99,8 @@ func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run, r
 
 func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	return o.requestShutdownOnce(ctx, run, req, false, func() error {
-		node, err := o.Connect(ctx, req.Server)
-		if err != nil {
-			return err
-		}
-		defer node.Close()
-		if err := talos.WithProbeTimeout(ctx, node.WipeEtcd); err != nil {
+		wipe := func(ctx context.Context, node *talos.Node) error { return node.WipeEtcd(ctx) }
+		if err := o.WithNode(ctx, req.Server, wipe); err != nil {
 			return err
 		}
 		run.Log(ctx, "Talos was told to delete the data of etcd and to reboot")

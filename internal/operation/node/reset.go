@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -151,12 +150,8 @@ func (o *Operations) resetRetryPoint(
 	if op.Step == verifyVolumesStep { // it came back with its data
 		return inspectNodeStep, workflow.Clear(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
 	}
-	input, err := o.Store.OperationInput(ctx, op.ID)
+	options, err := operation.InputOf[verb.ResetOptions](ctx, o.Runner, op.ID)
 	if err != nil {
-		return "", nil, err
-	}
-	var options verb.ResetOptions
-	if err := json.Unmarshal(input, &options); err != nil {
 		return "", nil, err
 	}
 	if options.DeletesConfig() {

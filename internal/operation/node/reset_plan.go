@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -22,14 +23,8 @@ type wipePlan struct {
 // planWipe reads a node's volumes and selects the ones to delete. The default is the system volumes.
 func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wipePlan, err error) {
 	options, _ := req.Options.(verb.ResetOptions)
-	node, err := o.Connect(ctx, req.Server)
-	if err != nil {
-		return p, err
-	}
-	defer node.Close()
-
 	p.SystemDisk = options.WholeDisk
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.WithNode(ctx, req.Server, func(ctx context.Context, node *talos.Node) (err error) {
 		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WipedDisks(p.volumes)) > 1) {
 			p.otherDisks, err = node.NonSystemDisks(ctx)
 		}
@@ -52,10 +47,7 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 
 // resolveVolumes checks the named volumes against all. If none is named, it returns the system volumes.
 func resolveVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string, error) {
-	var available []string
-	for _, v := range all {
-		available = append(available, v.Name)
-	}
+	available := lists.Map(all, func(v talos.Volume) string { return v.Name })
 	switch {
 	case len(named) == 0:
 		return slices.DeleteFunc(available, func(name string) bool { return !talos.IsSystemVolume(name) }), nil
@@ -76,10 +68,7 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 	for _, id := range named {
 		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.MatchesID(id) })
 		if len(found) == 0 {
-			var ids []string
-			for _, d := range all {
-				ids = append(ids, d.ID())
-			}
+			ids := lists.Map(all, fleet.Disk.ID)
 			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(ids, ", "))
 		}
 		if len(found) > 1 {

@@ -12,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
-	"github.com/talos-manager/talos-manager/internal/remote/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -34,16 +33,7 @@ func (o *Operations) externalConfigHost(ctx context.Context, s fleet.Server, p w
 	if !slices.Contains(p.Volumes, stateVolume) {
 		return ""
 	}
-	node, err := o.Connect(ctx, s)
-	if err != nil {
-		return ""
-	}
-	defer node.Close()
-	var booted talos.BootInfo
-	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) { // without an answer, only the other checks count
-		booted, err = node.BootInfo(ctx)
-		return err
-	})
+	booted, _ := o.BootInfo(ctx, s) // without an answer, only the other checks count
 
 	source := configSourceOf(booted.KernelArgs)
 	if o.isOwnConfigURL(source) {

@@ -117,13 +117,8 @@ func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run,
 	if err != nil || len(before.PartitionUUIDs) == 0 {
 		return nil, err
 	}
-	node, err := o.Connect(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
 	var disks []fleet.Disk
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+	err = o.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) (err error) {
 		disks, err = node.NonSystemDisks(ctx)
 		return err
 	})

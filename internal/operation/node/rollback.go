@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,12 +53,8 @@ type rollbackVersions struct {
 // one, because a node can also roll back by itself. If they have the same version, their own extensions tell them apart.
 func (o *Operations) talosOnDisk(ctx context.Context, s fleet.Server, runningVersion string, runningOwn []string) (rollbackVersions, error) {
 	found := rollbackVersions{From: runningVersion, FromOwn: runningOwn}
-	text, err := o.Store.Setting(ctx, rollbackVersionsKey(s))
-	if err != nil || text == "" {
-		return found, err
-	}
 	var recorded rollbackVersions
-	err = json.Unmarshal([]byte(text), &recorded)
+	err := o.Store.JSONSetting(ctx, rollbackVersionsKey(s), &recorded)
 	switch {
 	case runningVersion == recorded.To && (runningVersion != recorded.From || slices.Equal(runningOwn, recorded.ToOwn)):
 		found.To, found.ToOwn = recorded.From, recorded.FromOwn
@@ -71,11 +66,7 @@ func (o *Operations) talosOnDisk(ctx context.Context, s fleet.Server, runningVer
 
 // recordRollbackVersions records the two Talos versions on a node's disk. They are equal after an upgrade that only changes extensions.
 func (o *Operations) recordRollbackVersions(ctx context.Context, s fleet.Server, versions rollbackVersions) error {
-	text, err := json.Marshal(versions)
-	if err != nil {
-		return err
-	}
-	return o.Store.SetSetting(ctx, rollbackVersionsKey(s), string(text))
+	return o.Store.SetJSONSetting(ctx, rollbackVersionsKey(s), versions)
 }
 
 func rollbackVersionsKey(s fleet.Server) string { return "talos-before." + s.ID }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -42,11 +41,7 @@ func (r *installerRun) hasEnded() bool { return !r.EndedAt.IsZero() }
 // lastInstallerRun reads the server's installer record. The record outlives its operation, because a second install in the same
 // boot is not allowed.
 func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (installer installerRun, err error) {
-	text, err := o.Store.Setting(ctx, installerKey(s))
-	if err != nil || text == "" {
-		return installer, err
-	}
-	err = json.Unmarshal([]byte(text), &installer)
+	err = o.Store.JSONSetting(ctx, installerKey(s), &installer)
 	return installer, err
 }
 
@@ -70,11 +65,7 @@ func (o *Operations) stagedTalos(ctx context.Context, s fleet.Server, boot strin
 }
 
 func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, installer installerRun) error {
-	text, err := json.Marshal(installer)
-	if err != nil {
-		return err
-	}
-	return o.Store.SetSetting(ctx, installerKey(s), string(text))
+	return o.Store.SetJSONSetting(ctx, installerKey(s), installer)
 }
 
 // markInstallSucceeded records that the last installed version runs, which clears any earlier installer problem.

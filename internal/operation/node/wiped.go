@@ -32,7 +32,7 @@ func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, 
 		return matchNone
 	}
 	var identity talos.Identity
-	err := o.withMaintenanceNode(ctx, s, probe, func(ctx context.Context, node *talos.Node) (err error) {
+	err := o.WithMaintenanceNode(ctx, s, probe.Fingerprint, func(ctx context.Context, node *talos.Node) (err error) {
 		identity, err = node.Identity(ctx)
 		return err
 	})
@@ -47,15 +47,6 @@ func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, 
 		return matchSameServer
 	}
 	return matchOtherMachine
-}
-
-func (o *Operations) withMaintenanceNode(ctx context.Context, s fleet.Server, probe operation.TalosProbe, do func(context.Context, *talos.Node) error) error {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), probe.Fingerprint, o.ClientDialer())
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
 // expectedIdentity returns the identity that the node reported before its reset, or else the recorded one.
@@ -125,7 +116,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, re
 	}
 
 	var facts fleet.Facts
-	_ = o.withMaintenanceNode(ctx, s, probe, func(ctx context.Context, node *talos.Node) (err error) { // Talos before 1.8 does not report its disks
+	_ = o.WithMaintenanceNode(ctx, s, probe.Fingerprint, func(ctx context.Context, node *talos.Node) (err error) { // Talos before 1.8 does not report its disks
 		facts, err = node.Facts(ctx)
 		return err
 	})

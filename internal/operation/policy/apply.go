@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -138,11 +137,7 @@ func unfinishedChange(ctx context.Context, r *operation.Runner, c fleet.Cluster)
 
 	repeated := map[string]bool{} // by kind and selected nodes
 	for _, op := range changes {
-		var options verb.RolloutOptions
-		input, err := r.Store.OperationInput(ctx, op.ID)
-		if err == nil {
-			err = json.Unmarshal(input, &options)
-		}
+		options, err := operation.InputOf[verb.RolloutOptions](ctx, r, op.ID)
 		switch key := op.Kind + " " + options.Nodes; {
 		case err != nil:
 			return "", err
@@ -180,10 +175,7 @@ func evaluateApply(ctx context.Context, r *operation.Runner, c fleet.Cluster, p 
 	if in.ChangedSince(p.Progress) {
 		progress, p.Progress.ConfigHashes = fleet.PolicyRollouts{}, nil
 	}
-	var names []string
-	for _, s := range in.drifted {
-		names = append(names, s.Name)
-	}
+	names := fleet.ServerNames(in.drifted)
 	const maxNames = 3
 	target, now := fleet.JoinTruncated(names, maxNames), r.Now()
 	switch {

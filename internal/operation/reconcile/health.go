@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/remote/kube"
@@ -44,12 +45,7 @@ func (r *Reconciler) isComponentDown(clusterID, component string) bool {
 }
 
 func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.View {
-	var controlPlanes []fleet.Server
-	for _, s := range servers {
-		if s.Assignment.Role == fleet.ControlPlane {
-			controlPlanes = append(controlPlanes, s)
-		}
-	}
+	controlPlanes := lists.Filter(servers, func(s fleet.Server) bool { return s.Assignment.Role == fleet.ControlPlane })
 	return r.Operations.Etcd.Inspect(ctx, c, controlPlanes)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
@@ -87,10 +88,7 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}
 	defer k.Close()
-	byName := map[string]kube.Node{}
-	for _, n := range nodes {
-		byName[n.Name] = n
-	}
+	byName := lists.KeyBy(nodes, func(n kube.Node) string { return n.Name })
 
 	silent := r.silentServers(ctx, k, servers, byName)
 	errs := []error{

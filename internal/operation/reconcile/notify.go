@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -41,10 +42,7 @@ func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices 
 	if err != nil {
 		return err
 	}
-	before := map[string]store.SentNotice{}
-	for _, t := range sent {
-		before[t.Key] = t
-	}
+	before := lists.KeyBy(sent, func(t store.SentNotice) string { return t.Key })
 	now := r.Now()
 	quiet := n.IsQuietAt(now)
 	var raised, resolved []fleet.Notice

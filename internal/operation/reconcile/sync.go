@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
@@ -22,10 +23,7 @@ func (r *Reconciler) SyncAll(ctx context.Context) error {
 }
 
 func (r *Reconciler) syncAndJoinErrors(ctx context.Context, accounts []fleet.Account) error {
-	var errs []error
-	for _, outcome := range r.SyncAccounts(ctx, accounts) {
-		errs = append(errs, outcome.Err)
-	}
+	errs := lists.Map(r.SyncAccounts(ctx, accounts), func(outcome SyncOutcome) error { return outcome.Err })
 	return errors.Join(errs...)
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -111,9 +112,6 @@ func (r *Reconciler) markFirstNodesReady(ctx context.Context, c fleet.Cluster) e
 		return err
 	}
 	defer k.Close()
-	byName := map[string]kube.Node{}
-	for _, node := range nodes {
-		byName[node.Name] = node
-	}
+	byName := lists.KeyBy(nodes, func(node kube.Node) string { return node.Name })
 	return r.markLateJoinersReady(ctx, c, byName)
 }

@@ -34,11 +34,7 @@ func controlKey(id string) string { return "rollout." + id }
 
 // ControlOf reads the instructions given to a roll-out.
 func (c *Controller) ControlOf(ctx context.Context, id string) (control Control, err error) {
-	text, err := c.ops.Store.Setting(ctx, controlKey(id))
-	if err != nil || text == "" {
-		return control, err
-	}
-	err = json.Unmarshal([]byte(text), &control)
+	err = c.ops.Store.JSONSetting(ctx, controlKey(id), &control)
 	return control, err
 }
 
@@ -169,11 +165,7 @@ func (c *Controller) ClearPauseAndStop(ctx context.Context, id string) error {
 		return err
 	}
 	control.PausedBy, control.StoppedBy = "", ""
-	text, err := json.Marshal(control)
-	if err != nil {
-		return err
-	}
-	return c.ops.Store.SetSetting(ctx, controlKey(id), string(text))
+	return c.ops.Store.SetJSONSetting(ctx, controlKey(id), control)
 }
 
 // CheckPauseAndStop makes a step wait while its roll-out is paused, and cancels a roll-out that was told to stop.

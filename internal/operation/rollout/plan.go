@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -185,11 +186,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 
 func distinctNotes(planned []PlannedNode) (notes []string) {
 	for _, p := range planned {
-		for _, note := range p.Notes {
-			if !slices.Contains(notes, note) {
-				notes = append(notes, note)
-			}
-		}
+		notes = lists.Union(notes, p.Notes)
 	}
 	return notes
 }

@@ -57,9 +57,7 @@ func (c *Controller) Steps(spec Spec, advanceStep string) []workflow.Step {
 }
 
 // RetryPointFunc returns the function that resumes a stopped roll-out with its remaining nodes.
-func (c *Controller) RetryPointFunc(
-	spec Spec,
-) func(context.Context, fleet.Operation, fleet.Server) (string, []workflow.Edit, error) {
+func (c *Controller) RetryPointFunc(spec Spec) operation.RetryFunc {
 	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, []workflow.Edit, error) {
 		if !operation.HasReachedStep(op, spec.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
