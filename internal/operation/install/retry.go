@@ -69,11 +69,11 @@ func (o *Operations) installRetryPoint(
 	}
 
 	if verb.StoppedInRescue(op) { // if reusing it did not help last time, boot a new one
-		reused, _, err := reuseRescueKey.Read(ctx, o.Store, op.ID)
+		_, tried, err := reuseRescueKey.Read(ctx, o.Store, op.ID) // the value is false if the rescue system was gone
 		if err != nil {
 			return "", nil, err
 		}
-		if !reused && s.Provider != fleet.Manual {
+		if !tried && s.Provider != fleet.Manual {
 			return "check the records", append(values, reuseRescueKey.To(true)), nil
 		}
 	}

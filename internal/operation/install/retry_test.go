@@ -248,3 +248,33 @@ func TestARetryCanCorrectAWrongChecksum(t *testing.T) {
 		}
 	})
 }
+
+func TestARetryTriesToReuseTheRescueSystemOnlyOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, []string{"control-plane-1"}, nil)
+		l.StartEngine(t, workflow.Options{})
+		wrongChecksum := install.Options{ImageSHA256: strings.Repeat("0", 64)}
+		op, err := l.InstallOps.Install(t.Context(), "test", "control-plane-1", wrongChecksum)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Wait(t, op.ID, time.Minute)
+
+		// A retry stores this value if the rescue system that it wanted to reuse is gone.
+		err = l.Store.UpdateAndFence(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
+			return workflow.Change{Values: map[string][]byte{"kept": []byte("false")}}, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryOptions{ImageSHA256: new("")}); err != nil {
+			t.Fatal(err)
+		}
+		l.WaitSuccess(t, op.ID)
+		if l.LogContains(t, op.ID, "no restart is needed") {
+			t.Error("the retry reused the rescue system, want a new boot")
+		}
+	})
+}
