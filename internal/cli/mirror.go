@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -31,10 +32,7 @@ func (p *program) mirrorStatus() *cobra.Command {
 }
 
 func writeMirrorStatus(t *term.Table, s client.MirrorStatus) {
-	var names []string
-	for _, r := range s.Registries {
-		names = append(names, r.Name)
-	}
+	names := lists.Map(s.Registries, func(r client.MirrorRegistry) string { return r.Name })
 	t.Field("registries", strings.Join(names, ", "))
 	t.Field("on disk", fmt.Sprintf("%s of %s", fleet.FormatBytes(s.Bytes), fleet.FormatBytes(s.MaxBytes)))
 	t.Field("served to nodes", fleet.FormatBytes(s.Given))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -104,10 +105,7 @@ func formatRecipeScope(r recipe.Recipe) string {
 		out += "For " + s + ".\n"
 	}
 	if len(r.Roles) > 0 {
-		roles := make([]string, len(r.Roles))
-		for i, role := range r.Roles {
-			roles[i] = string(role)
-		}
+		roles := lists.Map(r.Roles, func(role fleet.Role) string { return string(role) })
 		out += "For the role " + strings.Join(roles, " or ") + ".\n"
 	}
 	if out != "" {
@@ -137,7 +135,7 @@ func formatParameter(x recipe.Parameter) string {
 func formatRecipeExample(r recipe.Recipe) string {
 	out := "talos-manager recipe apply " + r.Name
 	for _, name := range slices.Sorted(maps.Keys(r.Example)) {
-		out += fmt.Sprintf(" --set '%s=%s'", name, formatSetValue(r.Example[name]))
+		out += fmt.Sprintf(" --set '%s=%s'", name, recipe.FormatValue(r.Example[name], ","))
 	}
 	for _, x := range r.Parameters {
 		if x.Type == recipe.TypeCertificates && r.Example[x.Name] == nil { // too long for an example
@@ -145,25 +143,6 @@ func formatRecipeExample(r recipe.Recipe) string {
 		}
 	}
 	return out
-}
-
-// formatSetValue formats a value in the syntax of --set.
-func formatSetValue(v any) string {
-	switch v := v.(type) {
-	case []any:
-		parts := make([]string, len(v))
-		for i, e := range v {
-			parts[i] = formatSetValue(e)
-		}
-		return strings.Join(parts, ",")
-	case map[string]any:
-		var parts []string
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, key+"="+formatSetValue(v[key]))
-		}
-		return strings.Join(parts, ",")
-	}
-	return fmt.Sprint(v)
 }
 
 func (p *program) recipeApply() *cobra.Command {

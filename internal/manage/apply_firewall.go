@@ -35,19 +35,8 @@ func (a *applier) stageFirewall(c fleet.Cluster, doc *client.FirewallSettings) (
 
 // normalizeFirewall is like firewall.Normalize, and names the field of a mistake.
 func normalizeFirewall(s fleet.FirewallSettings) (fleet.FirewallSettings, error) {
-	for _, f := range []struct {
-		name  string
-		alone fleet.FirewallSettings
-	}{
-		{"kubernetes", fleet.FirewallSettings{Kubernetes: s.Kubernetes}},
-		{"talos", fleet.FirewallSettings{Talos: s.Talos}},
-		{"ports", fleet.FirewallSettings{Ports: s.Ports}},
-		{"manager", fleet.FirewallSettings{Manager: s.Manager}},
-		{"cni", fleet.FirewallSettings{CNI: s.CNI}},
-	} {
-		if _, err := firewall.Normalize(f.alone); err != nil {
-			return s, atField("firewall."+f.name, err)
-		}
+	if name, err := firewall.CheckFields(s); err != nil {
+		return s, atField("firewall."+name, err)
 	}
 	s, err := firewall.Normalize(s)
 	return s, atField("firewall", err)

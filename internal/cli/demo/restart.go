@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
@@ -106,10 +107,7 @@ func (r *runner) runningVersions(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var all []string
-	for _, server := range servers.Items {
-		all = append(all, server.TalosVersion)
-	}
+	all := lists.Map(servers.Items, func(server client.Server) string { return server.TalosVersion })
 	slices.Sort(all)
 	return strings.Join(slices.Compact(all), " and "), nil
 }

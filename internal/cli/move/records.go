@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -48,10 +49,7 @@ func checkIdle(ctx context.Context, s *store.Store) error {
 	if err != nil || len(active) == 0 {
 		return err
 	}
-	var names []string
-	for _, op := range active {
-		names = append(names, op.Kind+" "+op.ID)
-	}
+	names := lists.Map(active, func(op fleet.Operation) string { return op.Kind + " " + op.ID })
 	return fleet.Errorf(fleet.Conflict, "operations have not ended: %s", fleet.JoinTruncated(names, 3)).
 		WithHint("let them end, or cancel them: %s", fleet.Command("operation list", ""))
 }

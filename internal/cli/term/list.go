@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // PrintList prints a list in the format that the flags ask for.
@@ -66,10 +68,7 @@ func (t *Table) rowNames() (names []string) {
 }
 
 func selectColumns(rows [][]string, columns []string) ([][]string, error) {
-	var keys []string
-	for _, title := range rows[0] {
-		keys = append(keys, columnKey(title))
-	}
+	keys := lists.Map(rows[0], columnKey)
 	selected := make([][]string, len(rows))
 	for _, column := range columns {
 		i := slices.Index(keys, columnKey(column))

@@ -56,6 +56,25 @@ func Normalize(s fleet.FirewallSettings) (_ fleet.FirewallSettings, err error) {
 	return s, err
 }
 
+// CheckFields returns the name and the error of the first field of s that Normalize rejects.
+func CheckFields(s fleet.FirewallSettings) (name string, err error) {
+	for _, f := range []struct {
+		name  string
+		alone fleet.FirewallSettings
+	}{
+		{"kubernetes", fleet.FirewallSettings{Kubernetes: s.Kubernetes}},
+		{"talos", fleet.FirewallSettings{Talos: s.Talos}},
+		{"ports", fleet.FirewallSettings{Ports: s.Ports}},
+		{"manager", fleet.FirewallSettings{Manager: s.Manager}},
+		{"cni", fleet.FirewallSettings{CNI: s.CNI}},
+	} {
+		if _, err := Normalize(f.alone); err != nil {
+			return f.name, err
+		}
+	}
+	return "", nil
+}
+
 // normalizeNetworks returns a list of networks and words. The word for an empty list is left out.
 func normalizeNetworks(of string, list []string, empty string, words ...string) (out []string, err error) {
 	items := splitList(strings.Join(list, ","))

@@ -353,3 +353,23 @@ func (r *Recipe) maskSecrets(values map[string]any) map[string]any {
 	}
 	return out
 }
+
+// FormatValue formats a parameter's value as users enter it, with sep between the entries of a list or map.
+func FormatValue(v any, sep string) string {
+	var entries []string
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case []any:
+		for _, e := range v {
+			entries = append(entries, FormatValue(e, sep))
+		}
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			entries = append(entries, key+"="+FormatValue(v[key], sep))
+		}
+	default:
+		return fmt.Sprint(v)
+	}
+	return strings.Join(entries, sep)
+}

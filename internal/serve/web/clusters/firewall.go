@@ -76,7 +76,7 @@ func (s *Site) loadFirewallState(ctx context.Context, f frame, report client.Fir
 		return state, nil, err
 	}
 	if !op.State.IsFinal() {
-		state.Status.Detail = fleet.AsSentence(page.StepDetail(op))
+		state.Status.Detail = fleet.AsSentence(condition.DescribeProgress(op))
 		return state, nil, nil
 	}
 	if slices.ContainsFunc(f.causes, func(cause condition.Cause) bool { return cause.OperationID == op.ID }) {

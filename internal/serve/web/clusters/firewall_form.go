@@ -31,19 +31,8 @@ func parseFirewallFields(form url.Values) (fleet.FirewallSettings, error) {
 		On: true, Kubernetes: form["kubernetes"], Talos: form["talos"], Ports: strings.Split(form.Get("ports"), "\n"),
 		Manager: form["manager"], CNI: form.Get("cni"), TalosOnly: field.IsTrue(form.Get("talosOnly")),
 	}
-	for _, f := range []struct {
-		name  string
-		alone fleet.FirewallSettings
-	}{
-		{"kubernetes", fleet.FirewallSettings{Kubernetes: s.Kubernetes}},
-		{"talos", fleet.FirewallSettings{Talos: s.Talos}},
-		{"ports", fleet.FirewallSettings{Ports: s.Ports}},
-		{"manager", fleet.FirewallSettings{Manager: s.Manager}},
-		{"cni", fleet.FirewallSettings{CNI: s.CNI}},
-	} {
-		if _, err := firewall.Normalize(f.alone); err != nil {
-			return s, page.AtField(f.name, err)
-		}
+	if name, err := firewall.CheckFields(s); err != nil {
+		return s, page.AtField(name, err)
 	}
 	return firewall.Normalize(s)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -119,10 +120,7 @@ func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars [
 }
 
 func (s *Site) loadNodeLines(ctx context.Context, f frame, nodes []nodeState) ([]nodeLine, error) {
-	ids := make([]string, len(nodes))
-	for i, n := range nodes {
-		ids[i] = n.ID
-	}
+	ids := lists.Map(nodes, func(n nodeState) string { return n.ID })
 	servers, err := s.loadServers(ctx, ids)
 	if err != nil {
 		return nil, err

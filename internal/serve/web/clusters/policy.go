@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 	"github.com/talos-manager/talos-manager/internal/manage/access"
@@ -77,10 +78,7 @@ func describePolicy(p fleet.Policy, now time.Time) string {
 		return "Pinned. The cluster stays at its Talos version."
 	}
 
-	var windows []string
-	for _, w := range groupWindows(p.Windows) {
-		windows = append(windows, w.String())
-	}
+	windows := lists.Map(groupWindows(p.Windows), window.String)
 	zone, _ := time.LoadLocation(p.TimeZone) // validated when it was saved
 	text := subject + ", " + strings.Join(windows, "; ") + " " + zone.String()
 	switch next, found := p.NextWindow(now); {

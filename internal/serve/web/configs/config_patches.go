@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -71,11 +72,7 @@ func patchExcerpt(text string) string {
 }
 
 func patchNames(all []fleet.Patch) []string {
-	names := make([]string, len(all))
-	for i, p := range all {
-		names[i] = p.Name
-	}
-	return names
+	return lists.Map(all, func(p fleet.Patch) string { return p.Name })
 }
 
 func textOrNone(text string) string {

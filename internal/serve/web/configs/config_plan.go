@@ -194,9 +194,6 @@ func (d configPlanData) changedCount() (n int) {
 	return n
 }
 
-// rebootCount counts the nodes that reboot when the change is applied.
-func (d configPlanData) rebootCount() int { return d.Plan.RebootCount() }
-
 // planWithoutBroken omits the configs that were already broken, because this change did not cause that.
 func (d configPlanData) planWithoutBroken() patches.Plan {
 	p := d.Plan
@@ -211,8 +208,8 @@ func (d configPlanData) summary() string {
 		return "No server uses it yet. Talos accepts it on example servers."
 	case n == 0:
 		return "The machine config of no server changes."
-	case d.rebootCount() > 0:
-		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; " + fleet.FormatCount(d.rebootCount(), "node") + " will reboot when you apply it."
+	case d.Plan.RebootCount() > 0:
+		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; " + fleet.FormatCount(d.Plan.RebootCount(), "node") + " will reboot when you apply it."
 	default:
 		return "The machine configs of " + fleet.FormatCount(n, "server") + " change; no node will reboot when you apply it."
 	}

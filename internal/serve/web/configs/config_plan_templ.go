@@ -78,7 +78,7 @@ func configPlanPage(d configPlanData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.rebootCount() > 0 {
+		if d.Plan.RebootCount() > 0 {
 			templ_7745c5c3_Err = page.Icon("attention").Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

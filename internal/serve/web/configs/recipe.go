@@ -7,6 +7,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -120,13 +121,8 @@ func (f recipeFilter) matches(v recipe.Recipe) bool {
 	if f.Group != "" && f.Group != v.Group || f.Version != "" && !v.Contains(f.Version) {
 		return false
 	}
-	text := strings.ToLower(strings.Join(append([]string{v.Name, v.Title, v.Group, v.Description}, v.Traps...), " "))
-	for word := range strings.FieldsSeq(strings.ToLower(f.Search)) {
-		if !strings.Contains(text, word) {
-			return false
-		}
-	}
-	return true
+	text := strings.Join(append([]string{v.Name, v.Title, v.Group, v.Description}, v.Traps...), " ")
+	return matchesSearch(f.Search, text)
 }
 
 func (d *recipesData) sheet() page.Sheet {
@@ -148,10 +144,7 @@ func recipeHeading(group string) string {
 
 // describeRoles names the roles that a recipe is for, or returns "" for all.
 func describeRoles(v recipe.Recipe) string {
-	var all []string
-	for _, role := range v.Roles {
-		all = append(all, strings.ToLower(page.RoleTitle(role))+"s")
-	}
+	all := lists.Map(v.Roles, func(role fleet.Role) string { return strings.ToLower(page.RoleTitle(role)) + "s" })
 	return fleet.Capitalize(strings.Join(all, " and "))
 }
 

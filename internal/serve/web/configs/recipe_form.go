@@ -3,9 +3,7 @@ package configs
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -86,27 +84,6 @@ func parameterHint(p recipe.Parameter) string {
 	return hint
 }
 
-// formatFieldValue formats v for a form field, with one line per list or map entry.
-func formatFieldValue(v any) string {
-	switch v := v.(type) {
-	case nil:
-		return ""
-	case []any:
-		lines := make([]string, len(v))
-		for i, e := range v {
-			lines[i] = formatFieldValue(e)
-		}
-		return strings.Join(lines, "\n")
-	case map[string]any:
-		var lines []string
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			lines = append(lines, key+"="+formatFieldValue(v[key]))
-		}
-		return strings.Join(lines, "\n")
-	}
-	return fmt.Sprint(v)
-}
-
 // parseRecipeParams reads the parameters from a form. It omits values at their default, because the Talos version may not
 // support the parameter.
 func parseRecipeParams(r recipe.Recipe, form url.Values) recipe.Params {
@@ -151,3 +128,6 @@ func isChecked(ctx context.Context, form, name string, current bool) bool {
 }
 
 func oneBasedIndex(i int) string { return fmt.Sprint(i + 1) }
+
+// formatFieldValue formats v for a form field, with one line per list or map entry.
+func formatFieldValue(v any) string { return recipe.FormatValue(v, "\n") }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
@@ -175,10 +176,7 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 }
 
 func recipeAppliedMessage(v recipe.Recipe, req recipeRequest, used manage.RecipeResult) string {
-	var names []string
-	for _, p := range used.Patches {
-		names = append(names, p.Name)
-	}
+	names := lists.Map(used.Patches, func(p fleet.Patch) string { return p.Name })
 	text := "Recipe " + v.Name + ": " + records.DescribeLayer(*req.layer) + " has " + strings.Join(names, " and ") + " now"
 	if len(names) == 0 {
 		text = "Recipe " + v.Name + " has no patch for " + records.DescribeLayer(*req.layer)

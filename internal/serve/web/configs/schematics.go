@@ -7,6 +7,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -89,11 +90,7 @@ func schematicsSheet(rows []schematicRow) page.Sheet {
 func shortExtension(name string) string { return strings.TrimPrefix(name, "siderolabs/") }
 
 func shortExtensions(names []string) []string {
-	out := make([]string, len(names))
-	for i, name := range names {
-		out[i] = shortExtension(name)
-	}
-	return out
+	return lists.Map(names, shortExtension)
 }
 
 // describeUsage lists the clusters and counts the servers that use the schematic.

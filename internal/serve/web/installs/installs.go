@@ -7,6 +7,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -174,10 +175,7 @@ func (s *Site) loadBootstraps(ctx context.Context, d *installsData) error {
 
 // installParts returns the live parts. Each card is its own part.
 func installParts(d installsData) []page.Part {
-	ids := make([]string, 0, len(d.Cards))
-	for _, c := range d.Cards {
-		ids = append(ids, c.Op.ID)
-	}
+	ids := lists.Map(d.Cards, func(c installCard) string { return c.Op.ID })
 	parts := []page.Part{
 		{ID: "installs", Key: page.HashKey(ids), Component: installsGrid(d)},
 	}

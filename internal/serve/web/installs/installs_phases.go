@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -53,7 +54,7 @@ func summarizePhase(name string, steps []fleet.OperationStep) phaseProgress {
 	switch {
 	case len(steps) > 0 && done == len(steps):
 		p.Status = page.Status{Tone: page.Ok, Label: "Done"}
-		if page.DescribeSkippedSteps(fleet.Operation{Steps: steps}) != "" {
+		if condition.DescribeSkippedSteps(fleet.Operation{Steps: steps}) != "" {
 			p.Status = page.Status{Tone: page.Skipped, Label: "Done in part"}
 		}
 	case p.Status.Tone == "" && done > 0: // between two steps

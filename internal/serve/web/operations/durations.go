@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -47,10 +48,7 @@ func (s *Site) loadDurations(ctx context.Context, ops []fleet.Operation) ([]dura
 }
 
 func summarizeDurations(kind string, runs []store.RunTime) durationStats {
-	var took []time.Duration
-	for _, r := range runs {
-		took = append(took, r.Duration)
-	}
+	took := lists.Map(runs, func(r store.RunTime) time.Duration { return r.Duration })
 	sorted := slices.Sorted(slices.Values(took))
 	d := durationStats{
 		Kind: kind, Runs: len(runs), Fastest: page.FormatDuration(sorted[0]), Median: page.FormatDuration(sorted[len(sorted)/2]), Slowest: page.FormatDuration(sorted[len(sorted)-1]),

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/progress"
 )
@@ -68,10 +70,7 @@ func stepsHeading(title string, op fleet.Operation) heading {
 		h.Status.Detail = fleet.AsSentence(h.Status.Detail)
 	}
 
-	steps := make([]page.Status, len(op.Steps))
-	for i, step := range op.Steps {
-		steps[i] = page.StepStatus(step)
-	}
+	steps := lists.Map(op.Steps, page.StepStatus)
 	h.setBar(steps)
 	return h
 }
@@ -96,7 +95,7 @@ func runStatus(op fleet.Operation) page.Status {
 	status := page.OperationStatus(op)
 	switch op.State {
 	case fleet.Running, fleet.Waiting:
-		status.Label, status.Detail = labelWorking, page.StepDetail(op)
+		status.Label, status.Detail = labelWorking, condition.DescribeProgress(op)
 	case fleet.Asking:
 		status.Label = labelAsking
 	case fleet.Failed:

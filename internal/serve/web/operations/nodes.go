@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -104,11 +105,7 @@ func squaresOf(nodes []runNode) (all []page.Square) {
 }
 
 func statusesOf(nodes []runNode) []page.Status {
-	all := make([]page.Status, len(nodes))
-	for i, n := range nodes {
-		all[i] = n.Status
-	}
-	return all
+	return lists.Map(nodes, func(n runNode) page.Status { return n.Status })
 }
 
 func countDone(nodes []runNode) (done int) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
@@ -87,7 +88,7 @@ func drawTimeline(op fleet.Operation, all []fleet.Operation, rows []progress.Ope
 	for i, o := range all {
 		row := timelineRow{
 			ID: o.ID, Name: rowSubject(rows[i]), Kind: page.KindTitle(o.Kind), IsCurrent: o.ID == op.ID, Status: page.Status{Tone: rows[i].Status.Tone, Label: rows[i].Status.Label},
-			Started: o.CreatedAt, End: o.FinishedAt, Skipped: page.DescribeSkippedSteps(o),
+			Started: o.CreatedAt, End: o.FinishedAt, Skipped: condition.DescribeSkippedSteps(o),
 		}
 		d.HasSkips = d.HasSkips || row.Skipped != ""
 		row.Bars, row.Phases = a.bars(o, phased, now)

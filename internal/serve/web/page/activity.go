@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -45,7 +46,7 @@ func (s *Site) LoadActivity(ctx context.Context) (a Activity, err error) {
 
 	key := []any{counts}
 	for _, op := range append(a.Questions, a.Running...) {
-		key = append(key, op.ID, op.State, StepDetail(op))
+		key = append(key, op.ID, op.State, condition.DescribeProgress(op))
 	}
 	a.DrawerKey = HashKey(key)
 	return a, nil

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -94,20 +95,11 @@ func partitionSegment(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
 
 // ArraysOnDevice returns the arrays that have the named partition or disk as a member.
 func ArraysOnDevice(f fleet.Facts, device string) []fleet.Array {
-	var all []fleet.Array
-	for _, a := range f.Arrays {
-		if slices.Contains(a.Members, device) {
-			all = append(all, a)
-		}
-	}
-	return all
+	return lists.Filter(f.Arrays, func(a fleet.Array) bool { return slices.Contains(a.Members, device) })
 }
 
 func FormatArrays(arrays []fleet.Array) string {
-	var all []string
-	for _, a := range arrays {
-		all = append(all, ArrayKindTitle(a)+" "+cmp.Or(a.Name, a.ID))
-	}
+	all := lists.Map(arrays, func(a fleet.Array) string { return ArrayKindTitle(a) + " " + cmp.Or(a.Name, a.ID) })
 	return strings.Join(all, ", ")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -81,10 +82,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 func (s Sheet) writeCSV(out *bytes.Buffer) error {
 	rows := [][]string{s.Columns}
 	for _, row := range s.Rows {
-		cells := make([]string, len(row))
-		for i, cell := range row {
-			cells[i] = escapeFormula(cell)
-		}
+		cells := lists.Map(row, escapeFormula)
 		rows = append(rows, cells)
 	}
 	return csv.NewWriter(out).WriteAll(rows)

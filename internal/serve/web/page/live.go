@@ -264,14 +264,7 @@ func (st *stream) sendReload() error {
 
 // MatchTables returns a filter that accepts changes to the given tables.
 func MatchTables(tables ...string) func(store.Change) bool {
-	return func(c store.Change) bool {
-		for _, t := range tables {
-			if c.Table == t {
-				return true
-			}
-		}
-		return false
-	}
+	return func(c store.Change) bool { return slices.Contains(tables, c.Table) }
 }
 
 // WithLiveParts returns v with parts that update when configs, clusters or servers change.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/a-h/templ"
+
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 )
 
 // Names maps record ids to names.
@@ -53,11 +55,6 @@ func OptionName(all []Option, value string) string {
 
 // JoinNonEmpty joins the non-empty words with " · ".
 func JoinNonEmpty(words ...string) string {
-	var known []string
-	for _, w := range words {
-		if w != "" {
-			known = append(known, w)
-		}
-	}
+	known := lists.Filter(words, func(w string) bool { return w != "" })
 	return strings.Join(known, " · ")
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
@@ -107,10 +108,7 @@ func CheckConfirmation(r *http.Request, what, name string) error {
 // not be empty.
 func SummarizeRejections(problems []error, donePrefix string, done int) error {
 	const maxListed = 5
-	var words []string
-	for _, p := range problems[:min(maxListed, len(problems))] {
-		words = append(words, p.Error())
-	}
+	words := lists.Map(problems[:min(maxListed, len(problems))], error.Error)
 	if more := len(problems) - maxListed; more > 0 {
 		words = append(words, fmt.Sprintf("and %d more", more))
 	}

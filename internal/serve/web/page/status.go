@@ -43,13 +43,6 @@ func StepStatus(s fleet.OperationStep) Status {
 	return OperationStatus(fleet.Operation{State: s.State})
 }
 
-// StepDetail returns the operation's current step and what it is waiting for or asking.
-func StepDetail(op fleet.Operation) string { return condition.DescribeProgress(op) }
-
-func DescribeSkippedSteps(op fleet.Operation) string { return condition.DescribeSkippedSteps(op) }
-
-func DescribeWait(op fleet.Operation) string { return condition.DescribeWait(op) }
-
 func KindTitle(kind string) string { return verb.ByKind(kind).Title }
 
 func PowerTitle(p fleet.Power) string {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 )
@@ -65,7 +66,7 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 func rowStatus(op fleet.Operation) page.Status {
 	st := page.OperationStatus(op)
 	if op.State == fleet.Running || op.State == fleet.Waiting {
-		st.Detail = page.StepDetail(op)
+		st.Detail = condition.DescribeProgress(op)
 	}
 	return st
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -137,10 +138,7 @@ func (d StopData) Title() string {
 	if !d.NamesServers {
 		return d.titleFor(fleet.FormatCount(len(d.Rows), "server"))
 	}
-	names := make([]string, len(d.Rows))
-	for i, row := range d.Rows {
-		names[i] = row.Name
-	}
+	names := lists.Map(d.Rows, func(row StopRow) string { return row.Name })
 	return d.titleFor(fleet.JoinTruncated(names, 2))
 }
 
@@ -180,11 +178,7 @@ func describeSharedAnswer(q fleet.Question) string {
 }
 
 func OperationIDs(rows []StopRow) []string {
-	ids := make([]string, len(rows))
-	for i, row := range rows {
-		ids[i] = row.ID
-	}
-	return ids
+	return lists.Map(rows, func(row StopRow) string { return row.ID })
 }
 
 // LoadStops builds the StopData for each stop. back is the URL of the page that shows them.

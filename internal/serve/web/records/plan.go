@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -123,11 +124,7 @@ func planStatus(g patches.PlanGroup) page.Status {
 }
 
 func planServerNames(all []patches.PlanServer) []string {
-	names := make([]string, len(all))
-	for i, s := range all {
-		names[i] = s.Name
-	}
-	return names
+	return lists.Map(all, func(s patches.PlanServer) string { return s.Name })
 }
 
 // AlreadyBrokenNotice reports servers whose machine config was invalid even before the change.

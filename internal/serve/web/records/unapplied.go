@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage/patches"
@@ -17,10 +18,7 @@ const maxApplyNodes = 100
 
 // describeUnapplied names the nodes that do not run the saved settings yet.
 func describeUnapplied(nodes []fleet.Server) string {
-	names := make([]string, len(nodes))
-	for i, s := range nodes {
-		names[i] = s.Name
-	}
+	names := lists.Map(nodes, func(s fleet.Server) string { return s.Name })
 	phrase := " do not run the saved settings yet: "
 	if len(nodes) == 1 {
 		phrase = " does not run the saved settings yet: "
@@ -31,10 +29,7 @@ func describeUnapplied(nodes []fleet.Server) string {
 // applyButton returns the link that applies the saved settings to these nodes, up to maxApplyNodes.
 func applyButton(nodes []fleet.Server) page.Option {
 	included := nodes[:min(len(nodes), maxApplyNodes)]
-	ids := make([]string, len(included))
-	for i, s := range included {
-		ids[i] = s.ID
-	}
+	ids := ServerIDs(included)
 	text := "Apply to " + fleet.FormatCount(len(included), "node") + "…"
 	if len(included) < len(nodes) {
 		text = strings.Replace(text, "to ", "to the first ", 1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
@@ -126,10 +127,7 @@ func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d *server
 
 // serverParts returns a live part for each row, inside a table part that is replaced when the set of rows changes.
 func serverParts(d serversData) []page.Part {
-	ids := make([]string, 0, len(d.Rows))
-	for _, row := range d.Rows {
-		ids = append(ids, row.ID)
-	}
+	ids := lists.Map(d.Rows, func(row records.ServerRow) string { return row.ID })
 	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Matching, d.AllCount, d.AccountCount, d.Filter}), Component: serversTable(d)}
 	parts := []page.Part{table}
 	for _, row := range d.Rows {
@@ -154,10 +152,7 @@ func serversSheet(rows []records.ServerRow) page.Sheet {
 		out.Columns = append(out.Columns, c.Name)
 	}
 	for _, r := range rows {
-		line := make([]string, len(columns))
-		for i, c := range columns {
-			line[i] = c.text(r)
-		}
+		line := lists.Map(columns, func(c column) string { return c.text(r) })
 		out.Rows = append(out.Rows, line)
 	}
 	return out

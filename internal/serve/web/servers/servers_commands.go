@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/serve/web/page"
 	"github.com/talos-manager/talos-manager/internal/serve/web/records"
@@ -11,10 +12,7 @@ import (
 
 // joinCodes joins conditions with commas, as flags and queries expect.
 func joinCodes(codes []condition.Code) string {
-	var all []string
-	for _, c := range codes {
-		all = append(all, string(c))
-	}
+	all := lists.Map(codes, func(c condition.Code) string { return string(c) })
 	return strings.Join(all, ",")
 }
 
