@@ -112,9 +112,8 @@ func countNonBlank(lines []string) (n int) {
 
 // A test with a missing prerequisite must call tier.Missing. It has to fail in CI, where skips go unnoticed.
 func TestNothingIsSkippedInCI(t *testing.T) {
-	server := filepath.Join("internal", "remote", "rescue", "bench_test.go") // a benchmark's helper process, not a test
 	forEachGoFile(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
-		if strings.HasPrefix(path, filepath.Join("internal", "base", "tier")) || path == server {
+		if strings.HasPrefix(path, filepath.Join("internal", "base", "tier")) {
 			return
 		}
 		ast.Inspect(file, func(n ast.Node) bool {

@@ -30,6 +30,10 @@ const benchMachines = 100
 // disk. They are simulated in a separate process, behind real SSH on loopback. The time includes their shells and tools, which
 // share the CPU; the memory is our side's only. Goal: under 10 s.
 func BenchmarkFacts(b *testing.B) {
+	if key := os.Getenv(benchKey); key != "" {
+		serveRescueSystems(b, key)
+		return
+	}
 	key := newSigner(b)
 	addresses := benchHosts(b, key)
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
@@ -97,7 +101,7 @@ const benchKey = "TALOS_MANAGER_BENCH_KEY"
 // benchHosts starts the rescue systems in a separate process and returns their ports.
 func benchHosts(b *testing.B, key ssh.Signer) []int {
 	b.Helper()
-	cmd := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestRescueSystemsForTheBenchmark$")
+	cmd := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkFacts$", "-test.benchtime=1x")
 	cmd.Env = append(os.Environ(), benchKey+"="+strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.PublicKey()))))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -132,13 +136,9 @@ func benchHosts(b *testing.B, key ssh.Signer) []int {
 	return ports
 }
 
-// TestRescueSystemsForTheBenchmark is not a test: it is the child process of BenchmarkFacts.
-func TestRescueSystemsForTheBenchmark(t *testing.T) {
-	line := os.Getenv(benchKey)
-	if line == "" {
-		t.Skip("it serves BenchmarkFacts")
-	}
-	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
+// serveRescueSystems runs in the child process of BenchmarkFacts.
+func serveRescueSystems(t testing.TB, authorizedKey string) {
+	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(authorizedKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestRescueSystemsForTheBenchmark(t *testing.T) {
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
-func benchDisks(t *testing.T, i int) []*world.Disk {
+func benchDisks(t testing.TB, i int) []*world.Disk {
 	t.Helper()
 	var disks []*world.Disk
 	for j := range 3 {
@@ -188,7 +188,7 @@ func benchDisks(t *testing.T, i int) []*world.Disk {
 }
 
 // forwardToLoopback makes a simulated address reachable on loopback and returns the port.
-func forwardToLoopback(t *testing.T, w *world.World, to string) int {
+func forwardToLoopback(t testing.TB, w *world.World, to string) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
