@@ -55,9 +55,9 @@ lint: packages
 general: tools
 	$(run) -p 3 general $(test_flags)
 
-# One machine at a time: its clock goes on while it waits for a CPU.
+# One machine at a time in each package: its clock goes on while it waits for a CPU.
 qemu: machine-parts
-	$(run) qemu $(test_flags) -parallel 1
+	$(run) -p 2 qemu $(test_flags) -parallel 1
 
 # Tests in bubbles of testing/synctest crash the race detector on two CPUs (Go 1.26, timer.maybeRunChan), so whole packages get one.
 race: compile-race tools

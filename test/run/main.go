@@ -15,7 +15,9 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
+	"strconv"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -42,9 +44,13 @@ func main() {
 }
 
 func runShort(args []string) error {
-	r, testErr := goTest(os.Stdout, append([]string{"-short"}, args...))
+	workers := strconv.Itoa(runtime.GOMAXPROCS(0) + 1) // some tests mostly wait
+	r, testErr := goTest(os.Stdout, append([]string{"-short", "-p", workers}, args...))
 	if err := errors.Join(testErr, newPlan(r.needs).write(planFile)); err != nil {
 		return err
+	}
+	if r.isEmpty() {
+		return errors.New("no test matches: check PKG and RUN")
 	}
 	fmt.Println(r.summary())
 	return nil

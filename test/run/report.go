@@ -113,6 +113,16 @@ func (r *report) checkRan(pkg string, tests []string) error {
 	return nil
 }
 
+// isEmpty reports whether no test ran or was left to the integration tier.
+func (r *report) isEmpty() bool {
+	for id := range r.ended {
+		if id.Test != "" {
+			return false
+		}
+	}
+	return true
+}
+
 // summary names what a short run has left to the integration tier.
 func (r *report) summary() string {
 	counts := map[tier.Need]int{}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -38,5 +39,14 @@ func TestJobsRunExactlyWhatTheShortRunLeft(t *testing.T) {
 	}
 	if _, err := run(lifecycle); err == nil || !strings.Contains(out.String(), "the cause") {
 		t.Errorf("got %v, want a failure with its cause in:\n%s", err, out.String())
+	}
+}
+
+func TestAPatternThatMatchesNothingIsNoticed(t *testing.T) {
+	for pattern, want := range map[string]bool{"Nope": true, "TestShort": false, "TestFailing": false} {
+		r, err := goTest(io.Discard, []string{"-short", "-run", pattern, sample})
+		if err != nil || r.isEmpty() != want {
+			t.Errorf("-run %s: empty is %v, want %v; error: %v", pattern, r.isEmpty(), want, err)
+		}
 	}
 }

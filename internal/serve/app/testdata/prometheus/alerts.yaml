@@ -1,5 +1,5 @@
 # promtool test rules: which alerts come when.
-rule_files: [../../../../deploy/prometheus/alerts.yaml]
+rule_files: [../../../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
