@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 )
 
@@ -20,11 +19,7 @@ func auditCursorSetting(receiver string) string { return "audit.cursor." + recei
 
 // AuditCursor returns the cursor of a receiver, which is zero until it is first sent to.
 func (s *Store) AuditCursor(ctx context.Context, receiver string) (c AuditCursor, err error) {
-	text, err := s.Setting(ctx, auditCursorSetting(receiver))
-	if err != nil || text == "" {
-		return c, err
-	}
-	err = json.Unmarshal([]byte(text), &c)
+	err = s.JSONSetting(ctx, auditCursorSetting(receiver), &c)
 	return c, err
 }
 

@@ -67,18 +67,9 @@ func (s *Store) ServerBriefs(ctx context.Context) ([]ServerBrief, error) {
 
 // Names returns the names of all accounts, clusters, configs, schematics and vSwitches, by ID. IDs are unique across kinds of records.
 func (s *Store) Names(ctx context.Context) (map[string]string, error) {
-	type named struct{ id, name string }
-	all, err := queryAll(ctx, s.reader, func(r row) (n named, err error) {
-		err = r.Scan(&n.id, &n.name)
-		return n, err
-	}, `
+	return s.queryNames(ctx, "records", `
 		SELECT id, name FROM accounts UNION ALL SELECT id, name FROM clusters UNION ALL SELECT id, name FROM configs
 		UNION ALL SELECT id, name FROM schematics UNION ALL SELECT id, name FROM vswitches`)
-	names := make(map[string]string, len(all))
-	for _, n := range all {
-		names[n.id] = n.name
-	}
-	return names, s.wrapError("read names", err)
 }
 
 // ServerLocations lists the distinct locations of all servers.

@@ -11,12 +11,8 @@ const diskUnlockSetting = "disks.open"
 
 // DiskUnlockWindows returns, by server ID, until when its encrypted disks may be unlocked from any address.
 func (s *Store) DiskUnlockWindows(ctx context.Context) (map[string]time.Time, error) {
-	text, err := s.Setting(ctx, diskUnlockSetting)
-	if err != nil || text == "" {
-		return nil, err
-	}
-	all := map[string]time.Time{}
-	err = json.Unmarshal([]byte(text), &all)
+	var all map[string]time.Time
+	err := s.JSONSetting(ctx, diskUnlockSetting, &all)
 	return all, err
 }
 
