@@ -129,7 +129,13 @@ type CancelEffect struct {
 }
 
 // registry holds all operations in display order.
-var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover, DestroyCluster, RotateCA, Firewall, Order, ReplaceWorker, Backup, Request}
+var registry = []Verb{
+	Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply,
+	ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback,
+	InstallServerExtension, RemoveServerExtension, InstallClusterExtension, RemoveClusterExtension, Cordon,
+	Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Destroy, Replace, Defragment, Recover,
+	DestroyCluster, RotateCA, Firewall, Order, ReplaceWorker, Backup, Request,
+}
 
 // All returns all operations in display order.
 func All() []Verb { return slices.Clone(registry) }

@@ -32,7 +32,14 @@ type Operations struct {
 // New registers this package's operations with the runner.
 func New(runner *operation.Runner, fw *firewalls.Operations) *Operations {
 	o := &Operations{Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner), firewalls: fw}
-	runner.Register(o.rebootDefinition(), o.rebootClusterDefinition(), o.applyDefinition(), o.applyClusterDefinition(), o.keepDefinition(), o.revertDefinition(), o.encryptDefinition(), o.encryptClusterDefinition(), o.upgradeDefinition(), o.upgradeClusterDefinition(), o.upgradeKubernetesDefinition(), o.rollbackDefinition(), o.cordonDefinition(), o.drainDefinition(), o.uncordonDefinition(), o.shutdownDefinition(), o.powerDefinition(), o.renewEtcdDefinition(), o.resetDefinition(), o.leaveDefinition(), o.destroyDefinition(), o.destroyClusterDefinition(), o.replaceDefinition())
+	runner.Register(
+		o.rebootDefinition(), o.rebootClusterDefinition(), o.applyDefinition(), o.applyClusterDefinition(),
+		o.keepDefinition(), o.revertDefinition(), o.encryptDefinition(), o.encryptClusterDefinition(),
+		o.upgradeDefinition(), o.upgradeClusterDefinition(), o.upgradeKubernetesDefinition(),
+		o.rollbackDefinition(), o.cordonDefinition(), o.drainDefinition(), o.uncordonDefinition(),
+		o.shutdownDefinition(), o.powerDefinition(), o.renewEtcdDefinition(), o.resetDefinition(),
+		o.leaveDefinition(), o.destroyDefinition(), o.destroyClusterDefinition(), o.replaceDefinition(),
+	)
 	runner.Register(o.extensionDefinitions()...)
 	return o
 }
