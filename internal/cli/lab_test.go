@@ -48,6 +48,9 @@ func setup(env *testscript.Env) error {
 	if isLive {
 		tier.Integration(env.T().(testing.TB), tier.Slow)
 	}
+	if filepath.Base(env.WorkDir) == "script-operation" { // it runs script(1) of util-linux
+		tier.Integration(env.T().(testing.TB), tier.Tools)
+	}
 	cloud := hetzner.Token("cli")
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: 50},

@@ -15,12 +15,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
 // diskImage returns an image laid out like Talos' as far as a writer can see: a partition table, an EFI system partition with a
 // boot loader, META, and scattered data among mostly zeros.
 func diskImage(t testing.TB, dir string, size, data int64, loader string) []byte {
 	t.Helper()
+	tier.Integration(t, tier.Tools)
 	img := make([]byte, size)
 	random := rand.NewChaCha8([32]byte{1})
 	for left, at := data, int64(20<<20); left > 0 && at < size-2<<20; {
