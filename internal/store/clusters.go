@@ -180,25 +180,13 @@ func (e *Edit) removeCluster(ctx context.Context, id, destroyedBy string) error 
 // ClaimBootstrap records which server bootstraps a cluster's etcd; only the first claim wins. It returns the winner, and
 // serverID may bootstrap only if it is the winner.
 func (s *Store) ClaimBootstrap(ctx context.Context, clusterID, serverID string) (chosen string, err error) {
-	err = s.write(ctx, "choose who bootstraps cluster "+clusterID, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `
-			UPDATE clusters SET bootstrap_server_id = $2 WHERE id = $1 AND bootstrap_server_id = '' AND bootstrapped_at = 0`, clusterID, serverID))
-		if err != nil {
-			return err
-		}
-		if n > 0 {
-			t.markChanged("clusters", clusterID)
-		}
-		chosen, err = bootstrapServerID(ctx, t, clusterID)
-		return err
-	})
-	return chosen, err
+	return s.ReassignBootstrap(ctx, clusterID, "", serverID)
 }
 
-// ReassignBootstrap replaces a lost bootstrap server of a cluster whose etcd was never seen to start. Only a person's answer may
-// trigger it. It returns the bootstrap server that is recorded afterwards.
+// ReassignBootstrap replaces a lost bootstrap server of a cluster whose etcd was never seen to start. Only a user's answer may
+// name a lost server. It returns the bootstrap server that is recorded afterwards.
 func (s *Store) ReassignBootstrap(ctx context.Context, clusterID, lostID, serverID string) (chosen string, err error) {
-	err = s.write(ctx, "choose another server to bootstrap cluster "+clusterID, func(t *tx) error {
+	err = s.write(ctx, "choose a server to bootstrap cluster "+clusterID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE clusters SET bootstrap_server_id = $3 WHERE id = $1 AND bootstrap_server_id = $2 AND bootstrapped_at = 0`, clusterID, lostID, serverID))
 		if err != nil {
@@ -215,13 +203,7 @@ func (s *Store) ReassignBootstrap(ctx context.Context, clusterID, lostID, server
 
 func bootstrapServerID(ctx context.Context, t *tx, clusterID string) (string, error) {
 	all, err := queryAll(ctx, t, scanText, `SELECT bootstrap_server_id FROM clusters WHERE id = $1`, clusterID)
-	if err != nil {
-		return "", err
-	}
-	if len(all) == 0 {
-		return "", notFoundError("cluster", clusterID)
-	}
-	return all[0], nil
+	return firstRow(all, err, notFoundError("cluster", clusterID))
 }
 
 // MarkBootstrapped records that the bootstrap succeeded. Later calls keep the first time.

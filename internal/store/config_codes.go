@@ -65,25 +65,15 @@ func (s *Store) CreateConfigCode(ctx context.Context, code ConfigCode) (ConfigCo
 // does not include the code.
 func (s *Store) ConfigCodeByHash(ctx context.Context, codeHash string) (ConfigCode, error) {
 	all, err := selectAll(ctx, s.reader, configCodeColumns, `arms WHERE code_hash = $1 AND code_hash <> ''`, codeHash)
-	if err != nil {
-		return ConfigCode{}, s.wrapError("look for a one-time code", err)
-	}
-	if len(all) == 0 {
-		return ConfigCode{}, fleet.Errorf(fleet.NotFound, "no install waits for this code")
-	}
-	return all[0], nil
+	missing := fleet.Errorf(fleet.NotFound, "no install waits for this code")
+	return firstRow(all, s.wrapError("look for a one-time code", err), missing)
 }
 
 // ConfigCodeOfServer returns a server's code record, even if it has expired. The error is fleet.NotFound if there is none.
 func (s *Store) ConfigCodeOfServer(ctx context.Context, serverID string) (ConfigCode, error) {
 	all, err := selectAll(ctx, s.reader, configCodeColumns, `arms WHERE server_id = $1`, serverID)
-	if err != nil {
-		return ConfigCode{}, s.wrapError("look for the one-time code of server "+serverID, err)
-	}
-	if len(all) == 0 {
-		return ConfigCode{}, fleet.Errorf(fleet.NotFound, "server %s has no one-time code", serverID)
-	}
-	return all[0], nil
+	missing := fleet.Errorf(fleet.NotFound, "server %s has no one-time code", serverID)
+	return firstRow(all, s.wrapError("look for the one-time code of server "+serverID, err), missing)
 }
 
 // RecordRefusedFetch counts a refused fetch against a config code and stores the reason.

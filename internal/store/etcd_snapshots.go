@@ -71,13 +71,7 @@ func (s *Store) EtcdSnapshots(ctx context.Context, clusterID string) ([]fleet.Et
 // EtcdSnapshot returns a snapshot's record. The error is fleet.NotFound once it has been pruned.
 func (s *Store) EtcdSnapshot(ctx context.Context, id string) (fleet.EtcdSnapshot, error) {
 	all, err := selectAll(ctx, s.reader, snapshotColumns, `etcd_snapshots WHERE id = $1 AND size > 0`, id)
-	if err != nil {
-		return fleet.EtcdSnapshot{}, s.wrapError("read a snapshot of etcd", err)
-	}
-	if len(all) == 0 {
-		return fleet.EtcdSnapshot{}, snapshotNotFoundError(id)
-	}
-	return all[0], nil
+	return firstRow(all, s.wrapError("read a snapshot of etcd", err), snapshotNotFoundError(id))
 }
 
 func snapshotNotFoundError(id string) error {

@@ -65,13 +65,7 @@ func eventCluster(e *fleet.Event) expression {
 
 func (s *Store) Event(ctx context.Context, id string) (fleet.Event, error) {
 	all, err := selectAll(ctx, s.reader, eventColumns, `events WHERE id = $1`, id)
-	if err != nil {
-		return fleet.Event{}, s.wrapError("read event "+id, err)
-	}
-	if len(all) == 0 {
-		return fleet.Event{}, notFoundError("event", id)
-	}
-	return all[0], nil
+	return firstRow(all, s.wrapError("read event "+id, err), notFoundError("event", id))
 }
 
 // EventFilter selects events. Zero fields match everything.

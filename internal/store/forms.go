@@ -28,13 +28,8 @@ func (s *Store) SavedForm(ctx context.Context, id string) ([]byte, error) {
 		return body, err
 	}
 	all, err := queryAll(ctx, s.reader, scan, `SELECT body FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now()))
-	if err != nil {
-		return nil, s.wrapError("read a form that was sent", err)
-	}
-	if len(all) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "the form is gone")
-	}
-	return all[0], nil
+	missing := fleet.Errorf(fleet.NotFound, "the form is gone")
+	return firstRow(all, s.wrapError("read a form that was sent", err), missing)
 }
 
 // DeleteForm deletes a stored form, if it exists.

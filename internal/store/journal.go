@@ -202,13 +202,7 @@ func (s *Store) shortenLease(ctx context.Context, t *tx, r journalRow, until tim
 // readJournalRow reads an operation without its steps.
 func (s *Store) readJournalRow(ctx context.Context, q queryer, id string) (journalRow, error) {
 	all, err := selectAll(ctx, q, s.journalRowColumns, `operations WHERE id = $1`, id)
-	if err != nil {
-		return journalRow{}, err
-	}
-	if len(all) == 0 {
-		return journalRow{}, notFoundError("operation", id)
-	}
-	return all[0], nil
+	return firstRow(all, err, notFoundError("operation", id))
 }
 
 func (s *Store) journalRowColumns(r *journalRow) columns {

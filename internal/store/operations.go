@@ -130,13 +130,7 @@ func encodeCause(c *workflow.Change) *string {
 // Operation returns an operation with its steps.
 func (s *Store) Operation(ctx context.Context, id string) (fleet.Operation, error) {
 	all, err := s.queryOperationsWithSteps(ctx, `operations WHERE id = $1`, id)
-	if err != nil {
-		return fleet.Operation{}, s.wrapError("read operation "+id, err)
-	}
-	if len(all) == 0 {
-		return fleet.Operation{}, notFoundError("operation", id)
-	}
-	return all[0], nil
+	return firstRow(all, s.wrapError("read operation "+id, err), notFoundError("operation", id))
 }
 
 // ChildOperations lists the operations whose parent is id, oldest first, with their steps.

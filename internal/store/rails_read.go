@@ -140,34 +140,15 @@ func copySQLite(path, dir string) (string, error) {
 	return copied, nil
 }
 
+// readRowMaps returns all rows of a table. The result is not nil, because nil stands for a missing table.
 func readRowMaps(ctx context.Context, db *sql.DB, table string) ([]map[string]any, error) {
-	rows, err := db.QueryContext(ctx, `SELECT * FROM `+table+` ORDER BY id`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	names, err := rows.Columns()
-	if err != nil {
-		return nil, err
-	}
-
-	all := []map[string]any{}
-	for rows.Next() {
-		values := make([]any, len(names))
-		for i := range values {
-			values[i] = &values[i]
-		}
-		if err := rows.Scan(values...); err != nil {
-			return nil, err
-		}
-		row := map[string]any{}
-		for i, name := range names {
-			row[name] = values[i]
-			if blob, ok := values[i].([]byte); ok { // SQLite lets a text column hold one
+	rows, err := queryMaps(ctx, db, `SELECT * FROM `+table+` ORDER BY id`)
+	for _, row := range rows {
+		for name, value := range row {
+			if blob, ok := value.([]byte); ok { // SQLite lets a text column hold one
 				row[name] = string(blob)
 			}
 		}
-		all = append(all, row)
 	}
-	return all, rows.Err()
+	return append([]map[string]any{}, rows...), err
 }

@@ -26,13 +26,8 @@ func (s *Store) Secret(ctx context.Context, name string) (string, error) {
 		return value, err
 	}
 	all, err := queryAll(ctx, s.reader, scan, `SELECT value FROM own_secrets WHERE name = $1`, name)
-	if err != nil {
-		return "", s.wrapError("read the secret "+name, err)
-	}
-	if len(all) == 0 {
-		return "", fleet.Errorf(fleet.NotFound, "no secret %q is kept", name)
-	}
-	return all[0], nil
+	missing := fleet.Errorf(fleet.NotFound, "no secret %q is kept", name)
+	return firstRow(all, s.wrapError("read the secret "+name, err), missing)
 }
 
 // SetSecret stores one of the program's own secrets, sealed.

@@ -333,3 +333,14 @@ func (s sealedTextAdapter) Value() (driver.Value, error) {
 }
 
 func sealLocation(table, column, id string) string { return table + "/" + column + "/" + id }
+
+// firstRow returns the first row of a query's result, the query's error, or missing if there is no row.
+func firstRow[T any](rows []T, err, missing error) (none T, _ error) {
+	if err != nil {
+		return none, err
+	}
+	if len(rows) == 0 {
+		return none, missing
+	}
+	return rows[0], nil
+}

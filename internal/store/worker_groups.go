@@ -30,13 +30,7 @@ func (s *Store) WorkerGroup(ctx context.Context, id string) (fleet.WorkerGroup, 
 
 func selectGroup(ctx context.Context, q queryer, id string) (fleet.WorkerGroup, error) {
 	all, err := selectAll(ctx, q, workerGroupColumns, `worker_groups WHERE id = $1`, id)
-	if err != nil {
-		return fleet.WorkerGroup{}, err
-	}
-	if len(all) == 0 {
-		return fleet.WorkerGroup{}, notFoundError("group of workers", id)
-	}
-	return all[0], nil
+	return firstRow(all, err, notFoundError("group of workers", id))
 }
 
 // LockWorkerGroup returns a group, and keeps other transactions from locking it until the commit.
