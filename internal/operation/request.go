@@ -92,7 +92,7 @@ type DryRunResult struct {
 	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
 	Plan     NodePlan
 	Texts    []client.TextChange // the settings that it changes
-	Approval string              // sentences about the second person's yes that it would wait for, or ""
+	Approval string              // sentences about the approval that it would wait for, or ""
 	Problem  error               // why it would be refused, or nil
 }
 

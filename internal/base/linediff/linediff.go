@@ -46,7 +46,7 @@ func Common(a, b []string) (pairs []Pair) {
 	return pairs
 }
 
-// Align returns all lines of a and b in order. Removed lines precede those that replace them.
+// Align returns all lines of a and b in order. Removed lines precede their replacements.
 func Align(a, b []string) (pairs []Pair) {
 	i, j := 0, 0
 	for _, next := range append(Common(a, b), Pair{len(a), len(b)}) {

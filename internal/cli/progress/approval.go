@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 )
 
-// AwaitsApproval reports whether o asks for a second person's yes. It also works for the operations of a list.
+// AwaitsApproval reports whether o asks for approval. It also works for the operations of a list.
 func AwaitsApproval(o client.Operation) bool {
 	return o.State == client.Asking && o.Step == verb.ApprovalStep
 }

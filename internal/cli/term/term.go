@@ -22,7 +22,7 @@ type Terminal struct {
 // Format holds the details of --output. Its kind is Terminal.Output.
 type Format struct {
 	Template  string   // of jsonpath
-	Wide      bool     // a table has its extra columns, and keeps those that do not fit
+	Wide      bool     // tables show all columns, even if they do not fit
 	Columns   []string // a list has only these columns
 	OnlyNames bool
 	NoHeaders bool

@@ -15,7 +15,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
-	"github.com/talos-manager/talos-manager/internal/base/panics"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/image/extension"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -169,17 +168,10 @@ func noRouteHandler(routes *http.ServeMux) http.HandlerFunc {
 
 // recoverPanics turns a handler's panic into an error response.
 func (a *api) recoverPanics(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer func() {
-			p := recover()
-			if p == http.ErrAbortHandler { // the handler wants the connection closed, so that a partial response does not look complete
-				panic(p)
-			}
-			if p != nil {
-				panics.Report(a.Log.With("path", r.URL.Path), "request", p)
-				writeErrorBody(w, client.Error{Status: http.StatusInternalServerError, Kind: client.Internal, Message: "internal error", Hint: "the manager's log says more"})
-			}
-		}()
-		next.ServeHTTP(w, r)
+	return httpd.OnPanic(a.Log, next, func(w http.ResponseWriter) {
+		writeErrorBody(w, client.Error{
+			Status: http.StatusInternalServerError, Kind: client.Internal,
+			Message: "internal error", Hint: "see the manager's log",
+		})
 	})
 }

@@ -91,6 +91,13 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 
 // WithRecovery turns a handler's panic into a 500 response and logs the stack.
 func WithRecovery(log *slog.Logger, next http.Handler) http.Handler {
+	return OnPanic(log, next, func(w http.ResponseWriter) {
+		http.Error(w, "internal error", http.StatusInternalServerError)
+	})
+}
+
+// OnPanic logs a handler's panic, and calls respond to write the response.
+func OnPanic(log *slog.Logger, next http.Handler, respond func(http.ResponseWriter)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			p := recover()
@@ -99,7 +106,7 @@ func WithRecovery(log *slog.Logger, next http.Handler) http.Handler {
 			}
 			if p != nil {
 				panics.Report(log.With("path", r.URL.Path), "request", p)
-				http.Error(w, "internal error", http.StatusInternalServerError)
+				respond(w)
 			}
 		}()
 		next.ServeHTTP(w, r)

@@ -23,11 +23,7 @@ func (s *Site) ServerNames(ctx context.Context, ids []string) (Names, error) {
 }
 
 func BuildOptions[T any](first []Option, all []T, convert func(T) Option) []Option {
-	out := append([]Option(nil), first...)
-	for _, v := range all {
-		out = append(out, convert(v))
-	}
-	return out
+	return slices.Concat(first, lists.Map(all, convert))
 }
 
 // WrapAtColons lets an address wrap after each colon. It adds no spaces, so the text can still be copied.
