@@ -74,7 +74,7 @@ type NewCluster struct {
 type ClusterChange struct {
 	TalosVersion      *string `json:"talosVersion,omitempty" form:"talos" doc:"Talos version for its nodes; running nodes keep theirs until they are upgraded, new ones get this"`
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty" form:"kubernetes" doc:"Kubernetes version for its nodes; a running cluster keeps its version until it is upgraded"`
-	ConfigForm        *string `json:"configForm,omitempty" form:"-" doc:"Talos version whose config format the machine configs and patches use; at most the cluster's Talos version"`
+	ConfigForm        *string `json:"configForm,omitempty" flag:"config-version" form:"-" doc:"Talos version whose config format the machine configs and patches use; at most the cluster's Talos version"`
 	Config            *string `json:"config,omitempty" doc:"config of its servers, by name or id; \"\" for none"`
 	Schematic         *string `json:"schematic,omitempty" doc:"schematic of its servers, by name or id; \"\" for the plain one"`
 	VSwitch           *string `json:"vSwitch,omitempty" flag:"vswitch" form:"vswitch" doc:"id of the vSwitch that joins its dedicated servers; \"\" for none"`
@@ -83,7 +83,7 @@ type ClusterChange struct {
 	LoadBalancer      *string `json:"loadBalancer,omitempty" label:"load balancer" doc:"existing load balancer of Hetzner Cloud whose targets are kept to the healthy control planes, by name or id; may be empty"`
 	CloudNetwork      *string `json:"cloudNetwork,omitempty" label:"Cloud network" doc:"existing private network of Hetzner Cloud that new Cloud servers join, by name or id; may be empty"`
 	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question; \"\" for the default"`
-	Why               string  `json:"why,omitempty" doc:"reason; the events show it"`
+	Why               string  `json:"why,omitempty" flag:"reason" doc:"reason; the events show it"`
 	// NextInstall has the same meaning as in LayerSave.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"if the change would break a running node, save it for the node's next install"`
 }

@@ -42,7 +42,7 @@ type Patch struct {
 	Role         string `json:"role,omitempty" enum:"controlplane,worker" doc:"only for servers of this role"`
 	Architecture string `json:"architecture,omitempty" enum:"amd64,arm64" doc:"only for servers of this architecture"`
 	Provider     string `json:"provider,omitempty" enum:"hetzner_cloud,hetzner_robot" doc:"only for servers of this provider"`
-	Off          bool   `json:"off,omitempty" doc:"saved, but not applied"`
+	Off          bool   `json:"off,omitempty" flag:"disabled" doc:"saved, but not applied"`
 }
 
 // SetPatch sets the text of the patch named p.Name and keeps its other fields. It appends p if there is no such patch, and
@@ -63,7 +63,7 @@ func (c *LayerContents) SetPatch(p Patch) {
 // NewConfig is the request for CreateConfig.
 type NewConfig struct {
 	Name      string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Modernise bool   `json:"modernise,omitempty" doc:"rewrite patches of older guides for the newest Talos"`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" doc:"rewrite patches of older guides for the newest Talos"`
 	ConfigContents
 }
 
@@ -71,7 +71,7 @@ type NewConfig struct {
 type ConfigUpdate struct {
 	Name      string `json:"name,omitempty" doc:"new name; absent: unchanged"`
 	Revision  string `json:"revision,omitempty" doc:"revision that you changed; a conflict if it is not the current one; absent: not checked"`
-	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with"`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" doc:"rewrite the submitted patches for the Talos version they are used with"`
 	// NextInstall has the same meaning as in LayerSave.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break running nodes, which keep their configs"`
 	ConfigContents
@@ -134,7 +134,7 @@ type NewRule struct {
 	Labels  map[string]string `json:"labels,omitempty"`
 	Taints  []Taint           `json:"taints,omitempty"`
 	Name    string            `json:"name,omitempty" doc:"1 to 63 of a-z, 0-9 and '-'; absent: derived from the match"`
-	Off     bool              `json:"off,omitempty" doc:"saved, but not applied"`
+	Off     bool              `json:"off,omitempty" flag:"disabled" doc:"saved, but not applied"`
 }
 
 // Rules lists the rules, oldest first.

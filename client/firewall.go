@@ -8,10 +8,10 @@ import (
 // FirewallSettings say who may reach the nodes of a cluster. What the nodes need among each other is always open.
 type FirewallSettings struct {
 	On         bool     `json:"on,omitempty" flag:"-" doc:"close all ports that are not needed. While it is off, the other settings are kept and have no effect"`
-	Kubernetes []string `json:"kubernetes,omitempty" label:"Kubernetes API from" placeholder:"203.0.113.0/24" empty:"everywhere" doc:"networks that may reach the Kubernetes API besides the manager, nodes and pods; or everywhere, or nobody"`
-	Talos      []string `json:"talos,omitempty" label:"Talos' API from" placeholder:"203.0.113.0/24" empty:"nobody" doc:"networks that may reach Talos' API besides the manager and control planes; or everywhere, or nobody"`
+	Kubernetes []string `json:"kubernetes,omitempty" flag:"kubernetes-cidr" label:"Kubernetes API from" placeholder:"203.0.113.0/24" empty:"everywhere" doc:"networks that may reach the Kubernetes API besides the manager, nodes and pods; or everywhere, or nobody"`
+	Talos      []string `json:"talos,omitempty" flag:"talos-cidr" label:"Talos' API from" placeholder:"203.0.113.0/24" empty:"nobody" doc:"networks that may reach Talos' API besides the manager and control planes; or everywhere, or nobody"`
 	Ports      []string `json:"ports,omitempty" flag:"port" form:"-" doc:"own ports, open on workers: 'web: tcp 80,443', optionally with 'from NETWORKS' or 'from cluster', and 'on controlplanes' or 'on all'; or just http, https, web or nodeports"`
-	Manager    []string `json:"manager,omitempty" label:"the manager connects from" placeholder:"198.51.100.7" empty:"measured" doc:"networks that all replicas of the manager connect from; or everywhere, or measured"`
+	Manager    []string `json:"manager,omitempty" flag:"manager-cidr" label:"the manager connects from" placeholder:"198.51.100.7" empty:"measured" doc:"networks that all replicas of the manager connect from; or everywhere, or measured"`
 	CNI        string   `json:"cni,omitempty" label:"CNI to come" values:"flannel,cilium,calico" doc:"a CNI whose ports are open before it runs; the one that runs is always let in"`
 	TalosOnly  bool     `json:"talosOnly,omitempty" label:"leave the provider's firewall alone" doc:"use only Talos' rules, and not the firewalls of Robot and the Cloud"`
 }

@@ -32,7 +32,7 @@ type NewGate struct {
 	URL        string `json:"url,omitempty" flag:"address" doc:"http or https, at a public address or at one of the cluster's nodes"`
 	Status     int    `json:"status,omitempty" doc:"expected HTTP status; absent: 200"`
 	For        string `json:"for,omitempty" doc:"how long it must pass without interruption; absent: 30s"`
-	Within     string `json:"within,omitempty" doc:"how long a roll-out waits for it before it asks a person; absent: 15m"`
+	Within     string `json:"within,omitempty" flag:"timeout" doc:"how long a roll-out waits for it before it asks a person; absent: 15m"`
 }
 
 // GateSeen is the result of evaluating a gate.

@@ -90,10 +90,10 @@ type LayerDraft struct {
 
 // LayerSave holds the options for saving a change to a layer.
 type LayerSave struct {
-	Why       string `json:"why,omitempty" doc:"reason; the history shows it"`
+	Why       string `json:"why,omitempty" flag:"reason" doc:"reason; the history shows it"`
 	Base      string `json:"base,omitempty" doc:"revision that you changed; a conflict if it is not the current one; none: never saved; absent: not checked"`
 	Draft     bool   `json:"draft,omitempty" doc:"save it as a draft; it may be broken"`
-	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with; parts that belong in the schematic stay in a comment"`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" doc:"rewrite the submitted patches for the Talos version they are used with; parts that belong in the schematic stay in a comment"`
 	// NextInstall allows a change that running nodes would not survive, such as disk encryption.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: it would break running nodes, which keep their configs"`
 }

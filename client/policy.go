@@ -13,7 +13,7 @@ type Policy struct {
 	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
 	Apply         bool     `json:"apply,omitempty" label:"apply saved settings in the windows" row:"applies settings" doc:"give nodes the saved settings in the windows, with a reboot if they need one; also if Talos is not upgraded"`
 	Approve       bool     `json:"approve,omitempty" label:"ask first" row:"asks first" doc:"a person approves each version, and each roll-out of saved settings; the policy asks as soon as there is one"`
-	Nodes         int      `json:"nodes,omitempty" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
+	Nodes         int      `json:"nodes,omitempty" flag:"max-nodes" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
 	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that get a version or saved settings first: their names, or a selector such as role=worker,location=fsn1; empty for none"`
 	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first; empty for none"`
 	Soak          string   `json:"soak,omitempty" label:"the others wait for" row:"others wait" placeholder:"72h" doc:"how long the others wait after the first nodes or the first cluster, like 72h"`

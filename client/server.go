@@ -182,7 +182,7 @@ type AssignmentChange struct {
 	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; empty: as for the cluster"`
 	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume"`
 	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`
-	Modernise     bool    `json:"modernise,omitempty" doc:"rewrite the patch for the Talos version of the cluster; parts that belong in the schematic stay in a comment"`
+	Modernise     bool    `json:"modernise,omitempty" flag:"migrate" doc:"rewrite the patch for the Talos version of the cluster; parts that belong in the schematic stay in a comment"`
 	Draft         bool    `json:"draft,omitempty" doc:"save it as a draft, even if the config would break; publish it before you install"`
 	NextInstall   bool    `json:"nextInstall,omitempty" form:"-" doc:"if the change would break its running node, save it for the node's next install"`
 	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if etcd still counts it as a member"`

@@ -15,11 +15,11 @@ func (cs *clientSuite) testOwnAccess(t *testing.T) {
 	admin.want("/usr/bin/env PATH=/nowhere "+binaryPath(t)+" talosctl demo -- version", 2, "talosctl is not installed")
 	admin.checkSignalReachesTalosctl()
 
-	admin.want("talos-manager cluster kubeconfig demo --user anna --rights edit --namespace default -f anna.yaml", 0)
+	admin.want("talos-manager cluster kubeconfig demo --user anna --role edit --namespace default -f anna.yaml", 0)
 	admin.want("kubectl --kubeconfig anna.yaml get secrets", 0)
 	admin.want("kubectl --kubeconfig anna.yaml get secrets -n kube-system", 1, "Forbidden")
 
-	reader := admin.withNewToken("auditor", "--role reader --secrets")
+	reader := admin.withNewToken("auditor", "--role reader --allow-secrets")
 	reader.want("talos-manager talosctl demo -- get members", 0, "control-plane-1")
 	reader.want("talos-manager talosctl demo -- etcd snapshot db", 1, "not authorized")
 	reader.want("talos-manager talosctl demo -- --context demo health --wait-timeout 5s", 7, "talos-manager cluster health demo")
@@ -31,7 +31,7 @@ func (cs *clientSuite) testOwnAccess(t *testing.T) {
 	operator.want("kubectl cordon worker-1", 0)
 	operator.want("kubectl uncordon worker-1", 0)
 	operator.want("kubectl get secrets -A", 1, "Forbidden")
-	admin.withNewToken("trusted", "--role operator --secrets").want("talos-manager talosctl demo -- etcd snapshot db", 0)
+	admin.withNewToken("trusted", "--role operator --allow-secrets").want("talos-manager talosctl demo -- etcd snapshot db", 0)
 
 	admin.want("talos-manager token delete operator", 0)
 	operator.forgetCertificates()

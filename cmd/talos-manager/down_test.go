@@ -25,14 +25,14 @@ func TestDownUndoesUpAndUpWorksAgain(t *testing.T) {
 	u.expect("talos-manager down prod --yes", 6, "has server rented", "--wipe")
 	u.reply("Type its name", "prod")
 	u.expect("talos-manager down prod --wipe --keep-record", 0, "server rented (cx33) stays", "Removed context admin@prod ")
-	u.expect("talos-manager account leftovers", 0, "server rented cx33 8.99 EUR")
+	u.expect("talos-manager orphan list", 0, "server rented cx33 8.99 EUR")
 
 	// One approval covers servers and record. The command has ended by then, and the manager is killed.
 	u.expect("talos-manager up prod --type cpx32 --location fsn1 --count 1 --yes", 0, "control planes prod-control-plane-2")
-	u.expect("talos-manager cluster approval prod --on && talos-manager down prod --yes </dev/null", 11)
+	u.expect("talos-manager approval enable prod && talos-manager down prod --yes </dev/null", 11)
 	u.expect("talos-manager down prod --keep-record --yes </dev/null", 5, "with its record")
 	u.expect("talos-manager operation approve $(talos-manager operation list --state asking -o json | jq -r '.items[0].id') "+
-		"--alone --reason 'the trial is over' </dev/null", 0)
+		"--break-glass --reason 'the trial is over' </dev/null", 0)
 	u.killManager()
 	u.expect("talos-manager down prod --yes", 0, "Removed context admin@prod ")
 	u.expect("talos-manager down prod --yes", 0, "already removed")

@@ -35,7 +35,7 @@ func TestAManagerMovesWithAllItKnows(t *testing.T) {
 	r.expect(8, "Host key verification failed", key, r.moveArgs("root@stranger")...)
 	r.expect(7, "sudo without a password", key, r.moveArgs("guest@server")...)
 	r.expect(5, "is in use", key, r.moveArgs("root@server", "--listen", r.proxy.Listener.Addr().String())...)
-	r.expect(3, "does not run on", key, r.moveArgs("root@server", "--program", r.dir+"/key.pub")...)
+	r.expect(3, "does not run on", key, r.moveArgs("root@server", "--binary", r.dir+"/key.pub")...)
 	r.expect(6, "add --yes", key, r.moveArgs("root@server", "--yes=false")...)
 	r.write(r.root+remoteData+"/seal.key", "another manager's")
 	r.expect(5, "a manager already", key, r.moveArgs("root@server")...)
@@ -96,7 +96,7 @@ func TestAnInterruptedMoveIsFinishedByTheSameCommand(t *testing.T) {
 	t.Parallel()
 	r := newMoveRig(t)
 	r.local.start()
-	move := r.moveArgs("root@server", "--program", r.dir+"/small-program")
+	move := r.moveArgs("root@server", "--binary", r.dir+"/small-program")
 	fault := func(text string) []string { return []string{"FAULT=" + text} }
 	createConfig := func(name string) {
 		if _, err := r.local.client.CreateConfig(t.Context(), client.NewConfig{Name: name}); err != nil {

@@ -66,7 +66,7 @@ func (c *realCluster) testUpgradeAll(t *testing.T) {
 		tier.Missing(t, "nodes in containers do not say which image of the factory they run")
 	}
 	want := image[strings.LastIndex(image, ":")+1:]
-	c.runExpectingCode(t, 0, c.rolloutArgs("cluster", "upgrade", realClusterName, "--talos", want)...)
+	c.runExpectingCode(t, 0, c.rolloutArgs("cluster", "upgrade", realClusterName, "--talos-version", want)...)
 	for _, n := range c.nodes {
 		if tag := n.talosVersion(t); tag != want {
 			t.Errorf("%s runs Talos %s", n.name, tag)

@@ -39,6 +39,6 @@ func TestUpCreatesAClusterFromNothingAndOrdersNothingTwice(t *testing.T) {
 	u.expect("cat second", 0, "workers prod-worker-2", "drops 1 unfilled order", "35.99 EUR net")
 	u.expect(up, 0, "Cluster prod is healthy: 5 nodes", "--count 6")
 	u.expectReadyNodes("prod-control-plane-1", "prod-control-plane-2", "prod-control-plane-3", "prod-worker-1", "prod-worker-2")
-	u.expect("talos-manager cluster firewall prod", 0, "firewall: on")
+	u.expect("talos-manager firewall show prod", 0, "firewall: on")
 	expectServers(5)
 }

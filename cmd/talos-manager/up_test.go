@@ -107,7 +107,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 		t.Error("the token is on the screen")
 	}
 
-	u.expect("talos-manager cluster firewall first on --port web --yes --wait && talos-manager cluster firewall first", 0, "firewall: on", "web workers tcp 80,443")
+	u.expect("talos-manager firewall enable first --port web --yes --wait && talos-manager firewall show first", 0, "firewall: on", "web workers tcp 80,443")
 	u.expect("talos-manager up --firewall=false", 2, "is for a new cluster")
 
 	// The computer restarts, and the user has switched to another context.
@@ -125,7 +125,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 	u.expect("talos-manager up second --servers worker-1 --yes", 6, "it belongs to cluster first")
 
 	// The manager loses its data. A new one must leave the running nodes alone. A Cloud firewall would keep it from their rescue systems.
-	u.expect("talos-manager cluster firewall first off --yes --wait", 0)
+	u.expect("talos-manager firewall disable first --yes --wait", 0)
 	u.killManager()
 	u.expect("rm -r .local && talos-manager up", 4, "is not in "+u.dataDir, "talos-manager context remove local")
 	u.expect("talos-manager context remove local && export HCLOUD_TOKEN="+u.lab.token, 0)
@@ -174,7 +174,7 @@ func TestUpInAScriptSurvivesKillsAndAFailedInstall(t *testing.T) {
 	u.expect(up, 0, "Cluster prod is healthy: 2 nodes", "Added context admin@prod-2", "use-context work")
 	u.expectReadyNodes("a", "b")
 	u.expect("kubectl config view", 0, "server: https://"+taken+" name: prod ", "name: work")
-	u.expect("talos-manager cluster firewall prod", 0, "firewall: off")
+	u.expect("talos-manager firewall show prod", 0, "firewall: off")
 	u.expectInstalls(2)
 	if late.BootCount() > 1 {
 		t.Error("--servers all took a server that was rented after the cluster had begun")

@@ -31,7 +31,7 @@ func TestUpOffersAChoiceAfterSoldOutAndAfterALimit(t *testing.T) {
 
 	u.expect(up+"3 --yes", 10, "To stay at 2 servers: "+up+"2")
 	u.expect(up+"2", 0, "drops 1 unfilled order", "is healthy: 2 nodes")
-	u.expect("talos-manager server orders | grep -c wanted", 1)
+	u.expect("talos-manager order list | grep -c wanted", 1)
 	if all := cloud.Ledger(u.lab.token); len(all) != 3 {
 		t.Errorf("Hetzner has created %+v", all)
 	}

@@ -92,4 +92,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: a backup is due since {{ $value | humanizeDuration }}"
-          description: "`talos-manager cluster backup now {{ $labels.cluster }}` makes one, or says why it cannot."
+          description: "`talos-manager cluster backup create {{ $labels.cluster }}` makes one, or says why it cannot."

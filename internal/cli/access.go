@@ -34,7 +34,7 @@ var accessList = listCommand[client.Access]{
 	ListIn:  (*client.Client).Accesses,
 	Noun:    "talosconfigs or kubeconfigs",
 	HintIn: func(cluster string) string {
-		return "talos-manager cluster talosconfig " + cluster + " --role os:reader --lasts 30d"
+		return "talos-manager cluster talosconfig " + cluster + " --role os:reader --expires 30d"
 	},
 	Write: func(t *term.Table, all []client.Access) {
 		t.Header("FOR", "OPENS", "AS", "ENDS", "FETCHED BY")

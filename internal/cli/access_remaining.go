@@ -24,7 +24,7 @@ somebody has left in a cluster: service account tokens, bindings, pods. Nor can 
 of etcd: see docs/security.md.
 
 It also lists former holders of read-only Talos certificates. They could read the join token and the Secrets of inline manifests.`,
-		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --person anna",
+		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --user anna",
 		Args:    expectArgs("[CLUSTER]"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) > 0 {
@@ -44,7 +44,7 @@ It also lists former holders of read-only Talos certificates. They could read th
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&filter.Person, "person", "", "only of this person, who may have been removed")
+	cmd.Flags().StringVar(&filter.Person, "user", "", "only of this person, who may have been removed")
 	return cmd
 }
 

@@ -61,7 +61,6 @@ certificates of the cluster become its nodes.`,
 	p.markServerFlag(cmd, "nodes", anyServer)
 	f.BoolVar(&a.DryRun, "dry-run", false, "only show what would be taken over")
 	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over even if differences remain")
-	addFlagAlias(f, "plan", "dry-run")
 	return cmd
 }
 

@@ -7,17 +7,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/cli/progress"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) clusterApproval() *cobra.Command {
 	var on, off bool
 	cmd := &cobra.Command{
-		Use: "approval CLUSTER", Short: "Show or set whether a cluster requires a second person's yes",
-		Long: `With approvals on, what loses data or takes a control plane away waits until a second person says yes with operation approve.
-Who is alone goes on with a written reason, and all others are told. Switching approvals off needs a yes, too.`,
-		Example: "  talos-manager cluster approval prod\n  talos-manager cluster approval prod --on",
-		Args:    expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		Use: "approval CLUSTER", Short: "Require approvals for destructive operations",
+		Long: `With approvals enabled, an operation that deletes data or removes a control plane waits until a second user
+runs "operation approve". If no approver is available, you can override the approval with --break-glass and a reason.
+Disabling approvals also needs approval.`,
+		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			var a client.Approval
 			switch {
@@ -53,13 +55,28 @@ func (p *program) showApproval(a client.Approval) error {
 	})
 }
 
-// continueAlone implements operation approve --alone.
+// continueAlone implements operation approve --break-glass.
 func (p *program) continueAlone(ctx context.Context, c *client.Client, ids []string, reason string, w waitFlags) error {
 	if len(ids) > 1 {
-		return &term.UsageError{Text: "operation approve: --alone takes one operation", Hint: "give the reason for each"}
+		return &term.UsageError{Text: "operation approve: --break-glass takes one operation", Hint: "give the reason for each"}
 	}
 	w.single = true
 	return p.continueOperation(ctx, c, ids[0], w, func(ctx context.Context, id string) (client.Operation, error) {
 		return c.ContinueAlone(ctx, id, reason)
 	})
+}
+
+func (p *program) operationReject() *cobra.Command {
+	cmd := p.operationCancel()
+	cmd.Use, cmd.Short, cmd.Long = "reject OPERATION", "Reject an operation that awaits approval, and cancel it", ""
+	cmd.Example = "  talos-manager operation reject ID"
+	cmd.PreRunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		op, err := c.Operation(ctx, args[0])
+		if err != nil || progress.AwaitsApproval(op) {
+			return err
+		}
+		return fleet.Errorf(fleet.Conflict, "operation %s is not awaiting approval", op.ID).
+			WithHint("to stop it anyway, use operation cancel")
+	})
+	return cmd
 }

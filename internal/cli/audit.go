@@ -25,7 +25,7 @@ func (p *program) auditListCommand() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "Search the audit log, newest first",
-		Example: "  talos-manager audit list --cluster prod --since 24h\n  talos-manager audit list --person anna --result refused", Args: expectArgs(),
+		Example: "  talos-manager audit list --cluster prod --since 24h\n  talos-manager audit list --user anna --result refused", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			f, err := flags.filter(p.Now())
 			if err != nil {
@@ -160,10 +160,10 @@ type auditFlags struct {
 
 func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.Person, "person", "", "only by this person or token")
+	fs.StringVar(&f.Person, "user", "", "only by this person or token")
 	fs.StringVar(&f.Action, "action", "", "only this action, like rule.create; or all that begin with rule.")
 	fs.StringVar(&f.Cluster, "cluster", "", "only in this cluster, also a deleted one")
-	fs.StringVar(&f.Way, "way", "", "only by this way: page, api, command, kubeconfig or manager")
+	fs.StringVar(&f.Way, "source", "", "only by this way: page, api, command, kubeconfig or manager")
 	fs.StringVar(&f.Result, "result", "", "only with this result: done, refused, failed or unknown")
 	fs.StringVar(&f.Search, "search", "", "only with this in the text, object, address, request, operation, options, mark or changes")
 	fs.StringVar(&f.since, "since", "", "only from this time on: 24h, 2026-03-01 or 2026-03-01T14:00:00Z")
@@ -171,7 +171,7 @@ func (f *auditFlags) register(p *program, cmd *cobra.Command) {
 	fs.Int64Var(&f.Before, "before", 0, "only entries before this number")
 	fs.Int64Var(&f.After, "after", 0, "only entries after this number")
 	p.completeFlag(cmd, "cluster", clusterNames)
-	completeFlagValues(cmd, "way", "page", "api", "command", "kubeconfig", "manager")
+	completeFlagValues(cmd, "source", "page", "api", "command", "kubeconfig", "manager")
 	completeFlagValues(cmd, "result", "done", "refused", "failed", "unknown")
 }
 
@@ -189,7 +189,7 @@ func parsePastTime(flag, text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if age, err := time.ParseDuration(text); err == nil {
+	if age, err := fleet.ParseSpan(text); err == nil {
 		return now.Add(-age), nil
 	}
 	for _, layout := range []string{time.DateOnly, term.LayoutToMinute, time.RFC3339} {

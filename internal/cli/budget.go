@@ -14,10 +14,10 @@ import (
 
 func (p *program) accountBudgets() *cobra.Command {
 	return &cobra.Command{
-		Use: "budgets [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how much of their rate limits accounts have left",
+		Use: "rate-limits [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how much of their rate limits accounts have left",
 		Long: `Show how many calls the provider still allows each account: restarts, rescue systems and all others. The manager counts them
 itself. Operations that need more calls wait.`,
-		Example: "  talos-manager account budgets\n  talos-manager account budgets robot -o json", Args: expectArgs("[ACCOUNT]..."),
+		Example: "  talos-manager account rate-limits\n  talos-manager account rate-limits robot -o json", Args: expectArgs("[ACCOUNT]..."),
 		ValidArgsFunction: p.completeArgs(accountNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, refs []string) (err error) {
 			if len(refs) == 0 {

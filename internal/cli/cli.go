@@ -108,11 +108,11 @@ func (p *program) suggestCommand(err error) string {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		suggested = e.Way
 	}
-	flag := map[string]string{"modernise": "--modernise", "nextInstall": "--next-install"}[suggested]
+	flag := map[string]string{"modernise": "--migrate", "nextInstall": "--next-install"}[suggested]
 	if flag == "" {
 		return ""
 	}
-	if slices.Contains(p.args, "modernise") { // the patch is in the form of a pending upgrade
+	if p.cmd.Name() == "migrate" { // the patch is in the form of a pending upgrade
 		flag = "--draft"
 	}
 	if p.cmd.Flags().Lookup(strings.TrimPrefix(flag, "--")) == nil {
@@ -174,7 +174,7 @@ func hintOf(err error) string {
 	return clierr.HintOf(err)
 }
 
-// exitCode maps an error to its exit code. The help of talos-manager lists the same codes.
+// exitCode maps an error to its exit code. exitCodesHelp lists the same codes.
 func exitCode(err error) int {
 	if _, ok := errors.AsType[*term.UsageError](err); ok {
 		return 2
@@ -216,19 +216,17 @@ func exitCode(err error) int {
 // name in brackets is optional.
 func expectArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		minArgs, maxArgs := 0, len(names)
+		required := lists.Filter(names, func(name string) bool { return !strings.HasPrefix(name, "[") })
+		maxArgs := len(names)
 		for _, n := range names {
-			if !strings.HasPrefix(n, "[") {
-				minArgs++
-			}
 			if strings.HasSuffix(n, "...") {
 				maxArgs = len(args)
 			}
 		}
 		u := &term.UsageError{Hint: cmd.UseLine() + "; more with --help"}
 		switch {
-		case len(args) < minArgs:
-			u.Text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(names[len(args)], "..."))
+		case len(args) < len(required):
+			u.Text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(required[len(args)], "..."))
 		case len(args) > maxArgs:
 			u.Text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[maxArgs])
 		default:

@@ -55,8 +55,6 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	f := cmd.Flags()
 	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
 	addStructFlags(cmd, client.NewCluster{})
-	addFlagAlias(f, "talos", "talos-version")
-	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -195,7 +193,7 @@ At a terminal, you confirm it by its name, or with --yes.`,
 	}
 	addStructFlags(cmd, client.ClusterEndpoint{})
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
-	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what it would do")
 	w.addFlags(cmd)
 	return cmd
 }

@@ -41,7 +41,7 @@ var backupList = listCommand[client.Backup]{
 	Names:   clusterNames,
 	ListIn:  (*client.Client).Backups,
 	Noun:    "backups",
-	HintIn:  func(cluster string) string { return "talos-manager cluster backup now " + cluster },
+	HintIn:  func(cluster string) string { return "talos-manager cluster backup create " + cluster },
 	Write: func(t *term.Table, all []client.Backup) {
 		t.Header("ID", t.TimeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
 		for _, b := range all {
@@ -61,13 +61,13 @@ var backupList = listCommand[client.Backup]{
 func (p *program) backupPlan() *cobra.Command {
 	var secret bool
 	cmd := &cobra.Command{
-		Use: "plan CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
+		Use: "schedule CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
 		Long: `Show where backups of a cluster go, who can read them, and how long they are kept. Flags change only what they name.
 The manager tests the destination before it saves the plan.
 Create the recipient's key on a computer outside the cluster, and keep it there: age-keygen -o backups.key`,
-		Example: `  talos-manager cluster backup plan prod --to /var/lib/talos-manager/backups --recipient "$(age-keygen -y backups.key)" --every 6h --keep-for 90d
-  talos-manager cluster backup plan prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient "$(age-keygen -y backups.key)" < secret
-  talos-manager cluster backup plan prod --every ''`,
+		Example: `  talos-manager cluster backup schedule prod --to /var/lib/talos-manager/backups --recipient "$(age-keygen -y backups.key)" --every 6h --keep-for 90d
+  talos-manager cluster backup schedule prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient "$(age-keygen -y backups.key)" < secret
+  talos-manager cluster backup schedule prod --every ''`,
 		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
@@ -124,7 +124,7 @@ func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (cli
 		}
 	}
 	if ref == "" {
-		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("take one: talos-manager cluster backup now %s --wait", cluster)
+		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("take one: talos-manager cluster backup create %s --wait", cluster)
 	}
 	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("list them: talos-manager cluster backup list %s", cluster)
 }
@@ -172,7 +172,7 @@ Nothing stays on this computer.`,
 				return clierr.WithFileName(b.Name, err)
 			}
 			if isRecorded && facts.Revision != b.Revision {
-				return clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
+				return clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup create %s", args[0]))
 			}
 			p.Notef("its etcd snapshot is intact: revision %d, members %s. Other files: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
@@ -186,10 +186,10 @@ Nothing stays on this computer.`,
 func (p *program) backupGet() *cobra.Command {
 	var id, key, directory string
 	cmd := &cobra.Command{
-		Use: "get CLUSTER --identity FILE", Short: "Download a backup and extract it to a folder",
+		Use: "download CLUSTER --identity FILE", Short: "Download a backup and extract it to a folder",
 		Long: `Download a backup, decrypt it with the key of its recipient, and extract it to a folder: etcd.db, secrets.yaml, about.json, and the machine configs of
 the control planes. To recover a cluster that has lost its etcd: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
-		Example: "  talos-manager cluster backup get prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		Example: "  talos-manager cluster backup download prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			identity, err := p.readIdentityFile(key)
 			if err != nil {
@@ -217,7 +217,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 	}
 	addBackupFlag(cmd, &id)
 	cmd.Flags().StringVar(&key, "identity", "", "file with the secret key of the recipient")
-	cmd.Flags().StringVarP(&directory, "directory", "d", "", "folder to create and write to; by default named after the backup")
+	cmd.Flags().StringVarP(&directory, "dir", "d", "", "folder to create and write to; by default named after the backup")
 	must(cmd.MarkFlagRequired("identity"))
 	must(cmd.MarkFlagFilename("identity"))
 	return cmd
@@ -252,7 +252,7 @@ func downloadBackup(ctx context.Context, c *client.Client, cluster string, b cli
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); b.SHA256 != "" && got != b.SHA256 {
 		file.Close()
-		return nil, clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
+		return nil, clierr.WithFileName(b.Name, fleet.Errorf(fleet.Invalid, "it has changed: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup create %s", cluster))
 	}
 	_, err = file.Seek(0, io.SeekStart)
 	return file, err

@@ -20,7 +20,7 @@ import (
 func (p *program) backupDrill() *cobra.Command {
 	var ref, key, dir string
 	cmd := &cobra.Command{
-		Use: "drill CLUSTER", Short: "Run a restore test of a backup on this computer",
+		Use: "test CLUSTER", Short: "Run a restore test of a backup on this computer",
 		Long: `Run a restore test: download a backup, decrypt it, and start the cluster's versions of etcd and the Kubernetes API from it
 on this computer. The test counts nodes and namespaces, and decrypts every Secret with the keys in the backup. It shows no
 Secret, and deletes everything afterwards.
@@ -28,7 +28,7 @@ Secret, and deletes everything afterwards.
 The cluster does not notice: both programs listen on loopback only, and no controllers run. The manager records the result.
 This needs Linux, 1 GB of memory, and on the first run access to the image registry. Without these, the backup is only verified and the
 command reports "not started". It then exits with an error, as it does if the test fails.`,
-		Example: "  talos-manager cluster backup drill prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		Example: "  talos-manager cluster backup test prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			identity, err := p.readIdentityFile(key)
 			if err != nil {

@@ -185,7 +185,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 			}
 		}
 	}
-	says("no backup", 4, "", []string{"has no backup yet", "cluster backup now prod"})
+	says("no backup", 4, "", []string{"has no backup yet", "cluster backup create prod"})
 	d.addBackup(t, "good.tar.age", data, config)
 	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is whole", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "does this machine reach the registry?"})
 	says("another key", 6, "", []string{"this key does not open the backup"}, "--identity", other)
@@ -193,7 +193,7 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 	says("a folder that cannot be", 1, "", []string{"not a directory"}, "--cache-dir", filepath.Join(other, "x"))
 
 	d.addBackup(t, "foreign.tar.age", foreign, config)
-	says("a snapshot of another cluster", 3, fleet.DrillFailed, []string{"of another cluster", "cluster backup now prod"})
+	says("a snapshot of another cluster", 3, fleet.DrillFailed, []string{"of another cluster", "cluster backup create prod"})
 	if err := os.Truncate(filepath.Join(d.dir, "good.tar.age"), 1000); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func (p *program) clusterUpdate() *cobra.Command {
 		Long: `Change the settings of a cluster. What you do not give stays as it is; an empty config or schematic removes it. The manager
 refuses a change that would break a server. No machine changes. Nodes that run keep their versions until you upgrade them
 with cluster upgrade. New nodes get the Talos version that you give here.`,
-		Example: "  talos-manager cluster update prod --config base --why 'patches in one place'\n  talos-manager cluster update prod --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run",
+		Example: "  talos-manager cluster update prod --config base --reason 'patches in one place'\n  talos-manager cluster update prod --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run",
 		Args:    expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
@@ -29,7 +29,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
-	completeFlagValues(cmd, "config-form", machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
+	completeFlagValues(cmd, "config-version", machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		change := requestFromFlags[client.ClusterChange](cmd)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
@@ -44,7 +44,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		}
 		p.Notef("cluster %s saved; this changes no machine", v.Name)
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
-			p.Notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
+			p.Notef("Kubernetes is %s; to finish that: talos-manager cluster upgrade-k8s %s --kubernetes-version %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
 		if change.LoadBalancer != nil && v.BalancerEndpoint != "" && v.BalancerEndpoint != v.Endpoint {
 			p.Notef("its endpoint stays; to use the load balancer: %s", fleet.Command("cluster endpoint", v.Name, v.BalancerEndpoint))
@@ -122,9 +122,9 @@ func upgradeLintError(l client.UpgradeLint) error {
 	if len(reasons) == 0 {
 		return nil
 	}
-	hint := fmt.Sprintf("rewrite them as drafts, and publish these with the upgrade: talos-manager patch modernise LAYER PATCH --talos-version %s --draft", l.To)
+	hint := fmt.Sprintf("rewrite them as drafts, and publish these with the upgrade: talos-manager patch migrate LAYER PATCH --talos-version %s --draft", l.To)
 	if l.Form != "" {
-		hint = fmt.Sprintf("the upgrade can bring them up to date, and shows it before: talos-manager cluster upgrade %s --talos %s --modernise --plan", l.Cluster.Name, l.To)
+		hint = fmt.Sprintf("the upgrade can bring them up to date, and shows it before: talos-manager cluster upgrade %s --talos-version %s --migrate --plan", l.Cluster.Name, l.To)
 	}
 	return &client.Error{
 		Kind: client.Invalid, Message: fmt.Sprintf("cluster %s: Talos %s %s", l.Cluster.Name, l.To, strings.Join(reasons, ", and ")), Hint: hint,

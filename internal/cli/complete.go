@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
@@ -23,21 +22,6 @@ func withDescendingKeys(keys []string) []string {
 	}
 	return all
 }
-
-// addFlagAlias keeps a flag's old name working as a hidden alias.
-func addFlagAlias(flags *pflag.FlagSet, old, current string) {
-	f := flags.Lookup(current)
-	flags.AddFlag(&pflag.Flag{Name: old, Usage: "the same as --" + current, Value: &flagAlias{f.Value, flags, current}, NoOptDefVal: f.NoOptDefVal, Hidden: true})
-}
-
-// flagAlias is a flag value that sets another flag.
-type flagAlias struct {
-	pflag.Value
-	flags *pflag.FlagSet
-	name  string
-}
-
-func (a *flagAlias) Set(value string) error { return a.flags.Set(a.name, value) }
 
 // completePositional completes the nth argument from the nth list.
 func (p *program) completePositional(lists ...nameLister) cobra.CompletionFunc {

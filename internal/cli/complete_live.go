@@ -159,10 +159,10 @@ func (p *program) completeServiceAction(cmd *cobra.Command, args []string, word 
 	return p.completeArgs(serverNames, false)(cmd, args, word)
 }
 
-// completeLoggedServices completes --service with the services of the first node in --node, or else of a control plane.
+// completeLoggedServices completes --service with the services of the first node in --nodes, or else of a control plane.
 func (p *program) completeLoggedServices(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	names, directive := p.completeArgs(func(ctx context.Context, c *client.Client) ([]string, error) {
-		if nodes, _ := cmd.Flags().GetStringSlice("node"); len(nodes) > 0 {
+		if nodes, _ := cmd.Flags().GetStringSlice("nodes"); len(nodes) > 0 {
 			return serviceNames("")(ctx, c, nodes[0])
 		}
 		l, err := c.Servers(ctx, client.ServerFilter{Role: client.ControlPlane, States: []string{"ready"}, Limit: 1})

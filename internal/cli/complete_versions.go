@@ -14,14 +14,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// completeVersionFlags completes --talos-version and --kubernetes-version, also under their other names.
+// completeVersionFlags completes --talos-version and --kubernetes-version, unless they have a completion.
 func (p *program) completeVersionFlags(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		name := f.Name
-		if alias, ok := f.Value.(*flagAlias); ok {
-			name = alias.name
+		if _, isSet := cmd.GetFlagCompletionFunc(f.Name); isSet {
+			return
 		}
-		switch name {
+		switch f.Name {
 		case "talos-version":
 			must(cmd.RegisterFlagCompletionFunc(f.Name, p.completeTalosVersions()))
 		case "kubernetes-version":

@@ -27,7 +27,6 @@ func addConfigContentFlags(cmd *cobra.Command) {
 	f.String("patch-control-plane", "", "patch for control planes, YAML or @FILE")
 	f.String("patch-worker", "", "patch for workers, YAML or @FILE")
 	addStructFlags(cmd, client.ConfigContents{})
-	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	f.Bool("no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
 }
 

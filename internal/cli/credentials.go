@@ -39,7 +39,7 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 		merge: creds.MergeTalosconfig, envVar: "TALOSCONFIG", homePath: []string{".talos", "config"}, api: "talos",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.StringSliceVar(&n.As, "role", nil, "what it may do: os:admin, os:operator, os:reader, os:etcd:backup (default os:admin)")
-			f.StringVar(&n.For, "for", "", "who will use it, for cluster access list")
+			f.StringVar(&n.For, "user", "", "who will use it, for cluster access list")
 			f.StringSliceVar(&n.Endpoints, "endpoints", nil, "addresses that talosctl connects to (default the control planes)")
 			f.StringSliceVar(&n.Nodes, "nodes", nil, "default nodes for talosctl")
 		},
@@ -70,16 +70,16 @@ With --user, issue a kubeconfig that lasts. Without either, fetch an admin kubec
 		merge: creds.MergeKubeconfig, envVar: "KUBECONFIG", homePath: []string{".kube", "config"}, api: "kubernetes",
 		addFlags: func(f *pflag.FlagSet, n *client.NewAccess) {
 			f.BoolVar(&login, "login", false, "use your login to the manager, instead of a certificate that lasts")
-			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from --rights or your own bindings")
-			f.StringVar(&n.Rights, "rights", "", "what the user may do: view, edit or admin; the manager makes the binding")
-			f.StringVar(&n.Namespace, "namespace", "", "where --rights apply (default the whole cluster); edit needs one")
+			f.StringVar(&n.For, "user", "", "issue it for this user, whose rights come from --role or your own bindings")
+			f.StringVar(&n.Rights, "role", "", "what the user may do: view, edit or admin; the manager makes the binding")
+			f.StringVar(&n.Namespace, "namespace", "", "where --role apply (default the whole cluster); edit needs one")
 			f.StringSliceVar(&n.As, "group", nil, "groups of the user that --user names")
 		},
 	})
 	cmd.Example = "  talos-manager cluster kubeconfig prod --login --merge\n" + cmd.Example +
-		"\n  talos-manager cluster kubeconfig prod --user anna --rights edit --namespace shop --lasts 30d -f prod-anna.yaml"
-	completeFlagValues(cmd, "rights", fleet.KubernetesRoles()...)
-	for _, flag := range []string{"user", "rights", "namespace", "group", "lasts"} {
+		"\n  talos-manager cluster kubeconfig prod --user anna --role edit --namespace shop --expires 30d -f prod-anna.yaml"
+	completeFlagValues(cmd, "role", fleet.KubernetesRoles()...)
+	for _, flag := range []string{"user", "role", "namespace", "group", "expires"} {
 		cmd.MarkFlagsMutuallyExclusive("login", flag)
 	}
 	return cmd
@@ -140,7 +140,7 @@ context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.en
 	cmd.Flags().StringVarP(&file, "file", "f", "", "write it to this file")
 	cmd.Flags().BoolVar(&merge, "merge", false, "add it to the file, and keep the other clusters in it")
 	kind.addFlags(cmd.Flags(), &request)
-	cmd.Flags().StringVar(&request.Lasts, "lasts", "", "how long it is valid, like 12h or 30d (default a year)")
+	cmd.Flags().StringVar(&request.Lasts, "expires", "", "how long it is valid, like 12h or 30d (default a year)")
 	cmd.Flags().BoolVar(&force, "force", false, "replace the file; with --merge: only another cluster of the same name in it")
 	must(cmd.MarkFlagFilename("file"))
 	return cmd
@@ -179,7 +179,7 @@ func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster str
 		return k.fetch(c)(ctx, cluster)
 	}
 	if k.api == "kubernetes" && request.For == "" {
-		return nil, &term.UsageError{Text: "--rights, --group and --lasts need --user: a control plane issues the admin kubeconfig", Hint: "name the user with --user"}
+		return nil, &term.UsageError{Text: "--role, --group and --expires need --user: a control plane issues the admin kubeconfig", Hint: "name the user with --user"}
 	}
 	issued, err := c.GiveAccess(ctx, cluster, request)
 	return []byte(issued.Config), err

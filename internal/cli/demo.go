@@ -40,7 +40,7 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 	f.BoolVar(&o.Expose, "expose", false, "make every simulated API reachable on this computer, for hcloud, talosctl and kubectl")
 	f.Float64Var(&o.Speed, "speed", 20, "how many times faster than real time the simulation runs")
 	f.StringVar(&o.Listen, "listen", "", "address of the manager; the default is 127.0.0.1:8080, or a free port if that is taken")
-	f.DurationVar(&o.Timeout, "within", o.Timeout, "give up if the cluster is not healthy by then; 0 is 10m")
+	f.DurationVar(&o.Timeout, "timeout", o.Timeout, "give up if the cluster is not healthy by then; 0 is 10m")
 	must(cmd.MarkFlagDirname("dir"))
 	completeFlagValues(cmd, "story", demo.Stories...)
 

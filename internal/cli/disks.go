@@ -12,10 +12,10 @@ import (
 func (p *program) serverOpenDisks() *cobra.Command {
 	var duration string
 	cmd := &cobra.Command{
-		Use: "open-disks SERVER", Short: "Allow unlocking a server's encrypted disks from any address for a while",
+		Use: "unlock-disks SERVER", Short: "Allow unlocking a server's encrypted disks from any address for a while",
 		Long: `Allow unlocking a server's encrypted disks from any address for a while. If kms-listen is set, the manager unlocks disks
 that have a kms key, but only for requests from the server's own addresses. A server behind a router, or with a new address, needs this for its next boot.`,
-		Example: "  talos-manager server open-disks worker-1 --lasts 30m", Args: expectArgs("SERVER"), ValidArgsFunction: p.completeArgs(serverNames, false),
+		Example: "  talos-manager server unlock-disks worker-1 --expires 30m", Args: expectArgs("SERVER"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			w, err := c.OpenDisks(ctx, args[0], duration)
 			if err != nil {
@@ -25,6 +25,6 @@ that have a kms key, but only for requests from the server's own addresses. A se
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&duration, "lasts", "1h", "how long")
+	cmd.Flags().StringVar(&duration, "expires", "1h", "how long")
 	return cmd
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,14 +9,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Every command in the README and the manual exists and accepts the flags and arguments shown. Every feature has a page.
 func TestCommandsOfTheDocsExist(t *testing.T) {
 	t.Parallel()
 	pages := []string{"../../README.md"}
-	for _, of := range []string{"*.md", "how-to-add/*.md"} {
-		some, err := filepath.Glob("../../docs/" + of)
+	for _, of := range []string{"docs/*/*.md", "docs/development/how-to-add/*.md", "examples/*/*.md"} {
+		some, err := filepath.Glob("../../" + of)
 		if err != nil || len(some) == 0 {
 			t.Fatalf("%s: %v", of, err)
 		}
@@ -24,6 +27,9 @@ func TestCommandsOfTheDocsExist(t *testing.T) {
 
 	n, manual := 0, ""
 	for _, page := range pages {
+		if page == referencePage { // it has every command, and its examples have their own test
+			continue
+		}
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -57,7 +63,12 @@ func validateCommandLine(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.ParseFlags(rest); err != nil {
+	if err := c.ParseFlags(rest); errors.Is(err, pflag.ErrHelp) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := checkCurrentForm(c, args); err != nil {
 		return err
 	}
 	if left := c.Flags().Args(); c.HasSubCommands() && len(left) > 0 {
@@ -65,6 +76,25 @@ func validateCommandLine(args []string) error {
 	}
 	return c.ValidateArgs(c.Flags().Args())
 }
+
+// checkCurrentForm rejects the hidden, former names of commands and flags.
+func checkCurrentForm(c *cobra.Command, args []string) error {
+	line := strings.Join(args, " ") + " "
+	isRenamed := func(r fleet.Rename) bool { return r.Word == "" && strings.HasPrefix(line, r.Released+" ") }
+	if isHidden(c) && c.Name() != "credential" || slices.ContainsFunc(fleet.Renames, isRenamed) {
+		return errors.New("this is the former name of a command")
+	}
+	for _, arg := range args {
+		name, _, _ := strings.Cut(arg, "=")
+		name, isFlag := strings.CutPrefix(name, "--")
+		if f := c.Flag(name); isFlag && f != nil && (f.Hidden || f.Name != name) {
+			return fmt.Errorf("%s is the former name of a flag", arg)
+		}
+	}
+	return nil
+}
+
+func isHidden(c *cobra.Command) bool { return c.Hidden || c.HasParent() && isHidden(c.Parent()) }
 
 var (
 	consoleBlockPattern  = regexp.MustCompile("(?ms)^```console\n(.*?)^```")

@@ -76,9 +76,9 @@ secrets, or [secret].`,
 	})
 
 	p.addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
-	addDryRunFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
+	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only show the patch that your change becomes")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the whole machine config, or - for stdin; no editor opens")
-	cmd.Flags().StringVar(&e.Why, "why", "", "reason, for the history")
+	cmd.Flags().StringVar(&e.Why, "reason", "", "reason, for the history")
 	addNextInstallFlag(cmd, &e.NextInstall)
 	w.addFlags(cmd)
 	return cmd

@@ -15,8 +15,10 @@ import (
 )
 
 func (p *program) etcdCommand() *cobra.Command {
-	return p.newGroupCommand("etcd", "etcd of running clusters: members, leader, alarms", "", append(p.verbCommands("etcd"),
-		p.etcdMembers(), p.etcdStatus(), p.etcdAlarms(), p.etcdForfeit(), p.etcdRemove(), p.etcdSnapshots())...)
+	return p.newGroupCommand("etcd", "Inspect, repair and restore etcd",
+		`Inspect and repair etcd. To back it up, see "cluster backup". To restore etcd from a snapshot, or after quorum
+is lost, see "cluster recover".`, append(p.verbCommands("etcd"),
+			p.etcdMembers(), p.etcdStatus(), p.etcdAlarms(), p.etcdForfeit(), p.etcdRemove(), p.etcdSnapshots())...)
 }
 
 const etcdHelp = "Each member is queried separately. If there is a problem, the error names it and suggests a fix, and the exit code is 1."
@@ -72,10 +74,9 @@ func (p *program) etcdStatus() *cobra.Command {
 func (p *program) etcdAlarms() *cobra.Command {
 	var disarm bool
 	cmd := &cobra.Command{
-		Use: "alarms CLUSTER", Short: "List the alarms of etcd, or disarm them",
-		Long: `List the alarms of etcd. After the alarm NOSPACE, etcd rejects writes until you free space and disarm it: first
-talos-manager etcd defragment, then --disarm. This disarms the alarms of all members.`,
-		Example: "  talos-manager etcd alarms prod\n  talos-manager etcd alarms prod --disarm", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		Use: "alarms CLUSTER", Short: "List the alarms of etcd",
+		Long:    `After a NOSPACE alarm, etcd rejects writes. Free space with "etcd defragment", then run "etcd disarm".`,
+		Example: "  talos-manager etcd alarms prod", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			fetch := c.Etcd
 			if disarm {

@@ -32,8 +32,8 @@ func (p *program) extensionInit() *cobra.Command {
 		Long: `Create an extension in a new folder: its manifest, the file of its service, and a place for its program.
 
 A program is a static Linux program, or a script together with what runs it. You can give one for each architecture.`,
-		Example: `  talos-manager extension init hello-world --program ./hello --author "Platform team"
-  talos-manager extension init hello-world --program ./hello-amd64 --program ./hello-arm64`, Args: expectArgs("NAME"),
+		Example: `  talos-manager extension init hello-world --binary ./hello --author "Platform team"
+  talos-manager extension init hello-world --binary ./hello-amd64 --binary ./hello-arm64`, Args: expectArgs("NAME"),
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		t.Name = args[0]
@@ -55,11 +55,11 @@ A program is a static Linux program, or a script together with what runs it. You
 	}
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", "", "folder; the default is the name")
-	f.StringArrayVar(&t.Programs, "program", nil, "program that the service runs, may be given once for each architecture")
+	f.StringArrayVar(&t.Programs, "binary", nil, "program that the service runs, may be given once for each architecture")
 	f.StringVar(&t.Version, "version", "", `version of the extension (default "v1.0.0")`)
 	f.StringVar(&t.Author, "author", "", "who made it")
 	f.StringVar(&t.Description, "description", "", "what it is for")
-	f.StringVar(&t.Talos, "talos", "", `Talos versions that it works on (default ">= v1.6.0")`)
+	f.StringVar(&t.Talos, "talos-version", "", `Talos versions that it works on (default ">= v1.6.0")`)
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd
 }

@@ -91,7 +91,7 @@ func (p *program) addExtensionFlags(cmd *cobra.Command, o *extensionOperation) {
 	cmd.Flags().StringVar(&o.cluster, "cluster", "", "for all nodes of this cluster")
 	cmd.Flags().StringVar(&o.server, "server", "", "for this server only")
 	p.addOptionFlags(cmd, o.onCluster)
-	addDryRunFlag(cmd, &o.dryRun, "only show what it would do (or --plan)")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what it would do")
 	o.addFlags(cmd)
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.markServerFlag(cmd, "server", anyServer)
@@ -103,7 +103,7 @@ func (o extensionOperation) checkFlags(cmd *cobra.Command) error {
 	if (o.cluster == "") == (o.server == "") {
 		return &term.UsageError{Text: command + ": give either --cluster or --server", Hint: cmd.CommandPath() + " EXTENSION --cluster CLUSTER"}
 	}
-	for _, flag := range []string{"nodes", "at-once"} {
+	for _, flag := range []string{"nodes", "max-unavailable"} {
 		if o.server != "" && cmd.Flags().Changed(flag) {
 			return &term.UsageError{Text: command + ": --" + flag + " is for a cluster", Hint: "leave it out, or give --cluster in place of --server"}
 		}

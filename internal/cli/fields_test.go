@@ -13,20 +13,20 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	t.Parallel()
 	root := (&program{}).root()
 	for command, request := range map[string]any{
-		"cluster create":  client.NewCluster{},
-		"cluster update":  client.ClusterChange{},
-		"cluster policy":  client.Policy{},
-		"server add":      client.NewServer{},
-		"server assign":   client.AssignmentChange{},
-		"config create":   client.ConfigContents{},
-		"config update":   client.ConfigContents{},
-		"account add":     client.NewAccount{},
-		"account rotate":  client.Credentials{},
-		"gate set":        client.NewGate{},
-		"notifier add":    client.NewNotifier{},
-		"notifier update": client.NotifierUpdate{},
-		"rule create":     client.NewRule{},
-		"server install":  client.InstallOptions{},
+		"cluster create":       client.NewCluster{},
+		"cluster update":       client.ClusterChange{},
+		"cluster policy":       client.Policy{},
+		"server add":           client.NewServer{},
+		"server assign":        client.AssignmentChange{},
+		"config create":        client.ConfigContents{},
+		"config update":        client.ConfigContents{},
+		"account add":          client.NewAccount{},
+		"account rotate":       client.Credentials{},
+		"gate set":             client.NewGate{},
+		"alert-channel add":    client.NewNotifier{},
+		"alert-channel update": client.NotifierUpdate{},
+		"rule create":          client.NewRule{},
+		"server install":       client.InstallOptions{},
 	} {
 		cmd, _, err := root.Find(strings.Fields(command))
 		if err != nil {

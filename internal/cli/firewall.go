@@ -28,18 +28,14 @@ type firewallCommand struct {
 
 func (p *program) clusterFirewall() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "firewall CLUSTER [on|off|check]", Short: "Show, change or check which ports of a cluster are open",
-		Long: `Show which ports of a cluster's nodes are open to whom.
-"on" closes all ports that are not needed, in Talos and at the provider. What nodes need among each other stays open. Flags change
-only what they name. The command shows what will close, and asks; then each change goes to one node first, on trial. No node reboots.
-"off" opens all ports again, and keeps the settings.
-"check" tries the ports of the nodes and the paths between them. Its exit code is 6 if it finds a fault.`,
-		Example: `  talos-manager cluster firewall prod
-  talos-manager cluster firewall prod on --port web --talos 203.0.113.0/24 --wait
-  talos-manager cluster firewall prod on --port 'metrics: tcp 9100 from cluster on all' --remove-port web --dry-run
-  talos-manager cluster firewall prod check
-  talos-manager cluster firewall prod off --yes`,
-		Args: expectArgs("CLUSTER", "[ACTION]"),
+		Use: "firewall CLUSTER [on|off|check]", Short: "Open and close the ports of a cluster",
+		Long: `The firewall closes all ports that a cluster does not need, in Talos and at the provider. Required traffic
+between nodes stays open.
+
+Flags change only the settings that they name. A change lists the ports that will close, and asks for confirmation. It
+is then tested on one node before the others get it. No node reboots.`,
+		Example: "  # open port 443 on all workers\n  talos-manager firewall enable prod --port 443",
+		Args:    expectArgs("CLUSTER", "[ACTION]"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 1 {
 				return []cobra.Completion{"on", "off", "check"}, cobra.ShellCompDirectiveNoFileComp
@@ -60,13 +56,13 @@ func (f *firewallCommand) addFlags(cmd *cobra.Command) {
 	f.flags.StringSliceVar(&f.removed, "remove-port", nil, "close the own port of this name")
 	addStructFlags(cmd, client.FirewallSettings{})
 	f.flags.BoolVarP(&f.confirmed, "yes", "y", false, "do not ask")
-	addDryRunFlag(cmd, &f.dryRun, "only show what would be open and closed (or --plan)")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be open and closed")
 	f.wait.addFlags(cmd)
 
 	completeFlagValues(cmd, "port", "http", "https", "web", "nodeports")
-	completeFlagValues(cmd, "kubernetes", "everywhere", "nobody")
-	completeFlagValues(cmd, "talos", "everywhere", "nobody")
-	completeFlagValues(cmd, "manager", "everywhere", "measured")
+	completeFlagValues(cmd, "kubernetes-cidr", "everywhere", "nobody")
+	completeFlagValues(cmd, "talos-cidr", "everywhere", "nobody")
+	completeFlagValues(cmd, "manager-cidr", "everywhere", "measured")
 	must(cmd.RegisterFlagCompletionFunc("remove-port", f.completeOwnPorts))
 }
 

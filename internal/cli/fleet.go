@@ -26,7 +26,7 @@ func (p *program) exportCommand() *cobra.Command {
 
 The documents refer to secrets by name. --seal adds the secrets as a SOPS file; a new manager needs them. If your key opens the
 folder's sealed file, and its values and recipients are the same, that file stays as it is.`,
-		Example: "  talos-manager export --to fleet\n  talos-manager export --to fleet --seal @recipients.txt\n  talos-manager export --schema > fleet.schema.json", Args: expectArgs(),
+		Example: "  talos-manager export --dir fleet\n  talos-manager export --dir fleet --seal @recipients.txt\n  talos-manager export --schema > fleet.schema.json", Args: expectArgs(),
 	}
 	export := p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		recipients, err := p.readSealRecipients(o)
@@ -48,7 +48,7 @@ folder's sealed file, and its values and recipients are the same, that file stay
 	}
 	o.addFlags(cmd)
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the files instead; it needs no manager")
-	cmd.MarkFlagsMutuallyExclusive("schema", "to")
+	cmd.MarkFlagsMutuallyExclusive("schema", "dir")
 	cmd.MarkFlagsMutuallyExclusive("schema", "seal")
 	return cmd
 }
@@ -64,7 +64,7 @@ func (in *fleetInput) addFlags(cmd *cobra.Command) {
 	f.StringArrayVarP(&in.paths, "file", "f", nil, "file or folder with the fleet's documents; - is stdin (repeatable)")
 	f.BoolVar(&in.request.Prune, "prune", false, "remove the records that earlier files had and these lack")
 	f.BoolVar(&in.request.NextInstall, "next-install", false, "if a change would break a running node, save it for the node's next install")
-	f.StringSliceVar(&in.request.Remove, "agree-remove", nil, "these members may be destroyed, and go first, if the files make their group smaller")
+	f.StringSliceVar(&in.request.Remove, "allow-delete", nil, "these members may be destroyed, and go first, if the files make their group smaller")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 }
 
@@ -78,7 +78,7 @@ func (in *fleetInput) checkArgs(cmd *cobra.Command, args []string) error {
 
 func (p *program) applyCommand() *cobra.Command {
 	var in fleetInput
-	var confirmed bool
+	var confirmed, dryRun bool
 	cmd := &cobra.Command{
 		Use: "apply -f FILE|FOLDER|-", Short: "Save what YAML files define, all or nothing",
 		Long: `Show what the files change, ask, and save all or nothing. This changes records only; cluster apply brings them to the nodes.
@@ -89,7 +89,7 @@ computer, with SOPS_AGE_KEY, SOPS_AGE_KEY_FILE or the other keys that sops would
 If the fleet changes between the plan and your answer, you get the new plan and the question again. With --yes, it makes up to
 three plans, and stops if a new plan removes something that the first did not.
 
-Groups of workers order and destroy servers. --yes does not agree to that: add --max-monthly and --agree-remove, as the plan says.`,
+Groups of workers order and destroy servers. --yes does not agree to that: add --max-monthly and --allow-delete, as the plan says.`,
 		Example: "  talos-manager apply -f fleet\n  talos-manager apply -f fleet --prune --yes",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(in.paths) > 0 {
@@ -98,6 +98,9 @@ Groups of workers order and destroy servers. --yes does not agree to that: add -
 			return missingFilesError(args)
 		},
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+			if dryRun {
+				return p.planFiles(ctx, c, in, false)
+			}
 			if in.request.Files, err = p.readFleetFiles(in.paths); err != nil {
 				return err
 			}
@@ -109,6 +112,7 @@ Groups of workers order and destroy servers. --yes does not agree to that: add -
 		}),
 	}
 	in.addFlags(cmd)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the changes, like plan -f")
 	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
 	cmd.Flags().StringVar(&in.request.Monthly, "max-monthly", "", "with --yes: the most that the changed groups of workers may cost a month, net")
 	return cmd
@@ -235,7 +239,7 @@ func checkConsentFlags(needed, given client.GroupConsent) error {
 		flags = append(flags, "--max-monthly "+needed.Monthly)
 	}
 	if slices.ContainsFunc(needed.Remove, func(name string) bool { return !slices.Contains(given.Remove, name) }) {
-		flags = append(flags, "--agree-remove "+strings.Join(needed.Remove, ","))
+		flags = append(flags, "--allow-delete "+strings.Join(needed.Remove, ","))
 	}
 	if len(flags) == 0 {
 		return nil

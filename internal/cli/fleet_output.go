@@ -22,7 +22,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/sops"
 )
 
-// The files that --to writes.
+// The files that --dir writes.
 const (
 	fleetFileName   = "fleet.yaml"
 	secretsFileName = "secrets.sops.yaml"
@@ -36,9 +36,9 @@ type fleetOutput struct {
 }
 
 func (o *fleetOutput) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&o.folder, "to", "", "write "+fleetFileName+" into this folder, and with --seal "+secretsFileName)
+	cmd.Flags().StringVar(&o.folder, "dir", "", "write "+fleetFileName+" into this folder, and with --seal "+secretsFileName)
 	cmd.Flags().StringArrayVar(&o.seal, "seal", nil, "add the secrets, encrypted for this age or SSH public key; @FILE has one key a line (repeatable)")
-	must(cmd.MarkFlagDirname("to"))
+	must(cmd.MarkFlagDirname("dir"))
 }
 
 // readSealRecipients returns the public keys that --seal names.
@@ -136,7 +136,7 @@ func readReplaceable(path, export string, replace bool) (string, error) {
 		return "", creds.WrapWriteError(err)
 	}
 
-	const hint = "move it away, or name another folder with --to"
+	const hint = "move it away, or name another folder with --dir"
 	if !replace {
 		return "", fleet.Errorf(fleet.Conflict, "%s exists", path).WithHint(hint)
 	}

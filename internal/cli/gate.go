@@ -14,7 +14,7 @@ import (
 func (p *program) gateCommand() *cobra.Command {
 	return p.newGroupCommand("gate", "Conditions that a roll-out waits for before each node",
 		`A gate is a condition that must pass before a roll-out (upgrade, apply or reboot) starts the next node. It must pass for
-some time without a break (--for). If it does not pass in time (--within), the roll-out asks you.`,
+some time without a break (--for). If it does not pass in time (--timeout), the roll-out asks you.`,
 		gateList.build(p), p.gateSet(), p.gateRemove(), p.gateTest())
 }
 

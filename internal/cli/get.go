@@ -29,7 +29,7 @@ func describeCommand() *cobra.Command {
 func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
 	nouns := func(cmd *cobra.Command) (names []string) {
 		for _, c := range allCommands(cmd.Root()) {
-			if subcommandFor(c, verb) != nil {
+			if !c.Hidden && subcommandFor(c, verb) != nil {
 				names = append(names, c.Name())
 			}
 		}
@@ -52,6 +52,9 @@ func newVerbFirstCommand(verb, short, long, example string) *cobra.Command {
 	}
 }
 
+// nodeVerbs are the subcommands of server that also work below node. None of them deletes data.
+var nodeVerbs = []string{"list", "ls", "get", "show", "describe", "cordon", "uncordon", "drain", "reboot", "upgrade"}
+
 // nounFirst turns "get servers" into "server list", "describe server/db-1" into "server show db-1", and "node list" into
 // "server list". Other command lines stay as they are.
 func nounFirst(root *cobra.Command, args []string) []string {
@@ -64,16 +67,18 @@ func nounFirst(root *cobra.Command, args []string) []string {
 	}
 
 	for i, word := range rest {
-		isGlobalValue := i > 0 && strings.HasPrefix(rest[i-1], "--") && root.PersistentFlags().Lookup(rest[i-1][2:]) != nil
-		if isGlobalValue || strings.HasPrefix(word, "-") {
+		if !isPositional(root, rest, i) {
 			continue
 		}
 		var start []string
 		switch cmd.Name() {
 		case "get", "describe":
 			start = commandForNoun(root, cmd.Name(), word)
+			if slices.Equal(start[:min(2, len(start))], []string{"patch", "list"}) && namesPatch(root, start, rest[i+1:]) {
+				start[1] = "show"
+			}
 		case "node":
-			if slices.Contains([]string{"list", "ls", "get", "show", "describe"}, word) {
+			if slices.Contains(nodeVerbs, word) {
 				start = []string{"server", word}
 			}
 		}
@@ -86,6 +91,28 @@ func nounFirst(root *cobra.Command, args []string) []string {
 		}
 	}
 	return args
+}
+
+// isPositional reports whether words[i] is neither a flag nor the value of a global flag.
+func isPositional(root *cobra.Command, words []string, i int) bool {
+	if i > 0 {
+		name, isLong := strings.CutPrefix(words[i-1], "--")
+		if name == "-o" || isLong && root.PersistentFlags().Lookup(name) != nil {
+			return false
+		}
+	}
+	return !strings.HasPrefix(words[i], "-")
+}
+
+// namesPatch reports whether "get patch" has more than a layer. It then prints the patch, as released.
+func namesPatch(root *cobra.Command, start, rest []string) bool {
+	n := len(start) - 2
+	for i := range rest {
+		if isPositional(root, rest, i) {
+			n++
+		}
+	}
+	return n > 1
 }
 
 // commandForNoun returns the words of our command for "VERB NOUN" or "VERB NOUN/NAME", or nil if there is no such noun.
@@ -129,6 +156,18 @@ func subcommand(parent *cobra.Command, name string) *cobra.Command {
 	}
 	return nil
 }
+
+// commandAt returns the command with a path such as "server list", or nil.
+func commandAt(root *cobra.Command, path string) *cobra.Command {
+	for name := range strings.FieldsSeq(path) {
+		if root = subcommand(root, name); root == nil {
+			break
+		}
+	}
+	return root
+}
+
+func lastWord(path string) string { return path[strings.LastIndex(path, " ")+1:] }
 
 // allCommands returns c and all commands below it.
 func allCommands(c *cobra.Command) []*cobra.Command {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // Cobra's help does not wrap, and shows text in backquotes as a flag's type. So the help is laid out here.
@@ -26,7 +27,28 @@ const (
 // setHelp makes the help of root and its subcommands fit the terminal.
 func (p *program) setHelp(root *cobra.Command) {
 	width := min(cmp.Or(term.Width(p.Out), term.MaxTextWidth), maxHelpWidth)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd, width) })
+	// help searches if the words after cmd name no subcommand.
+	help := func(cmd *cobra.Command, words []string) {
+		switch w := cmd.OutOrStdout(); {
+		case len(words) == 0 || !cmd.HasSubCommands():
+			writeHelp(w, cmd, width)
+		case words[0] == "all":
+			writeAllCommands(w, root, width)
+		case words[0] == "exit-codes":
+			fmt.Fprintln(w, exitCodesHelp)
+		default:
+			fmt.Fprintln(w, fleet.Capitalize(unknownCommandError(cmd, words).Hint))
+		}
+	}
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { help(cmd, cmd.Flags().Args()) })
+	root.InitDefaultHelpCmd()
+	helpCmd := subcommand(root, "help")
+	helpCmd.Use, helpCmd.Long = "help [COMMAND|WORD|all|exit-codes]", ""
+	helpCmd.Short, helpCmd.Example = "Show help for a command, or search for one", "  talos-manager help restore etcd"
+	helpCmd.Run = func(_ *cobra.Command, args []string) {
+		cmd, rest, _ := root.Find(nounFirst(root, args)) // the root takes any arguments
+		help(cmd, rest)
+	}
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
 		writeHelp(cmd.OutOrStderr(), cmd, width)
 		return nil
@@ -46,17 +68,46 @@ func writeHelp(w io.Writer, cmd *cobra.Command, width int) {
 		usage = cmd.CommandPath() + " COMMAND"
 	}
 	section("Usage:", "  "+strings.ReplaceAll(term.WrapText(usage, width-4), "\n", "\n    "))
-	if len(cmd.Aliases) > 0 {
-		section("Aliases:", "  "+cmd.NameAndAliases())
+	if !cmd.HasParent() {
+		writeCommandGroups(w, cmd, dailyCommands, width)
+		fmt.Fprintln(w, rootHelpFooter)
+		return
+	}
+	if aliases := currentAliases(cmd); len(aliases) > 0 {
+		section("Aliases:", "  "+strings.Join(aliases, ", "))
 	}
 	section("Examples:", wrapExamples(cmd.Example, width))
-	for _, g := range append(slices.Clone(cmd.Groups()), &cobra.Group{Title: "Available Commands:"}) {
-		section(g.Title, formatHelpList(commandItems(cmd, g.ID), width))
-	}
+	writeCommandGroups(w, cmd, groupsOf(cmd), width)
 	section("Flags:", formatHelpList(flagItems(cmd.LocalFlags()), width))
 	section("Global Flags:", formatHelpList(flagItems(cmd.InheritedFlags()), width))
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(w, "\nMore about a command: %s COMMAND --help\n", cmd.CommandPath())
+	}
+}
+
+func writeAllCommands(w io.Writer, root *cobra.Command, width int) {
+	fmt.Fprintln(w, reflow(conventionsHelp, width))
+	writeCommandGroups(w, root, groupsOf(root), width)
+	fmt.Fprintf(w, "\nGlobal Flags:\n%s\n", formatHelpList(flagItems(root.PersistentFlags()), width))
+}
+
+// groupsOf returns the groups of a command's subcommands. The last group holds all ungrouped ones.
+func groupsOf(cmd *cobra.Command) []helpGroup {
+	groups, rest := helpGroups[commandName(cmd)], helpGroup{title: "Commands:"}
+	for _, sub := range cmd.Commands() {
+		hasIt := func(g helpGroup) bool { return slices.Contains(strings.Fields(g.names), sub.Name()) }
+		if sub.IsAvailableCommand() && !slices.ContainsFunc(groups, hasIt) {
+			rest.names += " " + sub.Name()
+		}
+	}
+	return append(slices.Clone(groups), rest)
+}
+
+func writeCommandGroups(w io.Writer, cmd *cobra.Command, groups []helpGroup, width int) {
+	for _, g := range groups {
+		if items := commandItems(cmd, g); len(items) > 0 {
+			fmt.Fprintf(w, "\n%s\n%s\n", g.title, formatHelpList(items, width))
+		}
 	}
 }
 
@@ -106,16 +157,17 @@ func splitKeepingFlagValues(line string) (words []string) {
 // helpItem is a command or a flag, and what it does.
 type helpItem struct{ term, text string }
 
-func commandItems(parent *cobra.Command, group string) (items []helpItem) {
-	for _, c := range parent.Commands() {
-		if c.GroupID != group || !c.IsAvailableCommand() && c.Name() != "help" {
+func commandItems(parent *cobra.Command, group helpGroup) (items []helpItem) {
+	for name := range strings.FieldsSeq(group.names) {
+		c := subcommand(parent, name)
+		if c == nil { // cobra adds completion only when it runs
 			continue
 		}
 		text := c.Short
 		if word := c.Annotations[usualWordAnnotation]; word != "" {
 			text += " (alias: " + word + ")"
 		}
-		items = append(items, helpItem{c.Name(), text})
+		items = append(items, helpItem{fmt.Sprintf("%-12s", name), text})
 	}
 	return items
 }

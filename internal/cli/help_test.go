@@ -44,6 +44,9 @@ func TestExamplesHaveValidCommandsAndFlags(t *testing.T) {
 	t.Parallel()
 	substitutionPattern, n := regexp.MustCompile(`\$\([^)]*\)`), 0
 	for _, c := range allCommands((&program{}).root()) {
+		if isHidden(c) {
+			continue
+		}
 		for line := range strings.Lines(strings.ReplaceAll(wrapExamples(c.Example, 80), "\\\n", " ")) {
 			if strings.Contains(line, "…") || strings.Contains(line, "...") {
 				t.Errorf("%s: an example cannot be typed: %s", c.CommandPath(), line)
@@ -80,7 +83,7 @@ func TestTextInBackquotesIsNoFlagType(t *testing.T) {
 func TestUsualWordsWorkAndAreListedAndCompleted(t *testing.T) {
 	t.Parallel()
 	for usual, own := range map[string]string{
-		"cluster backup test": "cluster backup drill", "alert-channel": "notifier", "registry-cache": "mirror", "encryption-key": "seal-key", "patch-set": "config",
+		"token revoke": "token delete", "encryption-key": "seal-key", "patch-set": "config",
 	} {
 		words := strings.Fields(usual)
 		parent, word := words[:len(words)-1], words[len(words)-1]
@@ -94,7 +97,7 @@ func TestUsualWordsWorkAndAreListedAndCompleted(t *testing.T) {
 			t.Errorf("%s is not completed:\n%s", usual, completions)
 		}
 	}
-	if completions := stdoutOf(t, "__complete", "alert-channel", "a"); !strings.HasPrefix(completions, "add\t") {
+	if completions := stdoutOf(t, "__complete", "notifier", "a"); !strings.HasPrefix(completions, "add\t") {
 		t.Errorf("after an alias:\n%s", completions)
 	}
 }

@@ -36,7 +36,7 @@ func (p *program) importFrom(tool, what, example string, convert converter) *cob
 		Use: tool + " PATH", Short: "Convert " + what, Args: expectArgs("PATH"),
 		Long: "Convert " + what + ` to files for apply. PATH is the file or its folder. What is not carried over goes to stderr, with file
 and line. SOPS files are opened with your age key. Known secrets are left out: --seal adds them, encrypted.`,
-		Example: fmt.Sprintf("  talos-manager import %[1]s %[2]s\n  talos-manager import %[1]s %[2]s --to fleet --seal @recipients.txt", tool, example),
+		Example: fmt.Sprintf("  talos-manager import %[1]s %[2]s\n  talos-manager import %[1]s %[2]s --dir fleet --seal @recipients.txt", tool, example),
 		RunE: func(_ *cobra.Command, args []string) error {
 			recipients, err := p.readSealRecipients(output)
 			if err != nil {

@@ -34,7 +34,6 @@ the others are, and the exit code is 3.`,
 	f := cmd.Flags()
 	f.StringVar(&imp.From, "from", "", "Postgres URL or SQLite file of the application; the default is DATABASE_URL, or else storage/production.sqlite3")
 	f.BoolVar(&imp.DryRun, "dry-run", false, "only show what would be imported, and which nodes answer")
-	addFlagAlias(f, "plan", "dry-run")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)

@@ -89,19 +89,19 @@ other disk it asks first: answer with the disk's serial number, right there with
 
 The manager needs no public address. If servers cannot reach it, it sends them their machine configs.
 
---plan shows how long it takes and what it waits for: Hetzner allows 50 restarts an hour. --dry-run shows each step on
+--estimate shows how long it takes and what it waits for: Hetzner allows 50 restarts an hour. --dry-run shows each step on
 each server, with the scripts. Neither changes anything.`,
 		Example: `  talos-manager server install control-plane-1 control-plane-2 control-plane-3 --wait
   talos-manager server install worker-7 --disk-policy wipe-ours --via-manager --wait --timeout 30m
   talos-manager server install worker-8 --dry-run
-  talos-manager server install $(seq -f worker-%g 80) --plan`,
+  talos-manager server install $(seq -f worker-%g 80) --estimate`,
 		Args:              expectArgs("SERVER..."),
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
 			o := requestFromFlags[client.InstallOptions](p.cmd)
 			switch {
 			case dryRun && plan:
-				return &term.UsageError{Text: "server install: --plan and --dry-run do not go together", Hint: "use one after the other"}
+				return &term.UsageError{Text: "server install: --estimate and --dry-run do not go together", Hint: "use one after the other"}
 			case plan:
 				return p.planInstalls(ctx, c, client.InstallPlanRequest{Servers: servers, InstallOptions: o})
 			case dryRun:
@@ -119,7 +119,7 @@ each server, with the scripts. Neither changes anything.`,
 	cmd.Flags().Bool("via-manager", false, "servers fetch the image from the manager, which downloads it once; needs HOST")
 	addStructFlags(cmd, client.InstallOptions{})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the steps on each server, and print the scripts")
-	cmd.Flags().BoolVar(&plan, "plan", false, "only show how long it takes, and what it waits for")
+	cmd.Flags().BoolVar(&plan, "estimate", false, "only show how long it takes, and what it waits for")
 	w.addFlags(cmd)
 	return cmd
 }

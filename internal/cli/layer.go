@@ -64,7 +64,7 @@ func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) 
 // addSaveFlags adds the flags that control how a layer is saved.
 func addSaveFlags(cmd *cobra.Command) *client.LayerSave {
 	saveOpts := &client.LayerSave{}
-	cmd.Flags().StringVar(&saveOpts.Why, "why", "", "reason; the history shows it")
+	cmd.Flags().StringVar(&saveOpts.Why, "reason", "", "reason; the history shows it")
 	addNextInstallFlag(cmd, &saveOpts.NextInstall)
 	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "revision that your change is based on; it is refused if the layer has changed since")
 	return saveOpts
@@ -83,7 +83,7 @@ func addNextInstallFlag(cmd *cobra.Command, on *bool) {
 }
 
 func addModerniseFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "modernise", false, "rewrite patches of older guides for the Talos version that they are used with")
+	cmd.Flags().BoolVar(on, "migrate", false, "rewrite patches of older guides for the Talos version that they are used with")
 }
 
 // showLayer prints a layer, or its draft if it has one. If err is not nil, it returns err instead.
@@ -99,10 +99,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 			contents = v.Draft.ConfigContents
 			p.Notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
 		}
-		t.Row("PLACE", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ON")
-		for i, patch := range contents.Patches {
-			t.Row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yesOrEmpty(!patch.Off))
-		}
+		writePatches(t, contents.Patches)
 		for _, name := range slices.Sorted(maps.Keys(contents.Variables)) {
 			t.Row("", "${"+name+"} = "+contents.Variables[name])
 		}
@@ -183,7 +180,7 @@ func (p *program) layerShow() *cobra.Command {
 }
 
 func addSecretsFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "secrets", false, "show the secrets, too; an event records it")
+	cmd.Flags().BoolVar(on, "show-secrets", false, "show the secrets, too; an event records it")
 }
 
 func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secrets bool) (client.Layer, error) {
@@ -195,7 +192,7 @@ func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secret
 
 func (p *program) noteHiddenSecrets(hidden bool) {
 	if hidden {
-		p.Notef("[secret] hides a secret; --secrets shows it")
+		p.Notef("[secret] hides a secret; --show-secrets shows it")
 	}
 }
 
@@ -285,7 +282,7 @@ func (p *program) newLayerSaveCommand(use, short, example string, save layerSave
 }
 
 func (p *program) layerRevert() *cobra.Command {
-	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert cluster/prod 3f2a1b --why 'nodes were slow'",
+	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert cluster/prod 3f2a1b --reason 'nodes were slow'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
 			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: opts, Revision: args[0]})
 		})

@@ -14,12 +14,15 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/cli/term"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/field"
 )
 
 func (p *program) patchCommand() *cobra.Command {
 	return p.newGroupCommand("patch", "Patches of a layer: add, change, reorder, switch on or off", layersHelp,
-		p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(), p.patchOnOff("on", false), p.patchOnOff("off", true), p.patchModernise(), p.patchRemove())
+		p.patchList(), p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(),
+		p.patchOnOff("enable", false), p.patchOnOff("disable", true),
+		p.patchModernise(), p.patchRemove())
 }
 
 // planLayerEdit previews the effect of edit on a layer without saving it.
@@ -41,6 +44,32 @@ func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {
 		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "it has " + cmp.Or(strings.Join(existing, ", "), "none")}
 	}
 	return i, nil
+}
+
+func (p *program) patchList() *cobra.Command {
+	cmd := p.newLayerCommand("list LAYER", "List the patches of a layer, in order", "patch list cluster/prod",
+		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
+			v, err := fetchLayer(ctx, c, l, false)
+			if err != nil {
+				return err
+			}
+			if v.Draft != nil {
+				p.Notef(`the layer also has a draft: see "layer show"`)
+			}
+			p.NoteIfEmpty(len(v.Patches), "patches", "")
+			list := client.List[client.Patch]{Items: append([]client.Patch{}, v.Patches...)}
+			return p.show(list, func(t *term.Table) { writePatches(t, v.Patches) })
+		})
+	cmd.Aliases, cmd.Long = []string{"ls"}, cmd.Short+".\n\n"+layersHelp
+	return cmd
+}
+
+func writePatches(t *term.Table, all []client.Patch) {
+	t.Header("POSITION", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ENABLED")
+	for i, patch := range all {
+		t.Row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yesOrEmpty(!patch.Off))
+		t.Name(patch.Name)
+	}
 }
 
 func (p *program) patchShow() *cobra.Command {
@@ -72,7 +101,7 @@ func (p *program) patchAdd() *cobra.Command {
 	var position int
 	var noVariables bool
 	var cmd *cobra.Command
-	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add cluster/prod sysctls @sysctls.yaml --why 'for Elasticsearch'",
+	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add cluster/prod sysctls @sysctls.yaml --reason 'for Elasticsearch'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			text, err := p.readFlagText("text", args[1])
 			if err != nil {
@@ -103,7 +132,7 @@ func (p *program) patchAdd() *cobra.Command {
 			return p.showLayer(v, err)
 		})
 	addStructFlags(cmd, client.Patch{})
-	cmd.Flags().IntVar(&position, "place", -1, "position in the order, 0 is first; the default is the end")
+	cmd.Flags().IntVar(&position, "position", -1, "position in the order, 0 is first; the default is the end")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
 	addNoVariablesFlag(cmd, &noVariables)
@@ -151,7 +180,7 @@ func (p *program) patchUpdate() *cobra.Command {
 			}
 			return p.showLayer(v, err)
 		})
-	addStructFlags(cmd, client.Patch{}, "off") // PatchChange has the same flags, but does not describe them
+	addStructFlags(cmd, client.Patch{}, "disabled") // PatchChange has the same flags, but does not describe them
 	cmd.Flags().String("name", "", "new name")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
@@ -214,7 +243,7 @@ func (p *program) patchMove() *cobra.Command {
 }
 
 func (p *program) patchOnOff(name string, off bool) *cobra.Command {
-	return p.newLayerChangeCommand(name+" LAYER PATCH", "Switch a patch "+name, "patch "+name+" cluster/prod sysctls",
+	return p.newLayerChangeCommand(name+" LAYER PATCH", fleet.Capitalize(name)+" a patch", "patch "+name+" cluster/prod sysctls",
 		func(contents *client.ConfigContents, args []string) error {
 			i, err := findPatchIndex(contents, args[0])
 			if err == nil {

@@ -20,20 +20,17 @@ func (p *program) accountLeftovers() *cobra.Command {
 	var yes bool
 	var w waitFlags
 	cmd := &cobra.Command{
-		Use: "leftovers [ACCOUNT]", Short: "List orphaned resources that are still billed",
-		Long: `List orphaned resources that are still billed, at today's prices: servers that the manager has created and that
-are in no cluster or have no order, as after a database was restored; unassigned former nodes; and the load balancers, volumes,
-addresses and snapshots that no cluster uses any more.
+		Use: "leftovers [ACCOUNT]", Short: "Find orphaned resources that are still billed",
+		Long: `Orphaned resources are still billed, but belong to no cluster: unassigned former nodes, servers that the
+manager created but has no order for (as after a database restore), and unused load balancers, volumes, addresses and
+snapshots.
 
-The manager takes over and deletes only servers with its own label. Delete everything else at Hetzner.`,
-		Example: `  talos-manager account leftovers
-  talos-manager account leftovers cloud --take-over prod-worker-4
-  talos-manager account leftovers cloud --delete prod-worker-4 --wait`,
+The manager adopts and deletes only servers that have its label. Delete other resources at Hetzner.`,
 		Args: expectArgs("[ACCOUNT]"), ValidArgsFunction: p.completeArgs(accountNames, false),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if takeOver != "" && remove != "" {
-			return &term.UsageError{Text: "account leftovers: --take-over and --delete exclude each other", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "orphan list: --take-over and --delete exclude each other", Hint: cmd.UseLine()}
 		}
 		l, err := c.Leftovers(ctx, client.LeftoverFilter{Account: strings.Join(args, "")})
 		if err != nil {

@@ -101,7 +101,7 @@ func lintError(found []fileFinding, version string, texts []machineconfig.Patch)
 	}
 	for _, t := range texts {
 		if slices.ContainsFunc(found, func(f fileFinding) bool { return f.File == t.Name }) && canModernise(t.Text, version) {
-			return e.WithHint("config modernise rewrites what is old: talos-manager config modernise %s --talos-version %s", t.Name, version)
+			return e.WithHint("config migrate rewrites what is old: talos-manager config migrate %s --talos-version %s", t.Name, version)
 		}
 	}
 	return e.WithHint("correct what is listed above")

@@ -17,13 +17,13 @@ import (
 
 // otherLists are the lists that are not named "list".
 var otherLists = []string{
-	"account budgets", "account leftovers", "cluster access remaining", "etcd alarms", "etcd members", "etcd snapshots", "layer drafts", "layer revisions",
+	"account rate-limits", "account leftovers", "cluster access remaining", "etcd alarms", "etcd members", "etcd snapshots", "layer drafts", "layer revisions",
 	"node certificates", "node containers", "node disks", "node network", "node services", "node system", "schematic extensions", "schematic overlays",
 	"server orders", "server types", "status",
 }
 
 // unrepeatableFlags make a list change or record something, which --watch would do again and again.
-var unrepeatableFlags = []string{"delete", "disarm", "drop", "save", "secrets", "take-over"}
+var unrepeatableFlags = []string{"delete", "disarm", "drop", "save", "show-secrets", "take-over"}
 
 func isList(cmd *cobra.Command) bool {
 	return cmd != nil && (cmd.Name() == "list" || slices.Contains(otherLists, strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")))

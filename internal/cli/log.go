@@ -35,7 +35,7 @@ func (p *program) logSearch() *cobra.Command {
 		Long: `Print the last lines that nodes have logged, the newest at the end. TEXT is searched in the text and the fields of a line; it is case-sensitive if it
 has capitals. --follow keeps printing new lines. With -o json, that is one line of JSON for each.`,
 		Example: `  talos-manager log search 'back-off' --since 1h
-  talos-manager log search --node worker-1 --service kubelet,kernel --follow
+  talos-manager log search --nodes worker-1 --service kubelet,kernel --follow
   talos-manager log search --regexp 'took \d{3,}ms' --level warn -o json`,
 		Args: expectArgs("[TEXT]"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
@@ -72,7 +72,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVar(&f.Nodes, "node", nil, "only lines of these servers, separated by commas")
+	fs.StringSliceVarP(&f.Nodes, "nodes", "n", nil, "only lines of these servers, separated by commas")
 	fs.StringSliceVar(&f.Services, "service", nil, "only lines of these services: kubelet, etcd, kernel, …")
 	fs.StringVar(&since, "since", "", "only after this: 10m, 1h, 2d ago, or a time like '2027-01-31 13:00:00'")
 	fs.StringVar(&until, "until", "", "only before this, written the same way")
@@ -82,7 +82,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 	fs.StringVar(&f.Before, "before", "", "only lines before the line with this id")
 	fs.BoolVarP(&follow, "follow", "f", false, "keep printing new lines")
 	completeFlagValues(cmd, "level", "debug", "info", "warn", "error")
-	p.markServerFlag(cmd, "node", anyServer)
+	p.markServerFlag(cmd, "nodes", anyServer)
 	must(cmd.RegisterFlagCompletionFunc("service", p.completeLoggedServices))
 	return cmd
 }
@@ -97,14 +97,7 @@ func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	plain, days := strings.CutSuffix(text, "d")
-	if days {
-		plain += "h"
-	}
-	ago, err := time.ParseDuration(plain)
-	if days {
-		ago *= 24
-	}
+	ago, err := fleet.ParseSpan(text)
 	if err != nil || ago < 0 {
 		return time.Time{}, &term.UsageError{Text: fmt.Sprintf("--%s: %q is not a time", flag, text), Hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
 	}
@@ -137,7 +130,7 @@ func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client
 		case n.Lost != nil:
 			p.Notef("connection lost, reconnecting: %v", n.Lost)
 		case n.Missed > 0:
-			p.Notef("%d lines came faster than they could be shown: narrow the search with --node, --service or --level", n.Missed)
+			p.Notef("%d lines came faster than they could be shown: narrow the search with --nodes, --service or --level", n.Missed)
 		case p.Output != "table":
 			if err := p.PrintStreamed(n.Line); err != nil {
 				stop(err)

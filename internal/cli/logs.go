@@ -21,15 +21,12 @@ With NODE and SERVICE, the lines come from the node itself, so the manager need 
 needs the store. As in talosctl, -n may name the nodes instead.`
 	cmd.Example = `  talos-manager logs --follow
   talos-manager logs worker-1 --since 1h
-  talos-manager logs worker-1 kubelet --tail 20
+  talos-manager logs worker-1 kubelet --limit 20
   talos-manager logs etcd -n control-plane-1,control-plane-2`
 	cmd.Args = expectArgs("[NODE]", "[SERVICE]")
 	flags := cmd.Flags()
-	addFlagAlias(flags, "tail", "limit")
-	flags.VarP(&flagAlias{flags.Lookup("node").Value, flags, "node"}, "nodes", "n", "the same as --node")
-	p.completeFlag(cmd, "nodes", serverNames)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if nodes, _ := flags.GetStringSlice("node"); len(nodes) > 0 && len(args) == 0 {
+		if nodes, _ := flags.GetStringSlice("nodes"); len(nodes) > 0 && len(args) == 0 {
 			args = nodes[:1]
 		}
 		return p.completeAfter(serverNames, serviceNames(""))(cmd, args, word)
@@ -37,9 +34,9 @@ needs the store. As in talosctl, -n may name the nodes instead.`
 
 	search := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		isFiltered := slices.ContainsFunc(p.givenFilters(), func(flag string) bool { return !slices.Contains([]string{"--node", "--nodes", "--follow"}, flag) })
-		meanings := []string{"node", "service"}
-		if len(args) == 1 && flags.Changed("node") {
+		isFiltered := slices.ContainsFunc(p.givenFilters(), func(flag string) bool { return !slices.Contains([]string{"--nodes", "--follow"}, flag) })
+		meanings := []string{"nodes", "service"}
+		if len(args) == 1 && flags.Changed("nodes") {
 			meanings = meanings[1:]
 		}
 		for i, arg := range args {
@@ -50,7 +47,7 @@ needs the store. As in talosctl, -n may name the nodes instead.`
 
 		if services, _ := flags.GetStringSlice("service"); len(services) == 1 && !isFiltered && p.Output == "table" {
 			return p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-				nodes, _ := flags.GetStringSlice("node")
+				nodes, _ := flags.GetStringSlice("nodes")
 				o := client.NodeLogOptions{Source: services[0]}
 				o.Last, _ = flags.GetInt("limit")
 				o.Follow, _ = flags.GetBool("follow")

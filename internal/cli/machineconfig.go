@@ -19,8 +19,8 @@ func (p *program) machineConfigShow() *cobra.Command {
 	var secrets, running bool
 	cmd := &cobra.Command{
 		Use: "show SERVER", Short: "Print the machine config that a server has or would get",
-		Long:    "Print the machine config that a server has or would get now. [secret] hides a secret; --secrets shows them, and the events\nnote it. With --running, print the config that the node runs now.",
-		Example: "  talos-manager machine-config show worker-1\n  talos-manager machine-config show worker-1 --secrets > worker-1.yaml", Args: expectArgs("SERVER"),
+		Long:    "Print the machine config that a server has or would get now. [secret] hides a secret; --show-secrets shows them, and the events\nnote it. With --running, print the config that the node runs now.",
+		Example: "  talos-manager machine-config show worker-1\n  talos-manager machine-config show worker-1 --show-secrets > worker-1.yaml", Args: expectArgs("SERVER"),
 		ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			read := c.MachineConfig
@@ -39,7 +39,7 @@ func (p *program) machineConfigShow() *cobra.Command {
 		}),
 	}
 	cmd.Flags().BoolVar(&running, "running", false, "fetch the running config from the node")
-	cmd.Flags().BoolVar(&secrets, "secrets", false, "show the secrets, too; an event records it")
+	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "show the secrets, too; an event records it")
 	return cmd
 }
 

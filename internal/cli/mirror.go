@@ -14,13 +14,13 @@ import (
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
-	return p.newGroupCommand("mirror", "The registry cache for nodes", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
+	return p.newGroupCommand("registry-cache", "The registry cache for nodes", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
 machine configs at it: see the recipe manager-mirror and docs/registry-cache.md.`, p.mirrorStatus())
 }
 
 func (p *program) mirrorStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the images that nodes have pulled, and failed pulls", Example: "  talos-manager mirror status", Args: expectArgs(),
+		Use: "status", Short: "Show the images that nodes have pulled, and failed pulls", Example: "  talos-manager registry-cache status", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.Mirror(ctx)
 			if err != nil {

@@ -21,11 +21,11 @@ func (p *program) configModernise() *cobra.Command {
 	var all, inPlace bool
 	var output outputFlags
 	cmd := &cobra.Command{
-		Use: "modernise FILE", Aliases: []string{"modernize"}, Short: "Update an old patch for a Talos version, without a manager",
+		Use: "migrate FILE", Aliases: []string{"modernize"}, Short: "Update an old patch for a Talos version, without a manager",
 		Long: `Update a patch for a newer Talos version. Comments and ${variables} stay. The command says on stderr what it changed, and whether
 nodes do the same with the old patch and the new one. A part that only control planes accept becomes a patch of its own
 (--control-plane-output). The exit code is 3 if the new patch has another effect.`,
-		Example: "  talos-manager config modernise all.yaml --talos-version v1.14.1 --write all-1.14.yaml", Args: expectArgs("FILE"),
+		Example: "  talos-manager config migrate all.yaml --talos-version v1.14.1 --write all-1.14.yaml", Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := p.readCheckedConfig(args[0])
 			if err != nil {

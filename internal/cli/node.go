@@ -182,7 +182,7 @@ func (p *program) nodeTop() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use: "top NODE...", Short: "Show the load of nodes and their busiest processes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
-		Example: "  talos-manager node top worker-1 --watch\n  talos-manager node top worker-1 worker-2 --most 0",
+		Example: "  talos-manager node top worker-1 --watch\n  talos-manager node top worker-1 worker-2 --limit 0",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			for {
 				all, err := p.inspectNodes(ctx, c, args, "load", "processes")
@@ -202,7 +202,7 @@ func (p *program) nodeTop() *cobra.Command {
 			}
 		}),
 	}
-	cmd.Flags().IntVar(&maxProcesses, "most", 15, "how many processes to show for each node; -1 is all")
+	cmd.Flags().IntVar(&maxProcesses, "limit", 15, "how many processes to show for each node; -1 is all")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every two seconds")
 	return cmd
 }
@@ -240,7 +240,7 @@ func (p *program) nodeLogs() *cobra.Command {
 		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container on nodes", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeNodesAndService,
 		Long: `Print the last lines of a log, read directly from the nodes. SOURCE is a service, as "talos-manager node services" lists them, or the ID of a container, as
 "talos-manager node containers" does.`,
-		Example: "  talos-manager node logs worker-1 kubelet --follow\n  talos-manager node logs control-plane-1 control-plane-2 etcd --last 20",
+		Example: "  talos-manager node logs worker-1 kubelet --follow\n  talos-manager node logs control-plane-1 control-plane-2 etcd --tail 20",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o.Source = args[len(args)-1]
 			return p.printLogs(ctx, c, args[:len(args)-1], o)
@@ -288,8 +288,7 @@ func (p *program) nodeEvents() *cobra.Command {
 }
 
 func addNodeLogFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
-	cmd.Flags().IntVar(&o.Last, "last", 100, "how many past lines to print; -1 is all")
-	addFlagAlias(cmd.Flags(), "tail", "last")
+	cmd.Flags().IntVar(&o.Last, "tail", 100, "how many past lines to print; -1 is all")
 	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep printing new lines")
 }
 
@@ -320,8 +319,7 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 func (p *program) nodeService() *cobra.Command {
 	return &cobra.Command{
 		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeServiceAction,
-		Long:    "Start, stop or restart a service of a node. Talos allows it for the services of system extensions; kubelet can be restarted.",
-		Example: "  talos-manager node service worker-1 restart kubelet\n  talos-manager node service worker-1 stop ext-tailscale",
+		Long: `Talos can restart the kubelet, and control the services of system extensions. "node services" lists them.`,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if !slices.Contains(serviceActions, args[1]) {
 				return &term.UsageError{Text: fmt.Sprintf("%q is not an action for a service", args[1]), Hint: "write start, stop or restart"}

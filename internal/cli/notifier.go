@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) notifierCommand() *cobra.Command {
-	return p.newGroupCommand("notifier", "Alert channels: chat, e-mail, ntfy, webhook", `Alert channels get a message when a problem begins and when it ends: unhealthy clusters, operations that ask or have
+	return p.newGroupCommand("alert-channel", "Alert channels: chat, e-mail, ntfy, webhook", `Alert channels get a message when a problem begins and when it ends: unhealthy clusters, operations that ask or have
 stopped, accounts that cannot be read. Similar problems share a line.`,
 		p.notifierAdd(), notifierList.build(p), p.notifierUpdate(), p.notifierTest(), notifierRemove.build(p))
 }
@@ -23,9 +23,9 @@ func (p *program) notifierAdd() *cobra.Command {
 		Use: "add NAME --kind KIND", Short: "Add an alert channel, after a test message",
 		Long: `Send a test message, and add the alert channel if it is accepted. The address of a chat's webhook is a secret: leave out
 --address, and the command asks for it.`,
-		Example: `  talos-manager notifier add ops --kind slack
-  talos-manager notifier add anna --kind email --address anna@example.com --urgent-only
-  talos-manager notifier add phone --kind ntfy --address https://ntfy.sh/TOPIC --quiet 'daily 22:00-07:00' --time-zone Europe/Berlin`,
+		Example: `  talos-manager alert-channel add ops --kind slack
+  talos-manager alert-channel add anna --kind email --address anna@example.com --urgent-only
+  talos-manager alert-channel add phone --kind ntfy --address https://ntfy.sh/TOPIC --quiet 'daily 22:00-07:00' --time-zone Europe/Berlin`,
 		Args: expectArgs("NAME"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			n.Name = args[0]
@@ -56,10 +56,10 @@ func (p *program) notifierAdd() *cobra.Command {
 var notifierList = listCommand[client.Notifier]{
 	Use:     "list",
 	Short:   "List the alert channels",
-	Example: "  talos-manager notifier list",
+	Example: "  talos-manager alert-channel list",
 	List:    (*client.Client).Notifiers,
 	Noun:    "alert channels",
-	Hint:    "talos-manager notifier add NAME --kind slack",
+	Hint:    "talos-manager alert-channel add NAME --kind slack",
 	Write: func(t *term.Table, all []client.Notifier) {
 		t.Header("NAME", "KIND", "ADDRESS", "QUIET", "PROBLEM")
 		for _, n := range all {
@@ -76,9 +76,9 @@ func (p *program) notifierUpdate() *cobra.Command {
 	var stdin bool
 	cmd := &cobra.Command{
 		Use: "update NOTIFIER", Short: "Change an alert channel; a new address is tested first",
-		Example: `  talos-manager notifier update phone --quiet 'daily 23:00-06:00'
-  talos-manager notifier update ops --address-stdin < address
-  talos-manager notifier update anna --urgent-only=false --quiet ''`,
+		Example: `  talos-manager alert-channel update phone --quiet 'daily 23:00-06:00'
+  talos-manager alert-channel update ops --address-stdin < address
+  talos-manager alert-channel update anna --urgent-only=false --quiet ''`,
 		Args: expectArgs("NOTIFIER"), ValidArgsFunction: p.completeArgs(notifierNames, false),
 	}
 	f := cmd.Flags()
@@ -92,7 +92,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 			u.Address = &address
 		}
 		if u == (client.NotifierUpdate{}) {
-			return &term.UsageError{Text: "notifier update: no change is given", Hint: cmd.UseLine()}
+			return &term.UsageError{Text: "alert-channel update: no change is given", Hint: cmd.UseLine()}
 		}
 		n, err := c.UpdateNotifier(ctx, args[0], u)
 		if err != nil {
@@ -110,7 +110,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 
 func (p *program) notifierTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test NOTIFIER", Short: "Send a test message to an alert channel", Example: "  talos-manager notifier test ops", Args: expectArgs("NOTIFIER"),
+		Use: "test NOTIFIER", Short: "Send a test message to an alert channel", Example: "  talos-manager alert-channel test ops", Args: expectArgs("NOTIFIER"),
 		ValidArgsFunction: p.completeArgs(notifierNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.TestNotifier(ctx, args[0])
@@ -126,7 +126,7 @@ func (p *program) notifierTest() *cobra.Command {
 var notifierRemove = removeCommand{
 	Use:     "remove NOTIFIER",
 	Short:   "Remove an alert channel",
-	Example: "  talos-manager notifier remove ops",
+	Example: "  talos-manager alert-channel remove ops",
 	Names:   notifierNames,
 	Remove:  (*client.Client).RemoveNotifier,
 	Done:    "alert channel %s removed",

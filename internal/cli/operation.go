@@ -20,7 +20,8 @@ func (p *program) operationCommand() *cobra.Command {
 	return p.newGroupCommand("operation", "Operations, such as installs: follow, answer, retry, cancel",
 		`Operations, such as installs. Name one by its id, by the first or last six or more characters of it, or by its server or cluster. A
 server or cluster means its unfinished operation, or else its newest.`,
-		p.operationList(), p.operationShow(), p.operationLogs(), p.operationCancel(), p.operationRetry(), p.operationSkip(), p.operationApprove())
+		p.operationList(), p.operationShow(), p.operationLogs(), p.operationCancel(), p.operationRetry(),
+		p.operationSkip(), p.operationApprove(), p.operationReject())
 }
 
 func (p *program) operationList() *cobra.Command {
@@ -138,7 +139,7 @@ func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) 
 	if o.State == client.Asking {
 		t.Field("answer with", "talos-manager operation approve "+o.ID+" --answer …")
 		if similarCount > 0 && o.Asked != nil && o.Asked.Shared != "" {
-			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation approve "+o.ID+" --alike --answer "+o.Asked.Shared)
+			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation approve "+o.ID+" --similar --answer "+o.Asked.Shared)
 		}
 	}
 
@@ -161,7 +162,7 @@ func writeOperationDetails(t *term.Table, o client.Operation, similarCount int) 
 	if o.State == client.Failed || o.State == client.Cancelled {
 		t.Field("retry it with", "talos-manager operation retry "+o.ID)
 		if similarCount > 0 {
-			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation retry "+o.ID+" --alike")
+			t.Field(fmt.Sprintf("and %d like it", similarCount), "talos-manager operation retry "+o.ID+" --similar")
 		}
 	}
 

@@ -21,9 +21,9 @@ func (p *program) operationRetry() *cobra.Command {
 	var alike bool
 	cmd := &cobra.Command{
 		Use: "retry OPERATION...", Short: "Continue failed or cancelled operations",
-		Long: `Continue failed or cancelled operations. Steps that are safe to repeat may run again. --alike also continues all others that stopped for the
+		Long: `Continue failed or cancelled operations. Steps that are safe to repeat may run again. --similar also continues all others that stopped for the
 same reason. If one is refused, the others continue. No operation starts twice.`,
-		Example: "  talos-manager operation retry ID --wait\n  talos-manager operation retry ID --alike", Args: expectArgs("OPERATION..."),
+		Example: "  talos-manager operation retry ID --wait\n  talos-manager operation retry ID --similar", Args: expectArgs("OPERATION..."),
 		ValidArgsFunction: p.completeArgs(operationIDs(client.Failed, client.Cancelled), true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -39,7 +39,7 @@ same reason. If one is refused, the others continue. No operation starts twice.`
 		})
 	})
 	addStructFlags(cmd, client.RetryChange{})
-	cmd.Flags().BoolVar(&alike, "alike", false, "also all others that stopped for the same reason")
+	cmd.Flags().BoolVar(&alike, "similar", false, "also all others that stopped for the same reason")
 	w.addFlags(cmd)
 
 	return cmd
@@ -57,14 +57,14 @@ Two answers work for several operations, because no data is lost: "smallest" ins
 is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.
 
 If an operation waits for a second person, the one who started it cannot answer, not with a token either. Who is alone goes on
-with --alone and --reason: all others are told at once.`,
-		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --alike --answer smallest\n" +
-			"  talos-manager operation approve ID --alone --reason 'the disk is failing, Ben does not answer'",
+with --break-glass and --reason: all others are told at once.`,
+		Example: "  talos-manager operation approve ID\n  talos-manager operation approve ID --answer S64GNX0T\n  talos-manager operation approve ID --similar --answer smallest\n" +
+			"  talos-manager operation approve ID --break-glass --reason 'the disk is failing, Ben does not answer'",
 		Args: expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs(client.Asking), true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			switch {
 			case alone && (alike || answer != ""), !alone && reason != "":
-				return &term.UsageError{Text: "operation approve: --alone goes with --reason, and with neither --answer nor --alike", Hint: "leave out the others"}
+				return &term.UsageError{Text: "operation approve: --break-glass goes with --reason, and with neither --answer nor --similar", Hint: "leave out the others"}
 			case alone:
 				return p.continueAlone(ctx, c, args, reason, w)
 			case len(args) > 1 || alike:
@@ -89,9 +89,9 @@ with --alone and --reason: all others are told at once.`,
 	}
 	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the question says which ones are possible")
 	p.completeFromOperation(cmd, "answer", acceptedAnswers)
-	cmd.Flags().BoolVar(&alike, "alike", false, "also all others with the same question")
-	cmd.Flags().BoolVar(&alone, "alone", false, "go on without the second person; needs --reason")
-	cmd.Flags().StringVar(&reason, "reason", "", "with --alone: why it cannot wait; all others read it")
+	cmd.Flags().BoolVar(&alike, "similar", false, "also all others with the same question")
+	cmd.Flags().BoolVar(&alone, "break-glass", false, "go on without the second person; needs --reason")
+	cmd.Flags().StringVar(&reason, "reason", "", "with --break-glass: why it cannot wait; all others read it")
 	w.addFlags(cmd)
 	return cmd
 }

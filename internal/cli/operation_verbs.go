@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/base/wait"
@@ -61,9 +60,12 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	if v.NeedsConfirmation() {
 		about += "\n\nIt asks you to type the name before it begins. Scripts add --yes."
 	}
+	path := fleet.CommandLine(v.Command(), "")
+	example = "  talos-manager " + path + " " + example
 	cmd := &cobra.Command{
-		Use: v.Command()[strings.LastIndex(v.Command(), " ")+1:] + " " + strings.Join(arguments, " "), Short: v.Short, Long: about, Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
-		Example: "  talos-manager " + v.Command() + " " + example + " --wait\n  talos-manager " + v.Command() + " " + example + " --dry-run",
+		Use: lastWord(path) + " " + strings.Join(arguments, " "), Short: v.Short, Long: about,
+		Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
+		Example: example + " --wait\n" + example + " --dry-run",
 	}
 	if v.Alias != "" {
 		cmd.Aliases = []string{v.Alias}
@@ -98,7 +100,7 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 			p.markServerFlag(cmd, o.Flag(), use)
 		}
 	}
-	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what it would do")
 	w.addFlags(cmd)
 	return cmd
 }
@@ -172,17 +174,6 @@ func (p *program) completeOption(v verb.Verb, o verb.Option) cobra.CompletionFun
 		return completeKubernetesVersions(verb.Newest)
 	}
 	return cobra.FixedCompletions(o.Values, cobra.ShellCompDirectiveNoFileComp)
-}
-
-// addDryRunFlag adds --dry-run and its alias --plan.
-func addDryRunFlag(cmd *cobra.Command, dryRun *bool, usage string) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, usage)
-	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "plan" {
-			name = "dry-run"
-		}
-		return pflag.NormalizedName(name)
-	})
 }
 
 // optionsFromFlags returns the operation's options that were given as flags.

@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) patchModernise() *cobra.Command {
-	cmd := p.newLayerCommand("modernise LAYER PATCH", "Update an old patch for a Talos version", "patch modernise cluster/prod sysctls --talos-version v1.14.1 --draft",
+	cmd := p.newLayerCommand("migrate LAYER PATCH", "Update an old patch for a Talos version", "patch migrate cluster/prod sysctls --talos-version v1.14.1 --draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			request := requestFromFlags[client.PatchModernise](p.cmd)
 			result, err := c.ModernisePatch(ctx, l, args[0], request)
@@ -29,7 +29,7 @@ func (p *program) patchModernise() *cobra.Command {
 its own. If the new patch could have another effect, you can save it only as a draft. Before an upgrade, also save it as a
 draft, and publish it after the upgrade.`
 	addDraftFlags(cmd)
-	addStructFlags(cmd, client.PatchModernise{}, "modernise")
+	addStructFlags(cmd, client.PatchModernise{}, "migrate")
 	p.completeFlag(cmd, "schematic", schematicNames)
 
 	return cmd

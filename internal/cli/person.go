@@ -18,7 +18,7 @@ import (
 )
 
 func (p *program) personCommand() *cobra.Command {
-	return p.newGroupCommand("person", "People who log in, and their roles", "",
+	return p.newGroupCommand("user", "People who log in, and their roles", "",
 		p.personAdd(), personList.build(p), personShow.build(p), p.personUpdate(), p.personReset(), p.personRemove(),
 		p.personDisableAdmin(), p.personEnableAdmin())
 }
@@ -32,7 +32,7 @@ func (p *program) personAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add NAME", Aliases: []string{"create"}, Short: "Add a person, and print their invitation",
 		Long:    "Add a person, and print a link with which they choose their password. It works once, within three days. NAME can be an e-mail address.",
-		Example: "  talos-manager person add anna --role reader\n  talos-manager person add ben@example.com --role operator --cluster staging", Args: expectArgs("NAME"),
+		Example: "  talos-manager user add anna --role reader\n  talos-manager user add ben@example.com --role operator --cluster staging", Args: expectArgs("NAME"),
 	}
 	flags := p.addRoleFlags(cmd, "no role yet")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -61,7 +61,7 @@ func (p *program) showInvitation(c *client.Client, i client.Invitation) error {
 var personList = listCommand[client.Person]{
 	Use:     "list",
 	Short:   "List the people",
-	Example: "  talos-manager person list",
+	Example: "  talos-manager user list",
 	List:    (*client.Client).People,
 	Write: func(t *term.Table, all []client.Person) {
 		t.Row("NAME", "LOGIN", "LAST LOGIN", "ROLES")
@@ -74,7 +74,7 @@ var personList = listCommand[client.Person]{
 var personShow = showCommand[client.Person]{
 	Use:     "show PERSON",
 	Short:   "Show a person's roles, login and tokens",
-	Example: "  talos-manager person show anna",
+	Example: "  talos-manager user show anna",
 	Names:   personNames,
 	Get:     (*client.Client).Person,
 	Write:   writePerson,
@@ -99,7 +99,7 @@ func (p *program) personUpdate() *cobra.Command {
 		Use: "update PERSON", Short: "Give a person a role, or take one away",
 		Long: `Set a person's role everywhere, or with --cluster their role in some clusters. Their other roles stay, and all add up. The role
 "none" takes a role away. The change counts at once, also for their sessions and tokens.`,
-		Example: "  talos-manager person update anna --role operator --cluster staging\n  talos-manager person update anna --role none --cluster staging",
+		Example: "  talos-manager user update anna --role operator --cluster staging\n  talos-manager user update anna --role none --cluster staging",
 		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
 	}
 	flags := p.addRoleFlags(cmd, "")
@@ -110,7 +110,7 @@ func (p *program) personUpdate() *cobra.Command {
 			return err
 		}
 		if roles == nil {
-			return &term.UsageError{Text: "person update: which role?", Hint: "write --role reader, --role operator, --role administrator or --role none"}
+			return &term.UsageError{Text: "user update: which role?", Hint: "write --role reader, --role operator, --role administrator or --role none"}
 		}
 		person, err := c.UpdatePerson(ctx, args[0], client.PersonUpdate{Roles: roles})
 		if err != nil {
@@ -126,7 +126,7 @@ func (p *program) personReset() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset PERSON", Short: "Delete a person's password, and print a new invitation",
 		Long:    "Delete a person's password, log them out, and print a link with which they choose a new one. Their tokens for programs stay.",
-		Example: "  talos-manager person reset anna\n  talos-manager person reset anna --second-factor",
+		Example: "  talos-manager user reset anna\n  talos-manager user reset anna --2fa",
 		Args:    expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			i, err := c.ResetPerson(ctx, args[0], reset)
@@ -140,7 +140,7 @@ func (p *program) personReset() *cobra.Command {
 			return p.showInvitation(c, i)
 		}),
 	}
-	cmd.Flags().BoolVar(&reset.SecondFactor, "second-factor", false, "also delete the second factor and the recovery codes")
+	cmd.Flags().BoolVar(&reset.SecondFactor, "2fa", false, "also delete the second factor and the recovery codes")
 	return cmd
 }
 
@@ -148,7 +148,7 @@ func (p *program) personRemove() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "remove PERSON", Aliases: []string{"rm", "delete"}, Short: "Remove a person, with their sessions and tokens",
-		Example: "  talos-manager person remove anna", Args: expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
+		Example: "  talos-manager user remove anna", Args: expectArgs("PERSON"), ValidArgsFunction: p.completeArgs(personNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			person, err := c.Person(ctx, args[0])
 			if err != nil {
@@ -184,8 +184,8 @@ func (p *program) personDisableAdmin() *cobra.Command {
 	return &cobra.Command{
 		Use: "disable-admin", Short: "Switch off admin and the manager's own password",
 		Long: `Switch off the first administrator: its password, sessions and login links. Its tokens keep working. Another administrator with
-secrets everywhere must have logged in before. Only "person enable-admin", on the manager's host, undoes this.`,
-		Example: "  talos-manager person disable-admin", Args: expectArgs(),
+secrets everywhere must have logged in before. Only "user enable-admin", on the manager's host, undoes this.`,
+		Example: "  talos-manager user disable-admin", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := c.DisableAdmin(ctx); err != nil {
 				return err
@@ -202,7 +202,7 @@ func (p *program) personEnableAdmin() *cobra.Command {
 		Use: "enable-admin", Short: "Switch admin on again, from the manager's host",
 		Long: `Switch the first administrator on again. This is the way back in when nobody can log in. It needs no login, because it writes to the
 database: run it where the manager runs, with the same settings. The manager can keep running.`,
-		Example: "  talos-manager person enable-admin --data-dir /var/lib/talos-manager\n  kubectl exec deploy/talos-manager -- /talos-manager person enable-admin",
+		Example: "  talos-manager user enable-admin --data-dir /var/lib/talos-manager\n  kubectl exec deploy/talos-manager -- /talos-manager user enable-admin",
 		Args:    expectArgs(),
 	}
 	addSettingFlags(cmd, &config, "data-dir", "database-url", "db-adapter", "seal-key", "seal-key-file", "seal-key-command")

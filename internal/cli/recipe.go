@@ -181,9 +181,9 @@ use. The Talos version then comes from the clusters that use the layer.`,
 	f := cmd.Flags()
 	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to make the patches for")
 	f.StringArrayVar(&set, "set", nil, "parameter, NAME=VALUE, NAME=@FILE, or NAME=@- for stdin; lists and maps by commas: a,b or k=v,l=w")
-	f.StringVarP(&directory, "directory", "d", "", "write the patches into this directory")
+	f.StringVarP(&directory, "dir", "d", "", "write the patches into this directory")
 	f.BoolVarP(&force, "force", "f", false, "overwrite files")
-	must(cmd.MarkFlagDirname("directory"))
+	must(cmd.MarkFlagDirname("dir"))
 	must(cmd.RegisterFlagCompletionFunc("set", completeRecipeParameters))
 	layerFlags = p.addRecipeLayerFlags(cmd)
 

@@ -35,15 +35,15 @@ func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
 
 // anyGiven reports whether any of the flags was given, in which case the command needs a manager.
 func (f *recipeLayerFlags) anyGiven(cmd *cobra.Command) bool {
-	return slices.ContainsFunc([]string{"layer", "as", "schematic", "why", "base", "draft", "dry-run"}, cmd.Flags().Changed)
+	return slices.ContainsFunc([]string{"layer", "as", "schematic", "reason", "base", "draft", "dry-run"}, cmd.Flags().Changed)
 }
 
 func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *recipeLayerFlags, params recipe.Params) error {
 	if flags.layer == "" {
 		return &term.UsageError{Text: "recipe apply: --layer is missing", Hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
 	}
-	if cmd.Flags().Changed("directory") || cmd.Flags().Changed("force") {
-		return &term.UsageError{Text: "recipe apply: --layer and --directory do not go together", Hint: "leave --directory and --force out"}
+	if cmd.Flags().Changed("dir") || cmd.Flags().Changed("force") {
+		return &term.UsageError{Text: "recipe apply: --layer and --dir do not go together", Hint: "leave --dir and --force out"}
 	}
 	l, err := client.ParseLayer(flags.layer)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,8 +14,8 @@ import (
 // Scripts of users call commands by what earlier releases named them. Each release adds its list to testdata/released:
 // RELEASED=FILE writes today's.
 func TestReleasedCommandsAndFlagsStay(t *testing.T) {
-	p := newSilentProgram()
-	today := surface(p.root())
+	root := newSilentProgram().root()
+	today := surface(root)
 	if file := os.Getenv("RELEASED"); file != "" {
 		if err := os.WriteFile(file, []byte(strings.Join(today, "\n")+"\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -37,11 +36,30 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 			t.Errorf("%s has only %d lines", file, len(released))
 		}
 		for _, line := range released {
-			if !slices.Contains(today, line) {
+			if !stillParses(root, line) {
 				t.Errorf("%s had %q: it is gone, or takes something else", filepath.Base(file), line)
 			}
 		}
 	}
+}
+
+// stillParses reports whether a line of a released surface has the same meaning today, under any name.
+func stillParses(root *cobra.Command, line string) bool {
+	line, name, isAlias := strings.Cut(line, " = ")
+	line, flag, isFlag := strings.Cut(line, " --")
+	path := strings.Fields(line)[1:]
+	cmd, rest, err := root.Find(path)
+	switch {
+	case err != nil || len(rest) > 0:
+		return false
+	case isAlias:
+		return cmd.Name() == name || cmd.HasAlias(name)
+	case isFlag:
+		name, takes, _ := strings.Cut(flag, " ")
+		f := cmd.Flag(name)
+		return f != nil && (takes == f.Value.Type() || takes == f.Value.Type()+" "+f.Shorthand)
+	}
+	return true
 }
 
 // surface lists every command with its other names, and every flag with what it takes.

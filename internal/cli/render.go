@@ -145,7 +145,7 @@ func suggestModernise(in machineconfig.Input, renderErr error) error {
 	}
 	hint := "Talos " + in.TalosVersion + " wants another form of it, which means the same"
 	if !strings.HasPrefix(old[changed].Name, "--") && old[changed].Name != "stdin" {
-		hint += ": config modernise " + old[changed].Name + " writes it, and so does"
+		hint += ": config migrate " + old[changed].Name + " writes it, and so does"
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", renderErr).WithHint("%s", hint).WithSuggestedField("modernise")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli/term"
 )
 
-// roleFlags are --role, --cluster and --secrets, which give a role to a person, group or token.
+// roleFlags are --role, --cluster and --allow-secrets, which give a role to a person, group or token.
 type roleFlags struct {
 	cmd      *cobra.Command
 	role     string
@@ -28,7 +28,7 @@ func (p *program) addRoleFlags(cmd *cobra.Command, ifEmpty string) *roleFlags {
 	}
 	cmd.Flags().StringVar(&f.role, "role", "", usage)
 	cmd.Flags().StringSliceVar(&f.clusters, "cluster", nil, "clusters in which the role counts; without it: everywhere")
-	cmd.Flags().BoolVar(&f.secrets, "secrets", false, "may also read secrets")
+	cmd.Flags().BoolVar(&f.secrets, "allow-secrets", false, "may also read secrets")
 	completeFlagValues(cmd, "role", "reader", "operator", "administrator")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	return f
@@ -40,7 +40,7 @@ func (f *roleFlags) bindings() ([]client.RoleBinding, error) {
 	flags := f.cmd.Flags()
 	isBlank := func(name string) bool { return strings.TrimSpace(name) == "" }
 	switch {
-	case !flags.Changed("role") && !flags.Changed("cluster") && !flags.Changed("secrets"):
+	case !flags.Changed("role") && !flags.Changed("cluster") && !flags.Changed("allow-secrets"):
 		return nil, nil
 	case f.role == "":
 		return nil, &term.UsageError{Text: f.cmd.CommandPath() + ": which role?", Hint: "write --role reader, --role operator or --role administrator"}

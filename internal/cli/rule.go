@@ -18,7 +18,7 @@ import (
 func (p *program) ruleCommand() *cobra.Command {
 	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
 		"A rule puts labels and taints on nodes, and keeps them there. It matches part of a server's name,\nor a selector such as role=worker. If two\nrules set the same key, the newer one wins.",
-		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("on", false), p.ruleOnOff("off", true), ruleDelete.build(p))
+		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleOnOff("enable", false), p.ruleOnOff("disable", true), ruleDelete.build(p))
 }
 
 func (p *program) ruleCreate() *cobra.Command {

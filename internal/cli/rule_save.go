@@ -16,8 +16,8 @@ const ruleDryRunHelp = "show which nodes would change, and save nothing"
 func (p *program) ruleOnOff(name string, off bool) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: name + " RULE", Short: "Switch a rule " + name,
-		Long: "Switch a rule " + name + `. A rule that is off stays saved, but labels and taints nothing. Nodes lose what it had set,
+		Use: name + " RULE", Short: fleet.Capitalize(name) + " a rule",
+		Long: fleet.Capitalize(name) + ` a rule. A rule that is off stays saved, but labels and taints nothing. Nodes lose what it had set,
 and keep what they have from elsewhere.`,
 		Example: "  talos-manager rule " + name + " databases --dry-run", Args: expectArgs("RULE"), ValidArgsFunction: p.completeArgs(ruleNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

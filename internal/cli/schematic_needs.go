@@ -64,7 +64,7 @@ func (p *program) printSchematicNeeds(n schematicNeeds) {
 	p.suggestNewSchematic(n)
 }
 
-// printSchematicParts reports the settings that --modernise removed from patches because they belong in the schematic.
+// printSchematicParts reports the settings that --migrate removed from patches because they belong in the schematic.
 func (p *program) printSchematicParts(contents client.ConfigContents) {
 	var n schematicNeeds
 	for _, patch := range contents.Patches {

@@ -47,7 +47,7 @@ The new orders replace the cluster's unfilled orders of the same role. Nothing i
 	fs.StringVar(&f.request.Name, "name", "", "name them NAME-1, NAME-2 and so on; default: CLUSTER-worker or CLUSTER-control-plane")
 	fs.StringVar(&f.maxMonthly, "max-monthly", "", "order nothing if the net sum a month is higher than this, in the account's currency")
 	fs.BoolVarP(&f.confirmed, "yes", "y", false, "agree to today's sum without being asked")
-	addDryRunFlag(cmd, &f.dryRun, "only show the servers and their sum (or --plan)")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show the servers and their sum")
 	f.wait.addFlags(cmd)
 
 	p.completeFlag(cmd, "type", serverTypeNames(&f.request.Account))

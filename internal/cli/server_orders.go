@@ -14,12 +14,10 @@ import (
 func (p *program) serverOrders() *cobra.Command {
 	var cluster, drop string
 	cmd := &cobra.Command{
-		Use: "orders", Short: "List the Cloud servers that the manager has created or will create",
-		Long: `List the open orders of Cloud servers, and why one has stopped. An order is wanted while it has no server, sent while one may exist,
-created once it has one, and joined when that is a node.
---drop gives an order up. It deletes nothing: a server that exists stays at Hetzner, and goes on costing money.`,
-		Example: "  talos-manager server orders --cluster prod\n  talos-manager server orders --drop prod-worker-4",
-		Args:    expectArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Use: "orders", Short: "Track the Cloud servers that the manager creates",
+		Long: `An order tracks one Cloud server. Its state is "wanted" before the request to Hetzner, "sent" while a server
+may exist, "created" once it does, and "joined" when that server is a node.`,
+		Args: expectArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if drop != "" {
 				return p.dropOrder(ctx, c, drop)

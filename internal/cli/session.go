@@ -18,7 +18,7 @@ func (p *program) sessionList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List your sessions; for administrators, those of all people",
 		Long:    "List your sessions. Administrators see those of all people. The sessions of admin are not stored, so they cannot be listed.",
-		Example: "  talos-manager session list\n  talos-manager session list --person anna", Args: expectArgs(),
+		Example: "  talos-manager session list\n  talos-manager session list --user anna", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Sessions(ctx, person)
 			if err != nil {
@@ -33,19 +33,19 @@ func (p *program) sessionList() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&person, "person", "", "only the sessions of this person")
-	p.completeFlag(cmd, "person", personNames)
+	cmd.Flags().StringVar(&person, "user", "", "only the sessions of this person")
+	p.completeFlag(cmd, "user", personNames)
 	return cmd
 }
 
 func (p *program) sessionEnd() *cobra.Command {
 	var person string
 	cmd := &cobra.Command{
-		Use: "end [ID]", Short: "End a session, or all of a person",
-		Example: "  talos-manager session end 3f2a9c01b7de\n  talos-manager session end --person anna", Args: expectArgs("[ID]"),
+		Use: "revoke [ID]", Short: "End a session, or all of a person",
+		Example: "  talos-manager session revoke 3f2a9c01b7de\n  talos-manager session revoke --user anna", Args: expectArgs("[ID]"),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if (person == "") == (len(args) == 0) {
-				return &term.UsageError{Text: "session end: which sessions?", Hint: "give either an ID, or --person NAME"}
+				return &term.UsageError{Text: "session revoke: which sessions?", Hint: "give either an ID, or --user NAME"}
 			}
 			if person != "" {
 				if err := c.EndSessions(ctx, person); err != nil {
@@ -61,7 +61,7 @@ func (p *program) sessionEnd() *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&person, "person", "", "end all sessions of this person, or of admin")
-	p.completeFlag(cmd, "person", personNames)
+	cmd.Flags().StringVar(&person, "user", "", "end all sessions of this person, or of admin")
+	p.completeFlag(cmd, "user", personNames)
 	return cmd
 }

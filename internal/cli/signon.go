@@ -16,6 +16,17 @@ import (
 // maxNamesInCell limits the people or groups in a cell of a table.
 const maxNamesInCell = 3
 
+func (p *program) ssoCommand() *cobra.Command {
+	cmd := p.newGroupCommand("sso", "Set up single sign-on (SSO) and map groups to roles",
+		`Single sign-on (SSO) lets users log in with an OpenID Connect (OIDC) provider.
+
+To set up SSO, register a client at your provider, and start the manager with --oidc-issuer, --oidc-client-id and
+--oidc-client-secret. Then give roles to the provider's groups. See docs/single-sign-on.md.`,
+		p.groupCommand(), p.identityCommand())
+	cmd.Example = "  talos-manager sso group set platform --role administrator"
+	return cmd
+}
+
 func (p *program) groupCommand() *cobra.Command {
 	return p.newGroupCommand("group", "Roles for the groups of single sign-on", `A person who logs in by single sign-on has the roles of all their groups, and those that an administrator gave them.`,
 		p.groupSet(), groupList.build(p), groupRemove.build(p))
@@ -28,9 +39,9 @@ func (p *program) groupSet() *cobra.Command {
 		Long: `Give a role to the members of a group. It replaces the group's role in those clusters, or its role everywhere; other roles
 stay. The role none takes one away. It counts at once. Write the name exactly as the provider sends it. You cannot give more
 than you have.`,
-		Example: `  talos-manager group set developers --role reader
-  talos-manager group set developers --role operator --cluster staging
-  talos-manager group set /platform --role administrator --secrets`,
+		Example: `  talos-manager sso group set developers --role reader
+  talos-manager sso group set developers --role operator --cluster staging
+  talos-manager sso group set /platform --role administrator --allow-secrets`,
 		Args: expectArgs("NAME"), ValidArgsFunction: p.completeArgs(groupNames, false),
 	}
 	roles := p.addRoleFlags(cmd, "")
@@ -40,7 +51,7 @@ than you have.`,
 			return err
 		}
 		if change.Roles == nil {
-			return &term.UsageError{Text: "group set: which role?", Hint: "write --role reader, --role operator or --role administrator"}
+			return &term.UsageError{Text: "sso group set: which role?", Hint: "write --role reader, --role operator or --role administrator"}
 		}
 		g, err := c.SetGroup(ctx, change)
 		if err != nil {
@@ -54,10 +65,10 @@ than you have.`,
 var groupList = listCommand[client.Group]{
 	Use:     "list",
 	Short:   "List the groups that have roles, or that people came with",
-	Example: "  talos-manager group list",
+	Example: "  talos-manager sso group list",
 	List:    (*client.Client).Groups,
 	Noun:    "groups",
-	Hint:    "talos-manager group set NAME --role reader",
+	Hint:    "talos-manager sso group set NAME --role reader",
 	Write: func(t *term.Table, all []client.Group) {
 		t.Header("NAME", "ROLES", "PEOPLE")
 		for _, g := range all {
@@ -69,7 +80,7 @@ var groupList = listCommand[client.Group]{
 var groupRemove = removeCommand{
 	Use:     "remove NAME",
 	Short:   "Take all roles from a group",
-	Example: "  talos-manager group remove developers",
+	Example: "  talos-manager sso group remove developers",
 	Names:   groupNames,
 	Remove:  (*client.Client).RemoveGroup,
 	Done:    "group %s gives no role now",
@@ -88,7 +99,7 @@ func (p *program) identityCommand() *cobra.Command {
 func (p *program) identityList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts, with the groups and claims that came", Args: expectArgs(),
-		Example: "  talos-manager identity list\n  talos-manager identity list -o yaml",
+		Example: "  talos-manager sso identity list\n  talos-manager sso identity list -o yaml",
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Identities(ctx)
 			if err != nil {
@@ -119,7 +130,7 @@ func identityProblem(i client.Identity) string {
 
 func (p *program) identityUnblock() *cobra.Command {
 	return &cobra.Command{
-		Use: "unblock PERSON", Short: "Let a removed person log in again", Example: "  talos-manager identity unblock anna", Args: expectArgs("PERSON"),
+		Use: "unblock PERSON", Short: "Let a removed person log in again", Example: "  talos-manager sso identity unblock anna", Args: expectArgs("PERSON"),
 		Long:              `Let a removed person log in again. They come back with the roles of their groups, and without those given by hand.`,
 		ValidArgsFunction: p.completeArgs(blockedNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {

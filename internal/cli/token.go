@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,14 +86,10 @@ func parseExpiry(text string, now time.Time) (end time.Time, err error) {
 	return now.Add(lifetime), nil
 }
 
-// parseLifetime parses a number of hours, days or weeks.
+// parseLifetime parses a positive duration.
 func parseLifetime(text string) (_ time.Duration, ok bool) {
-	if text == "" {
-		return 0, false
-	}
-	n, err := strconv.Atoi(text[:len(text)-1])
-	unit := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[text[len(text)-1]]
-	return time.Duration(n) * unit, err == nil && n >= 1 && n <= 100_000 && unit != 0
+	d, err := fleet.ParseSpan(text)
+	return d, err == nil && d > 0
 }
 
 func (p *program) tokenList() *cobra.Command {

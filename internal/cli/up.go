@@ -107,7 +107,7 @@ It finds the manager as up does. After an interruption, run it again.`,
 	f.BoolVar(&flags.Wipe, "wipe", false, "reset and unassign the servers that the manager has not created; they are still billed")
 	f.BoolVar(&flags.KeepRecord, "keep-record", false, "keep the cluster record, so that up reuses its secrets and patches")
 	f.DurationVar(&flags.Timeout, "timeout", 0, "stop waiting after this time, with exit code 8; the work continues. The default is no limit")
-	addDryRunFlag(cmd, &flags.DryRun, "only show what it would delete")
+	cmd.Flags().BoolVar(&flags.DryRun, "dry-run", false, "only show what it would delete")
 	return cmd
 }
 

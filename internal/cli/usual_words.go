@@ -16,25 +16,24 @@ const usualWordAnnotation = "usual-word"
 // abbreviations such as ls, these aliases are listed in the help of the parent command, and completed.
 func addUsualWords(root *cobra.Command) {
 	for path, word := range map[string]string{
-		"cluster backup drill": "test",
-		"config":               "patch-set",
-		"mirror":               "registry-cache",
-		"notifier":             "alert-channel",
-		"seal-key":             "encryption-key",
+		"config":       "patch-set",
+		"token delete": "revoke",
+		"seal-key":     "encryption-key",
 	} {
-		cmd, _, err := root.Find(strings.Fields(path))
-		must(err)
-		addUsualWord(cmd, word)
+		addUsualWord(commandAt(root, path), word)
 	}
 
 	for _, noun := range allCommands(root) {
 		list, show := subcommand(noun, "list"), subcommand(noun, "show")
 		switch {
+		case noun.Name() == "patch" && show != nil: // patch get was released before patch list
+			addUsualWord(show, "describe")
+			show.Aliases = append(show.Aliases, "get")
 		case list != nil && show != nil:
 			addUsualWord(list, "get")
 			addUsualWord(show, "describe")
 		case list != nil:
-			if subcommand(noun, "get") == nil { // cluster backup get downloads one
+			if subcommand(noun, "download") == nil { // cluster backup download is its released name
 				addUsualWord(list, "get")
 			}
 			list.SuggestFor = []string{"show", "describe"}

@@ -59,7 +59,7 @@ After a restore, or on a new manager, a pool is paused. Repeat --count to review
 	f.StringVar(&w.change.Account, "account", "", "the Cloud project of a new group; the default is that of the cluster's servers")
 	f.StringVar(&w.change.Monthly, "max-monthly", "", "with --yes: change nothing if the net sum a month of the whole group is higher than this")
 	f.BoolVarP(&w.confirmed, "yes", "y", false, "do not ask")
-	addDryRunFlag(cmd, &w.dryRun, "only show what would be ordered and deleted, and what it costs (or --plan)")
+	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "only show what would be ordered and deleted, and what it costs")
 	w.wait.addFlags(cmd)
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "type", serverTypeNames(&w.change.Account))

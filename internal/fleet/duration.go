@@ -3,6 +3,7 @@ package fleet
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -52,16 +53,27 @@ func ParseDuration(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.Atoi(days); err == nil && n > 0 && n < 36500 {
-			return time.Duration(n) * 24 * time.Hour, nil
-		}
-	}
-	d, err := time.ParseDuration(text)
+	d, err := ParseSpan(text)
 	if err != nil || d <= 0 {
 		return 0, Errorf(Invalid, "%q is not a duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
 	}
 	return d, nil
+}
+
+var daysPattern = regexp.MustCompile(`[\d.]+[dw]`)
+
+// ParseSpan is like time.ParseDuration, but also accepts days and weeks, as in "2d", "1d12h" and "4w".
+func ParseSpan(text string) (time.Duration, error) {
+	return time.ParseDuration(daysPattern.ReplaceAllStringFunc(text, func(part string) string {
+		days, err := strconv.ParseFloat(part[:len(part)-1], 64)
+		if err != nil {
+			return part
+		}
+		if strings.HasSuffix(part, "w") {
+			days *= 7
+		}
+		return strconv.FormatFloat(24*days, 'f', -1, 64) + "h"
+	}))
 }
 
 // MaxClockSkew is how far the clocks of replicas may differ. A time further in the future was written before the clock was set back.

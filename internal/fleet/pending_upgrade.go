@@ -21,13 +21,13 @@ func (u PendingUpgrade) Command() Remedy {
 	const maxRefs = 20
 	switch {
 	case len(u.Nodes) == 1:
-		return Command("server upgrade", u.Nodes[0].Ref(), "--to", "current")
+		return Command("server upgrade", u.Nodes[0].Ref(), "--talos-version", "current")
 	case len(u.Nodes) > maxRefs:
-		return Command("cluster upgrade", u.Cluster, "--talos", "current")
+		return Command("cluster upgrade", u.Cluster, "--talos-version", "current")
 	}
 	refs := lists.Map(u.Nodes, Server.Ref)
 	slices.SortFunc(refs, CompareNames)
-	return Command("cluster upgrade", u.Cluster, "--talos", "current", "--nodes", strings.Join(refs, ","))
+	return Command("cluster upgrade", u.Cluster, "--talos-version", "current", "--nodes", strings.Join(refs, ","))
 }
 
 // Text says what the nodes lack, without a full stop: "db-1, db-2 lack extension hello".

@@ -3,12 +3,11 @@ package fleet
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Remedy is an action that a user can take to get past an error. A terminal shows it as a command, and a page as a button.
 type Remedy struct {
-	Action  string   `json:"Do,omitempty"`    // our command, such as "server install"; "" for another program
+	Action  string   `json:"Do,omitempty"`    // our command as first released (see Renames); "" for another program
 	Target  string   `json:"About,omitempty"` // name of the server, cluster or account, or ID of the operation; "" for none or any
 	Args    []string `json:"Told,omitempty"`  // flags and other arguments after Target
 	Command string   `json:"Command"`         // the full command line
@@ -19,7 +18,7 @@ const NamePlaceholder = "NAME"
 
 // Command returns a Remedy that runs one of our commands: Command("server assign", "db-1", "--cluster", NamePlaceholder).
 func Command(action, target string, args ...string) Remedy {
-	r := Remedy{Action: action, Target: target, Args: args, Command: strings.Join(append(strings.Fields("talos-manager "+action+" "+target), args...), " ")}
+	r := Remedy{Action: action, Target: target, Args: args, Command: "talos-manager " + CommandLine(action, target, args...)}
 	if target == NamePlaceholder {
 		r.Target = ""
 	}

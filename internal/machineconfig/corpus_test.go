@@ -25,7 +25,7 @@ var update = flag.Bool("update", false, "write the golden files")
 
 // The corpus in testdata/corpus/*.txtar holds real-world patches. A patch applies to both roles unless its file name contains a
 // role. Each golden file records the outcome on each Talos version: accepted, with the changes; accepted after one step (running
-// config modernise, or following the hint); or rejected, with the message.
+// config migrate, or following the hint); or rejected, with the message.
 //
 // These outcomes were verified with each release's own library, by doing what its `talosctl machineconfig patch` and `talosctl
 // validate` do: accepted patches give the same result, and all resulting configs are valid. Verify new patches the same way. We
@@ -137,7 +137,7 @@ func (f *fixture) applyAsUser(tb testing.TB, p corpusPatch, talos string, role f
 	return outcome{rejected, fmt.Sprintf("    %v\n    hint: %s\n", refusal, fleet.HintOf(refusal)), nil}
 }
 
-// renderModernised renders the output of config modernise, if that is proven equivalent.
+// renderModernised renders the output of config migrate, if that is proven equivalent.
 func (f *fixture) renderModernised(in machineconfig.Input) ([]byte, *modernise.Result) {
 	o := modernise.Options{Role: in.Role, Variables: in.Variables}
 	made, err := modernise.Rewrite(in.Patches[0].Text, in.TalosVersion, o)

@@ -59,7 +59,7 @@ func TestHintForNewerDocumentNamesTheNewerForm(t *testing.T) {
 	} {
 		in := newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\n" + document})
 		in.Form = "v1.13.9"
-		expectError(t, document, in, "v1alpha1", "cluster update CLUSTER --config-form")
+		expectError(t, document, in, "v1alpha1", "cluster update CLUSTER --config-version")
 		expectError(t, document, in, "v1alpha1", older)
 	}
 }

@@ -40,7 +40,7 @@ func hintForError(text string, contract *config.VersionContract) fleet.Message {
 		return "since Talos 1.12 the hostname is a document: kind: HostnameConfig with auto: \"off\" and hostname; or leave it out, the server's name is set for you"
 	case !hasKubeDocuments && has("already set in v1alpha1", "already set in the v1alpha1", "of the v1alpha1 config", "can't be used with ", "image cannot be empty") && !has(".machine.network", "hostDNS"):
 		return fleet.Messagef("the machine configs have the form of Talos %s, in which this belongs into machine: or cluster:. ", contract.String()) +
-			"When all nodes of the cluster run a later Talos, it can have that form: talos-manager cluster update CLUSTER --config-form VERSION"
+			"When all nodes of the cluster run a later Talos, it can have that form: talos-manager cluster update CLUSTER --config-version VERSION"
 	case has("UnattendedInstallConfig", ".machine.install") || contract.UnattendedInstallConfig() && has("install disk"):
 		return "since Talos 1.14 machine.install is the document UnattendedInstallConfig, which the manager needs none of; kernel arguments belong into the schematic (customization.extraKernelArgs)"
 	case has("extraKernelArgs", "grubUseUKICmdline"):

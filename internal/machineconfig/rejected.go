@@ -119,7 +119,7 @@ func findFailingPatch(cause error, patches []Patch, try func(first []configpatch
 	switch {
 	case last.Name == "":
 	case strings.Contains(message, "JSON6902 patches are not supported"):
-		hint = "since Talos 1.12 a config is several documents: write a strategic merge patch, or have it rewritten: talos-manager config modernise FILE"
+		hint = "since Talos 1.12 a config is several documents: write a strategic merge patch, or have it rewritten: talos-manager config migrate FILE"
 	case strings.Contains(message, "lookup failed"):
 		hint = "the config has nothing there to delete: leave it out, or compare the names"
 	case strings.Contains(message, "rfc6902"):

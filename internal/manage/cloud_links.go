@@ -103,7 +103,7 @@ func (l linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provi
 	firewall, err := l.m.Store.Firewall(ctx, c.ID)
 	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
 		return fleet.Errorf(fleet.Refused, "the firewall of %s limits the Kubernetes API to some networks, and would shut out load balancer %s", c.Name, b.Name).
-			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes", "everywhere"))
+			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes-cidr", "everywhere"))
 	}
 	return err
 }

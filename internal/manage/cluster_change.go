@@ -183,7 +183,7 @@ func checkKubernetesTarget(c fleet.Cluster, version string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "Kubernetes of %s is %s: only an upgrade can give it another target", c.Name, c.KubernetesProgress(nil)).
-		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--to="+version))
+		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--kubernetes-version="+version))
 }
 
 // checkVersionsChangeable fails for a cluster that is being set up or is installing a node. A node's image and machine config

@@ -113,7 +113,7 @@ func (r *Runner) recordApproval(ctx context.Context, op fleet.Operation, mark st
 
 // approvalAdvice tells the requester how an operation gets its yes.
 func approvalAdvice(id string, approvers []string) fleet.Advice {
-	alone := fleet.Command("operation approve", id, "--alone", "--reason", "WHY")
+	alone := fleet.Command("operation approve", id, "--break-glass", "--reason", "WHY")
 	if len(approvers) == 0 {
 		return fleet.Advicef("nobody else has the right. Go on alone, and all are told: %s", alone)
 	}

@@ -176,7 +176,7 @@ func (r *Runner) checkNoConfigExtensions(ctx context.Context, s fleet.Server, ta
 	if has, err := machineconfig.HasInstallExtensions(config); err != nil || !has {
 		return err
 	}
-	return r.extensionError(ctx, s, e, "move them from its patches into its schematic, as `patch modernise` lists them, and apply the machine config",
+	return r.extensionError(ctx, s, e, "move them from its patches into its schematic, as `patch migrate` lists them, and apply the machine config",
 		"the installer of Talos %s would drop extension %s, because the machine config of %s has machine.install.extensions", talosVersion, e.Name, s.Name)
 }
 

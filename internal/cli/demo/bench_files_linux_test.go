@@ -53,7 +53,7 @@ func BenchmarkFiles(b *testing.B) {
 		withManager(func(f *filesRun) {
 			f.createClusters()
 			f.measure("for comparison: assign and patch them one by one", f.assignOneByOne)
-			total += f.measureCommand("export with sealed secrets", "export", "--to", folder, "--seal", key.Recipient().String())
+			total += f.measureCommand("export with sealed secrets", "export", "--dir", folder, "--seal", key.Recipient().String())
 			want = f.contents()
 		})
 		withManager(func(f *filesRun) {

@@ -46,7 +46,7 @@ func (r *runner) timeoutError() error {
 		pending = []string{"no operation is under way"}
 	}
 	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", r.opts.Timeout, strings.Join(pending, ", "), context.DeadlineExceeded).
-		WithHint("give it more time with --within; %s shows what happened", filepath.Join(r.opts.Dir, "manager.log"))
+		WithHint("give it more time with --timeout; %s shows what happened", filepath.Join(r.opts.Dir, "manager.log"))
 }
 
 func (r *runner) runStory(ctx context.Context) error {

@@ -22,7 +22,7 @@ func (c *dataCopy) checkFirewalls(ctx context.Context, s *store.Store, records *
 		name := records.Clusters[id].Name
 		if slices.ContainsFunc(sources, func(a netip.Addr) bool { return !firewall.AdmitsManager(f.Ingress, a) }) {
 			return fleet.Errorf(fleet.Refused, "the firewall of cluster %s would shut the manager out of all nodes: it does not let in %s", name, p.Server).
-				WithHint("open Talos' API first: %s. After the move, repeat that with --manager measured", fleet.Command("cluster firewall", name, "on", "--manager", firewall.WordEverywhere))
+				WithHint("open Talos' API first: %s. After the move, repeat that with --manager-cidr measured", fleet.Command("cluster firewall", name, "on", "--manager-cidr", firewall.WordEverywhere))
 		}
 		if err := c.checkFirewallInEffect(ctx, s, name, f); err != nil {
 			return err

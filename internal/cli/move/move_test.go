@@ -117,7 +117,7 @@ func TestAnotherArchitectureNeedsTheSameVersion(t *testing.T) {
 	for _, c := range []struct{ why, here, there, want string }{
 		{"it is installed", "v1.2.0", "v1.2.0", ""},
 		{"another one is installed", "v1.2.0", "v1.1.0", "TARGETS=linux/" + arch + " make release"},
-		{"builds without a version may differ", "development", "development", "--program"},
+		{"builds without a version may differ", "development", "development", "--binary"},
 	} {
 		m := &Move{Options: Options{Build: Build{Version: c.here}}}
 		file, err := m.chooseProgram(facts{"machine": {machine}, "version": {`{"client": {"version": "` + c.there + `"}}`}})

@@ -166,7 +166,7 @@ func (m *Move) planProgram(p *Plan, f facts) (err error) {
 	}
 	info, err := os.Stat(p.Program)
 	if err != nil || !info.Mode().IsRegular() {
-		return fleet.Errorf(fleet.NotFound, "--program: there is no file %s", p.Program).WithHint("`make release` writes the programs to dist/")
+		return fleet.Errorf(fleet.NotFound, "--binary: there is no file %s", p.Program).WithHint("`make release` writes the programs to dist/")
 	}
 	p.programSize, p.Replaces = info.Size(), parseBuild(f).Version
 	return nil

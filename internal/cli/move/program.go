@@ -47,7 +47,7 @@ func (m *Move) chooseProgram(f facts) (string, error) {
 		return "", fleet.Errorf(fleet.Refused, "%s has the architecture %s", m.Server, f.get("machine")).WithHint("choose a server with amd64 or arm64")
 	}
 	return "", fleet.Errorf(fleet.Refused, "this program is for %s/%s, but %s needs linux/%s, and has no talos-manager %s", runtime.GOOS, runtime.GOARCH, m.Server, arch, m.Build.Version).
-		WithHint("build it from the same source with `TARGETS=linux/%s make release`, and add --program dist/talos-manager-*-linux-%[1]s", arch)
+		WithHint("build it from the same source with `TARGETS=linux/%s make release`, and add --binary dist/talos-manager-*-linux-%[1]s", arch)
 }
 
 // sendProgram sends the program and tries it there, while the manager still runs here.
@@ -66,7 +66,7 @@ func (m *Move) sendProgram(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return err
 	}
-	const hint = "give --program a file from `make release` of this program's source, for the server's architecture"
+	const hint = "give --binary a file from `make release` of this program's source, for the server's architecture"
 	switch sent := parseBuild(f); {
 	case sent.Version == "":
 		return fleet.Errorf(fleet.Invalid, "%s does not run on %s", p.Program, m.Server).WithHint(hint)

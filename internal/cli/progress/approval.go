@@ -17,7 +17,7 @@ func AwaitsApproval(o client.Operation) bool {
 
 // ApprovalHint returns the two ways to go on with an operation that waits for a second person.
 func ApprovalHint(id string) string {
-	return fmt.Sprintf("a second person runs: talos-manager operation approve %s\nif you are alone: talos-manager operation approve %[1]s --alone --reason WHY", id)
+	return fmt.Sprintf("a second person runs: talos-manager operation approve %s\nif you are alone: talos-manager operation approve %[1]s --break-glass --reason WHY", id)
 }
 
 // announceApproval tells the user at a terminal that o waits for a second person. It does not prompt, because the user who waits is

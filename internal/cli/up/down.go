@@ -66,7 +66,7 @@ func (d *downRun) run(ctx context.Context, name string) (err error) {
 			fmt.Fprintf(t, "  create it again\ttalos-manager up %s\n", d.cluster.Name)
 			fmt.Fprintf(t, "  delete its record\ttalos-manager down %s\n", d.cluster.Name)
 		}
-		fmt.Fprintf(t, "  see what is still billed\ttalos-manager account leftovers\n")
+		fmt.Fprintf(t, "  see what is still billed\ttalos-manager orphan list\n")
 	})
 }
 

@@ -146,7 +146,7 @@ func (d *downRun) finishEarlierRun(ctx context.Context, name string, notFound er
 	if text, err := os.ReadFile(path); err != nil || json.Unmarshal(text, &d.cluster) != nil {
 		return notFound
 	}
-	d.Notef("Cluster %s is already removed. To see what is still billed: talos-manager account leftovers", name)
+	d.Notef("Cluster %s is already removed. To see what is still billed: talos-manager orphan list", name)
 	return d.removeContextsOnce(ctx)
 }
 

@@ -258,7 +258,7 @@ func describeStoppedOrder(o client.Order) string {
 }
 
 func dropOrderHint(o client.Order) string {
-	return "To go on without it: talos-manager server orders --drop " + o.Name
+	return "To go on without it: talos-manager order cancel " + o.Name
 }
 
 // addedCost returns what the yes to this run adds to the bill of a month, and for how many servers.

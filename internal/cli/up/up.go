@@ -230,7 +230,7 @@ func (u *upRun) finish(ctx context.Context, h client.ClusterHealth) (err error) 
 		fmt.Fprintf(t, "  look at it\t%s\n", u.client.URL())
 		fmt.Fprintf(t, "  add servers\ttalos-manager up %s %s\n", u.cluster.Name, u.flagsForMoreServers(len(h.Nodes)))
 		if u.cluster.Firewall {
-			fmt.Fprintf(t, "  open ports\ttalos-manager cluster firewall %s on --port web\n", u.cluster.Name)
+			fmt.Fprintf(t, "  open ports\ttalos-manager firewall enable %s --port web\n", u.cluster.Name)
 		}
 		fmt.Fprintf(t, "  remove it\ttalos-manager down %s\n", u.cluster.Name)
 		if u.local != nil {

@@ -188,5 +188,5 @@ func CheckBalancer(s fleet.FirewallSettings, f Facts) error {
 		reason = "load balancer " + f.Balancer
 	}
 	return fleet.Errorf(fleet.Refused, "the Kubernetes API of %s cannot be limited to some networks: %s hides who connects", f.Cluster, reason).
-		WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", f.Cluster, "on", "--kubernetes", WordEverywhere))
+		WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", f.Cluster, "on", "--kubernetes-cidr", WordEverywhere))
 }

@@ -31,9 +31,9 @@ var Kubernetes = Verb{
 
 type KubernetesOptions struct {
 	Confirmation
-	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, like v1.37.0 or v1.37; within a minor, also an earlier one. By default the cluster's target version, or else the newest that its Talos brings" label:"To" page:"main" of:"Kubernetes version"`
+	To     string `json:"to,omitempty" flag:"kubernetes-version" doc:"Kubernetes version to upgrade to, like v1.37.0 or v1.37; within a minor, also an earlier one. By default the cluster's target version, or else the newest that its Talos brings" label:"To" page:"main" of:"Kubernetes version"`
 	Prune  bool   `json:"prune,omitempty" needs:"administrator" doc:"delete the objects that Talos has made for an earlier machine config, and that it does not have any more" label:"Delete Kubernetes objects that Talos no longer needs" loses:"The objects that Talos made for an earlier config are deleted."`
-	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes like 20%. A batch stays within one location" label:"Workers at the same time" of:"worker count"`
+	AtOnce string `json:"atOnce,omitempty" flag:"max-unavailable" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes like 20%. A batch stays within one location" label:"Workers at the same time" of:"worker count"`
 
 	ForceConflicts bool `json:"forceConflicts,omitempty" doc:"also overwrite the objects of Talos' manifests that Helm, Flux, kubectl or another tool has changed" label:"Overwrite objects that other tools changed" loses:"Changes by other tools to the objects of Talos' manifests are reverted."`
 }

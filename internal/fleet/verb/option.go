@@ -132,7 +132,13 @@ func (v Verb) ParseArgs(args []string) url.Values {
 	values, options := url.Values{}, v.OptionList()
 	for i := 0; i < len(args); i++ {
 		flag, value, hasValue := strings.Cut(args[i], "=")
-		at := slices.IndexFunc(options, func(o Option) bool { return flag == "--"+o.Flag() || o.Positional && !strings.HasPrefix(flag, "-") })
+		at := slices.IndexFunc(options, func(o Option) bool {
+			isStoredName := strings.EqualFold(strings.ReplaceAll(flag, "-", ""), o.Name) // from before a flag was renamed
+			if !strings.HasPrefix(flag, "-") {
+				return o.Positional
+			}
+			return flag == "--"+o.Flag() || isStoredName
+		})
 		if at < 0 {
 			continue
 		}
@@ -206,5 +212,6 @@ func (v Verb) defaultsJSON() []byte {
 
 func (v Verb) optionsError(reason string) error {
 	names := lists.Map(v.OptionList(), func(o Option) string { return o.Name })
-	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), reason).WithHint("it accepts %s", cmp.Or(strings.Join(names, ", "), "nothing"))
+	return fleet.Errorf(fleet.Invalid, "options of %s: %s", fleet.CommandLine(v.Command(), ""), reason).
+		WithHint("it accepts %s", cmp.Or(strings.Join(names, ", "), "nothing"))
 }

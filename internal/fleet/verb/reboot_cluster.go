@@ -21,7 +21,7 @@ var RebootCluster = Verb{
 type RebootClusterOptions struct {
 	Confirmation
 	OnlyPendingReboot bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot" label:"Only nodes with a change that waits for a reboot"`
-	OnlyExpiringCerts bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year" label:"Only nodes whose kubelet certificate ends within 90 days" hint:"A reboot renews it for a year."`
+	OnlyExpiringCerts bool `json:"ending,omitempty" flag:"expiring" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year" label:"Only nodes whose kubelet certificate ends within 90 days" hint:"A reboot renews it for a year."`
 	RolloutOptions
 	DowntimeOptions
 }

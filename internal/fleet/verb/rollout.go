@@ -3,7 +3,7 @@ package verb
 // RolloutOptions is embedded in the options of roll-outs, which run a single-node operation on one node of a cluster after another.
 type RolloutOptions struct {
 	Nodes  string `json:"nodes,omitempty" doc:"only these nodes: their names, or a selector such as role=worker,location=fsn1. Keys other than role, location and product are Kubernetes labels" label:"Only these nodes" hint:"Their names, or what they share: role=worker,location=fsn1" of:"nodes"`
-	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may be down at the same time: a number, or a share of these nodes like 20%. A batch stays within one location. Control planes go one by one" label:"Workers at the same time" of:"worker count"`
+	AtOnce string `json:"atOnce,omitempty" flag:"max-unavailable" default:"1" doc:"how many workers may be down at the same time: a number, or a share of these nodes like 20%. A batch stays within one location. Control planes go one by one" label:"Workers at the same time" of:"worker count"`
 }
 
 func (o RolloutOptions) NodeSelector() string { return o.Nodes }

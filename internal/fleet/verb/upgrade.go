@@ -35,9 +35,9 @@ var Upgrade = Verb{
 
 type UpgradeOptions struct {
 	Confirmation
-	To        string `json:"to,omitempty" doc:"Talos version to upgrade to: v1.14.1, or v1.14 for its newest release. By default the next step to the cluster's target version, or else the newest release of the next minor. With current, the node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
+	To        string `json:"to,omitempty" flag:"talos-version" doc:"Talos version to upgrade to: v1.14.1, or v1.14 for its newest release. By default the next step to the cluster's target version, or else the newest release of the next minor. With current, the node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
 	Image     string `json:"image,omitempty" needs:"administrator" doc:"installer image of your own: with its tag. By default the image factory's installer for the server's schematic. The server's own extensions are added to either" label:"Your own installer image" hint:"With its tag. It must contain the version that you chose."`
-	Modernise bool   `json:"modernise,omitempty" needs:"administrator" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" needs:"administrator" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
 	DowntimeOptions
 }
 

@@ -30,10 +30,10 @@ const Current = "current"
 
 type UpgradeClusterOptions struct {
 	Confirmation
-	Talos      string `json:"talos,omitempty" doc:"Talos version to upgrade to, like v1.14.1, or v1.14 for its newest release. By default the cluster's target version, or else the newest. The value newest also selects that. With current, each node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
-	Kubernetes string `json:"kubernetes,omitempty" doc:"Kubernetes version to upgrade to, like v1.37.0 or v1.37, or newest: the default of the Talos version. It comes after Talos, minor by minor. Without a Talos version, Talos stays as it is" label:"Then upgrade Kubernetes, too" hint:"There is no way back to an older minor version." of:"later Kubernetes version"`
+	Talos      string `json:"talos,omitempty" flag:"talos-version" doc:"Talos version to upgrade to, like v1.14.1, or v1.14 for its newest release. By default the cluster's target version, or else the newest. The value newest also selects that. With current, each node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
+	Kubernetes string `json:"kubernetes,omitempty" flag:"kubernetes-version" doc:"Kubernetes version to upgrade to, like v1.37.0 or v1.37, or newest: the default of the Talos version. It comes after Talos, minor by minor. Without a Talos version, Talos stays as it is" label:"Then upgrade Kubernetes, too" hint:"There is no way back to an older minor version." of:"later Kubernetes version"`
 	Prune      bool   `json:"prune,omitempty" needs:"administrator" doc:"when Kubernetes is upgraded, delete the objects that Talos has made for an earlier machine config, and that it does not have any more" label:"Delete Kubernetes objects that Talos no longer needs" loses:"The objects that Talos made for an earlier config are deleted."`
-	Modernise  bool   `json:"modernise,omitempty" needs:"administrator" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
+	Modernise  bool   `json:"modernise,omitempty" flag:"migrate" needs:"administrator" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
 	RolloutOptions
 	DowntimeOptions
 }

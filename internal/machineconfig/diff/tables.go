@@ -47,7 +47,7 @@ const (
 	reasonCreateOnly  = "it is used when the volume is created; one that exists stays as it is"
 	reasonGrowOnly    = "it is used when the volume is created; one that exists can only grow, when the node boots"
 	reasonNotUpdated  = "Talos creates objects that are missing and leaves existing ones alone; " +
-		"`cluster kubernetes` at the running version updates them, and deletes with --prune"
+		"`cluster upgrade-k8s` at the running version updates them, and deletes with --prune"
 	reasonEtcdStart     = "etcd reads it when it starts, and Talos does not restart etcd for a change"
 	reasonStaysMounted  = "a disk that is mounted stays so until the node boots"
 	reasonReadAtUnlock  = "it is applied when the volume is unlocked"

@@ -67,7 +67,7 @@ func (p *Prediction) DescribeTiming(rebooted bool) string {
 		{"In effect", now},
 		{"Not in effect before the next reboot", later},
 		{"In effect when Talos is installed or upgraded, or a volume is created", p.ChangesWithEffect(AtInstall)},
-		{"Creates missing Kubernetes objects, but updates or deletes none until `cluster kubernetes` runs", p.ChangesWithEffect(NewObjects)},
+		{"Creates missing Kubernetes objects, but updates or deletes none until `cluster upgrade-k8s` runs", p.ChangesWithEffect(NewObjects)},
 	} {
 		if len(group.names) > 0 {
 			all = append(all, group.what+": "+fleet.JoinTruncated(group.names, maxNamedChanges)+".")

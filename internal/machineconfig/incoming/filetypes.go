@@ -118,7 +118,7 @@ func checkSecretsReadable(text string) error {
 	}
 	if strings.Contains(text, "[secret]") || strings.Contains(text, "W3NlY3JldF0=") {
 		return fleet.Errorf(fleet.Invalid, "the secrets were taken out of it").
-			WithHint("write it again with them: commands of talos-manager have --secrets for it, those of Pulumi --show-secrets")
+			WithHint("write it again with them: commands of talos-manager have --show-secrets for it, those of Pulumi --show-secrets")
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func hasPlaceholder(text string) bool {
 
 func withPlaceholderHint(err *fleet.Error) error {
 	return err.
-		WithHint("type the secret itself, or leave that text as it was. --secrets shows the secrets, and the events note it")
+		WithHint("type the secret itself, or leave that text as it was. --show-secrets shows the secrets, and the events note it")
 }
 
 // legacyPlaceholder was used for secrets in some earlier texts, which users may have kept.

@@ -165,7 +165,7 @@ func (p unmigratedPatch) toError(layer LayerRef, form string) error {
 		return err.WithHint("write the patch in the new form and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
 			"then change the form again, which publishes the draft", layer.Name(), p.patch.Name)
 	}
-	return err.WithHint("the rest can be rewritten. Read the result and save it as a draft: talos-manager patch modernise %s %s --talos-version %s --draft; "+
+	return err.WithHint("the rest can be rewritten. Read the result and save it as a draft: talos-manager patch migrate %s %s --talos-version %s --draft; "+
 		"then change the form again, which publishes the draft", layer.Name(), p.patch.Name, form)
 }
 

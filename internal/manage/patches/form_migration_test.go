@@ -56,7 +56,7 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 
 	_, err := l.UpdatePatch(ctx, "test", onCluster("prod"), "kubelet", func(p *fleet.Patch) { p.Text = document }, patches.SaveOptions{})
 	refused(t, "a patch in the form that is still to come", err, fleet.Invalid, "KubeletConfig", "have the form of Talos v1.13")
-	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-form")
+	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-version")
 
 	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
 	if p := ok(l.Plan(ctx, patches.Change{Cluster: ok(l.PreviewClusterChange(ctx, "prod", form))(t)}, patches.PlanOptions{}))(t); p.Refusal != nil || len(p.Groups) != 1 {
@@ -108,7 +108,7 @@ func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
 	}
 
 	_, err := l.UpdateCluster(ctx, "test", "prod", form)
-	refused(t, "a field has no new form", err, fleet.Invalid, "line 2: cluster.discovery: discovery through Kubernetes", "patch modernise role/prod/controlplane mine")
+	refused(t, "a field has no new form", err, fleet.Invalid, "line 2: cluster.discovery: discovery through Kubernetes", "patch migrate role/prod/controlplane mine")
 
 	draft("apiVersion: v1alpha1\nkind: KubeletConfig\nimage: untagged\n")
 	_, err = l.UpdateCluster(ctx, "test", "prod", form)

@@ -156,7 +156,7 @@ func TestANewClusterComesUpInItsNetworkBehindItsBalancer(t *testing.T) {
 		l.must(nil, err)
 		record.Settings.Kubernetes = []string{"192.0.2.0/24"}
 		_, err = l.Firewalls.PlanFor(ctx, c, record)
-		operationtest.WantError(t, "a limited API", err, "load balancer api hides who connects", "--kubernetes everywhere")
+		operationtest.WantError(t, "a limited API", err, "load balancer api hides who connects", "--kubernetes-version everywhere")
 	})
 }
 

@@ -38,7 +38,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		back := func(actor string) (fleet.Operation, error) {
 			return l.Ops.Start(t.Context(), actor, verb.Backup.Kind, "prod", nil)
 		}
-		if _, err := back("test"); err == nil || !strings.Contains(fleet.HintOf(err), "cluster backup plan prod") {
+		if _, err := back("test"); err == nil || !strings.Contains(fleet.HintOf(err), "cluster backup schedule prod") {
 			t.Errorf("without a place it says %v; %s", err, fleet.HintOf(err))
 		}
 		plan := fleet.BackupPlan{Destination: dir, Recipient: who.Recipient().String(), Interval: 6 * time.Hour, Keep: 2}

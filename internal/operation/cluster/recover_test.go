@@ -56,7 +56,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		_, err = order(`{"yes": true}`)
-		operationtest.WantError(t, "one that may come back", err, "control-plane-1 may still have etcd data", "server power control-plane-1 on")
+		operationtest.WantError(t, "one that may come back", err, "control-plane-1 may still have etcd data", "server poweron control-plane-1")
 		operationtest.WantError(t, "one that may come back", err, "", "cluster recover prod --lost=control-plane-1,control-plane-3")
 		_, err = order(`{"yes": true, "lost": "control-plane-1,control-plane-2,control-plane-3"}`)
 		operationtest.WantError(t, "one that answers", err, "control-plane-2 is not a lost control plane of cluster prod", "cluster health prod")

@@ -66,7 +66,7 @@ func checkDefragment(t *testing.T, l *operationtest.Lab) {
 		t.Fatal(err)
 	}
 	l.WaitSuccessAfterCrashes(t, op.ID)
-	if !l.LogContains(t, op.ID, "control-plane-3 is done") || !l.LogContains(t, op.ID, "etcd alarms prod --disarm") {
+	if !l.LogContains(t, op.ID, "control-plane-3 is done") || !l.LogContains(t, op.ID, "etcd disarm prod") {
 		t.Error("nobody says what became of the full member, and what is next")
 	}
 	for _, m := range l.EtcdStatus(t).Members {

@@ -56,7 +56,7 @@ func TestAManagerAtANewAddress(t *testing.T) {
 		}
 		wantLockout()
 		_, err := l.TryStart(t, verb.Install.Kind, "worker-1", "{}")
-		operationtest.WantError(t, "an install", err, "would shut itself out", "--manager measured")
+		operationtest.WantError(t, "an install", err, "would shut itself out", "--manager-cidr measured")
 		_, err = l.Ops.FetchKubeconfig(ctx, "prod")
 		operationtest.WantError(t, "a kubeconfig", err, "no control plane", "--login")
 
@@ -104,7 +104,7 @@ func TestCopiedRulesLockNoManagerOut(t *testing.T) {
 		for address, reason := range map[string]string{"192.0.2.30": "50000 to 192.0.2.30", "192.168.1.5": "another manager"} {
 			l.moveManager(address)
 			_, err := l.TryStart(t, verb.Install.Kind, s.Name, "{}")
-			operationtest.WantError(t, "an install", err, reason, "cluster firewall prod on")
+			operationtest.WantError(t, "an install", err, reason, "firewall enable prod")
 		}
 
 		old := s

@@ -78,7 +78,7 @@ func TestOtherOperationsMeetTheFirewall(t *testing.T) {
 			t.Error("the end of the kubelet's certificate is not known")
 		}
 		_, err := l.ClusterOps.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://203.0.113.250:6443"})
-		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes everywhere")
+		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes-cidr everywhere")
 
 		l.must(l.Ops.RecordTrial(t.Context(), l.ServerID(t, "worker-1"), operation.Trial{Until: l.Now().Add(time.Hour), ByFirewall: true}))
 		for _, v := range []verb.Verb{verb.Keep, verb.Revert} {
@@ -208,6 +208,6 @@ func TestABalancerIsFoundBeforeTheFirstInstall(t *testing.T) {
 		c.Endpoint = "https://203.0.113.250:6443"
 		l.must(l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
 		_, err = l.Firewalls.Preview(t.Context(), "prod", settings)
-		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes everywhere")
+		operationtest.WantError(t, "a load balancer", err, "a load balancer hides who connects", "--kubernetes-cidr everywhere")
 	})
 }

@@ -95,5 +95,5 @@ func (o *Operations) CheckPlan(ctx context.Context, plan Plan) error {
 // shutOutError returns the refusal of settings that do not name an address of the manager.
 func shutOutError(c fleet.Cluster, address string) error {
 	return fleet.Errorf(fleet.Refused, "the manager would shut itself out of %s: nodes see it at %s, and the settings name other networks for it", c.Name, address).
-		WithHint("add that address to them, or have it measured: %s", fleet.Command("cluster firewall", c.Name, "on", "--manager", "measured"))
+		WithHint("add that address to them, or have it measured: %s", fleet.Command("cluster firewall", c.Name, "on", "--manager-cidr", "measured"))
 }

@@ -127,7 +127,7 @@ func TestTheManagerNeverShutsItselfOut(t *testing.T) {
 		settings := talosOnly
 		settings.Manager = []string{"192.0.2.200"}
 		_, err := l.Firewalls.Set(t.Context(), "test", "prod", settings)
-		operationtest.WantError(t, "a wrong address", err, "nodes see it at 192.0.2.1", "--manager measured")
+		operationtest.WantError(t, "a wrong address", err, "nodes see it at 192.0.2.1", "--manager-cidr measured")
 
 		// The address changes at the moment at which the first node has its rules.
 		var moved atomic.Bool

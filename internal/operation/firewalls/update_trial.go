@@ -190,7 +190,7 @@ func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChan
 
 	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new rules, so no other node gets them. From Talos v1.10 on, it takes them back by itself", m.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: m.Address(), Servers: []string{m.Name}}).
-		WithHint("if the manager's address changes between connections, leave Talos' API open: %s", fleet.Command("cluster firewall", u.plan.Cluster.Name, "on", "--manager", firewall.WordEverywhere))
+		WithHint("if the manager's address changes between connections, leave Talos' API open: %s", fleet.Command("cluster firewall", u.plan.Cluster.Name, "on", "--manager-cidr", firewall.WordEverywhere))
 }
 
 func (u *ingressUpdate) readRunningConfig(ctx context.Context, s fleet.Server) (running []byte, err error) {

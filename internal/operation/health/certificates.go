@@ -29,7 +29,7 @@ func servedCertificates() []servedCertificate {
 		{"50000", false, 6 * time.Hour, "Talos", talosHint},
 		{operation.APIPort, true, 30 * 24 * time.Hour, kubernetesService, talosHint},
 		{operation.KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ operation.NodeReport) fleet.Advice {
-			return fleet.Advicef("Talos renews it at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
+			return fleet.Advicef("Talos renews it at each boot: %s", fleet.Command("cluster reboot", cluster, "--expiring"))
 		}},
 	}
 }

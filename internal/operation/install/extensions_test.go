@@ -139,7 +139,7 @@ func TestANodeWithoutItsExtensionStaysOutOfTheCluster(t *testing.T) {
 			l.Retry(t, id)
 			l.WaitSuccess(t, id)
 		}
-		l.WantLog(t, l.WaitSuccess(t, ids["worker-1"]), "worker-1 lacks extension late", "server upgrade worker-1 --to current")
+		l.WantLog(t, l.WaitSuccess(t, ids["worker-1"]), "worker-1 lacks extension late", "server upgrade worker-1 --talos-version current")
 		wantOwnExtensions(t, l, "control-plane-2", hello)
 		wantOwnExtensions(t, l, "worker-1", extra, hello)
 	})

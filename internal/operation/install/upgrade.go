@@ -314,7 +314,7 @@ func (o *Operations) warnIfExtensionsDiffer(ctx context.Context, run *workflow.R
 	}
 	drift := fleet.CompareImage(&fleet.NodeImage{OwnExtensions: fleet.ExtensionIDs(spec.Extensions)}, fleet.WantedImage{OwnExtensions: fleet.ExtensionIDs(wanted)})
 	if !drift.IsZero() {
-		run.Warn(ctx, "the settings changed during the install, and %s %s. To change that: %s", s.Name, drift.Summary(), fleet.Command("server upgrade", s.Ref(), "--to", verb.Current))
+		run.Warn(ctx, "the settings changed during the install, and %s %s. To change that: %s", s.Name, drift.Summary(), fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
 	}
 	return nil
 }

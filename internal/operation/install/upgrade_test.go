@@ -49,7 +49,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Fatal(err)
 		}
 		l.Retry(t, id)
-		l.WantLog(t, l.WaitSuccess(t, id), "server upgrade cp-1 --to "+newest)
+		l.WantLog(t, l.WaitSuccess(t, id), "server upgrade cp-1 --talos-version "+newest)
 
 		l.AddFormerNode(t, 1, "worker-1", newest)
 		iscsi, err := l.Manager.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "iscsi", Parts: &fleet.Customization{Extensions: []string{"siderolabs/iscsi-tools"}}})

@@ -72,7 +72,7 @@ func (o *Operations) warnOfManifestDrift(ctx context.Context, run *workflow.Run,
 			changed = append(changed, nameDrift(d))
 		}
 	}
-	version := "--to=" + req.Cluster.KubernetesVersion // without it, the command may upgrade
+	version := "--kubernetes-version=" + req.Cluster.KubernetesVersion // without it, the command may upgrade
 	if len(changed) > 0 {
 		run.Warn(ctx, "these objects differ from their manifests, and Talos does not update them: %s. To sync them: %s",
 			fleet.JoinTruncated(changed, maxNamesInPlan), fleet.Command("cluster kubernetes", req.Cluster.Name, version))

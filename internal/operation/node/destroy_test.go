@@ -266,7 +266,7 @@ func TestServersWithoutAnOrderAreListedAndNotDeleted(t *testing.T) {
 		if all := l.leftovers(); alerts() != 1 || !slices.Equal(all, []string{"unknown-server worker-1 8.99", "unknown-server worker-2 8.99"}) {
 			t.Errorf("%d alerts about %q", alerts(), all)
 		}
-		operationtest.WantError(t, "ordering", project.CheckAllKnown(ctx, l.Now()), "worker-1", "account leftovers cloud")
+		operationtest.WantError(t, "ordering", project.CheckAllKnown(ctx, l.Now()), "worker-1", "orphan list cloud")
 		l.wantRefusal(verb.Destroy, "worker-1", "has no order for it", "")
 		operationtest.WantError(t, "another manager's server", l.takeOver("theirs"), "lacks the labels of this manager", "")
 		l.must(errors.Join(l.takeOver("worker-1"), l.takeOver("worker-2"), project.CheckAllKnown(ctx, l.Now())))

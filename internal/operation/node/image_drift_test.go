@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	upgradeWorker  = "talos-manager server upgrade worker-1 --to current"
-	upgradeCluster = "talos-manager cluster upgrade prod --talos current --nodes control-plane-1,worker-1"
+	upgradeWorker  = "talos-manager server upgrade worker-1 --talos-version current"
+	upgradeCluster = "talos-manager cluster upgrade prod --talos-version current --nodes control-plane-1,worker-1"
 )
 
 // The nodes are installed, so that their schematics have the talos.config argument.

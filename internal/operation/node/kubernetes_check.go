@@ -41,7 +41,7 @@ func resolveKubernetesUpgrade(req kubernetesRequest) (u kubernetesUpgrade, err e
 	}
 	u.To = "v" + strings.TrimPrefix(u.To, "v")
 	if strings.Count(u.To, ".") < 2 {
-		return u, fleet.Errorf(fleet.Invalid, "%s is not a Kubernetes release", u.To).WithHint("write the full version: --to %s", machineconfig.DefaultKubernetes())
+		return u, fleet.Errorf(fleet.Invalid, "%s is not a Kubernetes release", u.To).WithHint("write the full version: --kubernetes-version %s", machineconfig.DefaultKubernetes())
 	}
 	if err := machineconfig.CheckKubernetesRollback(c, u.To); err != nil {
 		return u, err

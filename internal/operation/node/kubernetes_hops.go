@@ -119,7 +119,7 @@ func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req upgrade
 	c := req.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
-			WithHint("go to a Talos between them first: --talos %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
+			WithHint("go to a Talos between them first: --talos-version %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
 	}
 	req.Cluster.WantedTalos = "" // Talos is upgraded later
 	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, needed))

@@ -175,7 +175,7 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 		case len(d.ChangedBy) > 0 && !forcesConflicts(req):
 			unsynced++
 			run.Warn(ctx, "%s differs from its manifest, and is skipped. To overwrite it: %s", nameDrift(d),
-				fleet.Command("cluster kubernetes", req.Cluster.Name, "--to="+req.Cluster.KubernetesVersion, "--force-conflicts"))
+				fleet.Command("cluster kubernetes", req.Cluster.Name, "--kubernetes-version="+req.Cluster.KubernetesVersion, "--force-conflicts"))
 		case d.New:
 			run.Log(ctx, "%s is new", d.Object)
 		default:

@@ -169,7 +169,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.31.4", "control-plane-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
-		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")
+		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes-version=newest")
 		options := []byte(`{"talos": "newest", "kubernetes": "v1.32.4", "loseQuorum": true, "yes": true}`)
 		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not run Kubernetes v1.31.4, so that goes first.") {
@@ -300,7 +300,7 @@ func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 		}
 		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
 		operationtest.WantError(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
-		operationtest.WantError(t, "no release", start(`{"to": "1"}`), "is not a Kubernetes release", "--to v1.")
+		operationtest.WantError(t, "no release", start(`{"to": "1"}`), "is not a Kubernetes release", "--kubernetes-version v1.")
 
 		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
 		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")

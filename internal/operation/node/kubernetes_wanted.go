@@ -59,5 +59,5 @@ func checkIsKubernetesTarget(c fleet.Cluster, version string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "Kubernetes %s is not wanted any more: %s should run %s", version, c.Name, next).
-		WithHint("to have all nodes run that: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--to="+next))
+		WithHint("to have all nodes run that: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--kubernetes-version="+next))
 }

@@ -43,7 +43,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 			t.Errorf("the record says %q", says)
 		}
 		_, err := a.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.36.5")})
-		operationtest.WantError(t, "a third version", err, "only an upgrade can give it another target", "cluster kubernetes prod --to=v1.36.5")
+		operationtest.WantError(t, "a third version", err, "only an upgrade can give it another target", "cluster upgrade-k8s prod --kubernetes-version=v1.36.5")
 
 		back := `{"yes": true, "to": "` + operationtest.SmallKubernetes + `"}`
 		f, err := a.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(back))
@@ -55,7 +55,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 		if says := a.ClusterRecord(t).KubernetesProgress(nil); says != "" {
 			t.Errorf("the record says %q", says)
 		}
-		operationtest.WantError(t, "a retry of what was given up", a.Ops.Retry(t.Context(), "test", first.ID), "v1.36.4 is not wanted any more", "--to=v1.36.3")
+		operationtest.WantError(t, "a retry of what was given up", a.Ops.Retry(t.Context(), "test", first.ID), "v1.36.4 is not wanted any more", "--kubernetes-version=v1.36.3")
 	})
 }
 
@@ -97,8 +97,8 @@ func TestComponentsLeftAheadAreDowngradedOrReported(t *testing.T) {
 		}
 
 		_, err := a.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new(operationtest.SmallKubernetes)})
-		operationtest.WantError(t, "an update to the minor before", err, "cannot go back to an older minor", "cluster kubernetes prod")
+		operationtest.WantError(t, "an update to the minor before", err, "cannot go back to an older minor", "cluster upgrade-k8s prod")
 		_, err = a.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(`{"to": "`+nextPatch+`"}`))
-		operationtest.WantError(t, "an upgrade to the minor before", err, "cannot go back to an older minor", "cluster kubernetes prod")
+		operationtest.WantError(t, "an upgrade to the minor before", err, "cannot go back to an older minor", "cluster upgrade-k8s prod")
 	})
 }

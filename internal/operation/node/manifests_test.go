@@ -72,7 +72,7 @@ func TestInlineManifestsAreSyncedWithoutRevertingOtherTools(t *testing.T) {
 			t.Fatal(err)
 		}
 		op := applyInlineManifest(t, l, helmed, deleted, fmt.Sprintf(secret, "second-dummy"), configMapManifest("edited", "two"))
-		l.WantLog(t, l.WaitSuccess(t, op.ID), "ConfigMap default/edited. To sync them: talos-manager cluster kubernetes prod --to=v1.36.3",
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "ConfigMap default/edited. To sync them: talos-manager cluster upgrade-k8s prod --kubernetes-version=v1.36.3",
 			"does not delete them: ConfigMap default/removed")
 		wantConfigMaps(t, l, "edited=one helmed=helm removed=one")
 

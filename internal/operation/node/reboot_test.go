@@ -161,7 +161,7 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 			return op
 		}
 		op := l.Wait(t, order(verb.Shutdown.Kind, "").ID, time.Minute)
-		if !strings.Contains(op.Question.Text, "server power old-board on") || !strings.Contains(op.Question.Text, "press its button") {
+		if !strings.Contains(op.Question.Text, "server poweron old-board") || !strings.Contains(op.Question.Text, "press its button") {
 			t.Errorf("it asks %q", op.Question.Text)
 		}
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "old-board"); err != nil {

@@ -269,7 +269,7 @@ func (o *Operations) ownExtensionsWarning(ctx context.Context, s fleet.Server, h
 		return "", err
 	}
 	return fmt.Sprintf("It %s %s, but its settings have %s, and its next upgrade follows the settings. To get those at once: `%s`.",
-		has, describeOwnExtensions(ids), describeOwnExtensions(fleet.ExtensionIDs(wanted)), fleet.Command("server upgrade", s.Ref(), "--to", verb.Current)), nil
+		has, describeOwnExtensions(ids), describeOwnExtensions(fleet.ExtensionIDs(wanted)), fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current)), nil
 }
 
 // rollBack has Talos reboot into its previous version. It sends the request only once, because a second one would switch back again.

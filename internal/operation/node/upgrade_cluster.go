@@ -137,11 +137,11 @@ func (o *Operations) targetTalos(ctx context.Context, req upgradeClusterRequest)
 		if err := machineconfig.CheckTalosVersion(wanted); err != nil {
 			return "", err
 		}
-		return normalizeRelease(wanted, "--talos")
+		return normalizeRelease(wanted, "--talos-version")
 	}
 	newest, err := o.NewestTalos(ctx, c, machineconfig.NewestTalos(), reachableTalosFilter(req))
 	if err != nil {
-		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos", machineconfig.NewestTalos()))
+		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos-version", machineconfig.NewestTalos()))
 	}
 	return cmp.Or(newest, c.TalosVersion), nil
 }

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
@@ -32,7 +33,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1"}`))
-		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos=v1.14.1 --lose-quorum")
+		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos-version=v1.14.1 --lose-quorum")
 		options := []byte(`{"talos": "1.14.1", "loseQuorum": true, "yes": true}`)
 		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil {

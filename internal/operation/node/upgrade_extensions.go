@@ -35,7 +35,7 @@ func (o *Operations) checkOwnExtensions(ctx context.Context, req operation.Reque
 	s := req.Server
 	if removed := u.ownChanges.removed; len(removed) > 0 && req.Actor == fleet.PolicyActor {
 		return fleet.Errorf(fleet.Refused, "%s runs extension %s, which its settings lack, and a policy removes no extension", s.Name, strings.Join(removed, ", ")).
-			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("install it again, or take it off the node: %s", fleet.Command("server upgrade", s.Ref(), "--to", verb.Current))
+			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("install it again, or take it off the node: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
 	}
 	if u.FinalVersion != "" {
 		if err := o.CheckExtensionVersions(ctx, s, u.FinalVersion, u.Own); err != nil {

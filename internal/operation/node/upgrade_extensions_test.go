@@ -108,7 +108,7 @@ func TestOwnExtensionsStayThroughUpgradesAndRollbacks(t *testing.T) {
 // checkRollbackOfExtension goes back to the same Talos version without the extension, and forth again.
 func checkRollbackOfExtension(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 	t.Helper()
-	if w := wantPlan(t, l, verb.Rollback, "worker-1", confirmed); !strings.Contains(w, "will have no own extensions") || !strings.Contains(w, "server upgrade worker-1 --to current") {
+	if w := wantPlan(t, l, verb.Rollback, "worker-1", confirmed); !strings.Contains(w, "will have no own extensions") || !strings.Contains(w, "server upgrade worker-1 --talos-version current") {
 		t.Errorf("before it loses the extension, a rollback warns: %q", w)
 	}
 	runOnWorker(t, l, verb.Rollback.Kind, confirmed)
@@ -149,7 +149,7 @@ func checkRemoval(t *testing.T, l *operationtest.Lab, hello fleet.Extension) {
 	dropExtension(t, l)
 	const wholeCluster = `{"talos": "current", "yes": true, "pods": "leave"}`
 	_, err := l.Ops.Start(t.Context(), fleet.PolicyActor, verb.UpgradeCluster.Kind, "prod", []byte(wholeCluster))
-	operationtest.WantError(t, "a policy", err, "a policy removes no extension", "server upgrade worker-1 --to current")
+	operationtest.WantError(t, "a policy", err, "a policy removes no extension", "server upgrade worker-1 --talos-version current")
 	if w := wantPlan(t, l, verb.Upgrade, "worker-1", keepVersion); !strings.Contains(w, "Extension hello v1.0.0 is removed") {
 		t.Errorf("it warns: %q", w)
 	}
@@ -181,7 +181,7 @@ func TestOwnExtensionsThatDoNotFitAreRefusedBeforeAnyChange(t *testing.T) {
 			operationtest.WantError(t, why, err, text, hint)
 		}
 
-		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "is not of Talos v1.12.4", "leave out --to")
+		refused("current with an image of another version", verb.Upgrade, "worker-1", `{"to": "current", "image": "example.com/installer:v1.13.9"}`, "is not of Talos v1.12.4", "leave out --talos-version")
 		useExtension(t, l, "v1.0.0", managetest.ForTalos(t, ">= v1.6.0 < v1.14.0"))
 		refused("the last of two hops", verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "loseQuorum": true}`,
 			"worker-1 cannot run Talos v1.14.1 with extension hello v1.0.0, which is for Talos >= v1.6.0 < v1.14.0", "extension remove --server worker-1 hello")

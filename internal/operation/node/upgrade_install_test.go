@@ -105,7 +105,7 @@ func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"image": "registry.example.com/infra/installer"}`))
-	operationtest.WantError(t, "an image without a version", err, "the Talos version of image", "--to v1.14.1")
+	operationtest.WantError(t, "an image without a version", err, "the Talos version of image", "--talos-version v1.14.1")
 	const own = "registry.example.com/infra/installer:v1.14.1"
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "image": "`+own+`"}`).ID), "with "+own, "it runs Talos v1.14.1")
 	m := l.Machine(t, "worker-1")

@@ -39,7 +39,7 @@ func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 		applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`)
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"pods": "leave"}`))
-		operationtest.WantError(t, "an old patch", err, "rejects the machine config of worker-1", "talos-manager server upgrade worker-1 --pods=leave --modernise")
+		operationtest.WantError(t, "an old patch", err, "rejects the machine config of worker-1", "talos-manager server upgrade worker-1 --pods=leave --migrate")
 		f, err := l.Ops.DryRun(t.Context(), verb.Upgrade.Kind, "worker-1", []byte(`{"modernise": true}`))
 		if err != nil || f.Problem != nil || len(f.Texts) != 1 || !strings.Contains(f.Question.Text, "cluster prod, patch hardening") {
 			t.Fatalf("the plan is %+v, %v; %v", f, err, f.Problem)

@@ -133,17 +133,17 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 	_, tag := machineconfig.SplitImageVersion(options.Image)
 	if options.To == verb.Current {
 		if u.To = u.From; tag != "" && fleet.NormalizeVersion(tag) != fleet.NormalizeVersion(u.From) {
-			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --to, or name an image of that version")
+			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --talos-version, or name an image of that version")
 		}
 		return nil
 	}
 	requested := cmp.Or(options.To, tag)
 	if options.Image != "" && requested == "" {
-		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("say it: --to v1.14.1")
+		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("say it: --talos-version v1.14.1")
 	}
 	if requested != "" {
 		var err error
-		if requested, err = normalizeRelease(requested, "--to"); err != nil {
+		if requested, err = normalizeRelease(requested, "--talos-version"); err != nil {
 			return err
 		}
 	}
@@ -154,7 +154,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 
 	releases, err := o.Factory.Releases(ctx, u.From, machineconfig.NewestTalos())
 	if err != nil && to == "" {
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", machineconfig.NewestTalos()))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", machineconfig.NewestTalos()))
 	}
 	next, err := machineconfig.NextUpgrade(u.From, to, releases)
 	switch {
@@ -165,7 +165,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", req.Server.Ref()))
 	case requested != "" && next != requested:
 		return fleet.Errorf(fleet.Refused, "Talos %s on %s cannot be upgraded to %s at once: Talos is upgraded minor by minor", u.From, req.Server.Name, requested).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", next))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", next))
 	case to != "" && next != to:
 		u.FinalVersion = to
 	}
@@ -201,7 +201,7 @@ func (o *Operations) chooseImage(ctx context.Context, req upgradeRequest, bootIn
 		name, tag := machineconfig.SplitImageVersion(configured)
 		if tag == "" {
 			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
-				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"))
+				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"))
 		}
 		running := runningImage(s, bootInfo)
 		same, _ := running.ComesFrom(configured)
@@ -261,7 +261,7 @@ func checkFactoryKeysFit(s fleet.Server, running *fleet.NodeImage, u *upgradePla
 	}
 	return fleet.Errorf(fleet.Refused, "%s uses secure boot with an image that is not the image factory's: its firmware may reject the factory's signature", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("name an installer that is signed with its keys: %s. The factory's is %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"), u.Image)
+		WithHint("name an installer that is signed with its keys: %s. The factory's is %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"), u.Image)
 }
 
 // runningCustomization returns the customization of the node's running image, without its talos.config argument. If that is
@@ -307,7 +307,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req upgradeRequ
 		if machineconfig.MinKubernetesForTalos(u.To, kubernetes) == "" {
 			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
 		}
-		return refused.WithHint("upgrade Kubernetes with it: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
+		return refused.WithHint("upgrade Kubernetes with it: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos-version="+u.To, "--kubernetes-version="+verb.Newest))
 	}
 
 	modernise := req.Options.Modernise
@@ -327,7 +327,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req upgradeRequ
 		case fixErr != nil:
 			return refused.WithHint("%s", fleet.AdviceOf(err))
 		case !modernise:
-			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req.Request, "--modernise"))
+			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req.Request, "--migrate"))
 		}
 		for _, p := range fixes {
 			u.PatchesToModernise = append(u.PatchesToModernise, fmt.Sprintf("%s, patch %s", p.Layer, p.Patch))

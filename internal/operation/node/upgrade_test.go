@@ -23,7 +23,7 @@ func TestTalosIsUpgraded(t *testing.T) {
 		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.14.1"}`))
-		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --to v1.13.9")
+		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --talos-version v1.13.9")
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.12.1"}`))
 		operationtest.WantError(t, "an older one", err, "newer than v1.12.1", "later version")
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", nil)

@@ -100,13 +100,13 @@ func (u *upgradePlan) checkBooted(run *workflow.Run, req operation.Request, b ta
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
 	case b.Tag != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", u.To))
 	case !slices.Equal(b.OwnExtensions, u.ownIDs()):
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with %s, and should have %s: the new image was not installed, or did not start", req.Server.Name, b.Tag, describeOwnExtensions(b.OwnExtensions), describeOwnExtensions(u.ownIDs())).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
 	case u.Schematic != "" && b.Schematic != u.Schematic:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", u.To))
 	}
 	return nil
 }

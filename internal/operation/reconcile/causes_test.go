@@ -18,6 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet/verb"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/health"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -249,7 +250,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 		}{
 			{
 				"a worker is off", func() func() { return l.cutPower("worker-1") },
-				"works, with one node fewer: worker-1 has been off | Switch it on: server power worker-1 on",
+				"works, with one node fewer: worker-1 has been off | Switch it on: server poweron worker-1",
 			},
 			{
 				"the control plane behind the endpoint is off", func() func() { return l.cutPower("control-plane-1") },

@@ -186,7 +186,7 @@ func TestALostControlPlaneThatReturnsIsNamedFirst(t *testing.T) {
 		report()
 		report()
 		all := l.confirmedFaults(t)
-		if len(all) < 2 || all[0].Check != fleet.FaultReturned || all[0].Hint.Remedies[0].Command != "talos-manager server power control-plane-2 off" {
+		if len(all) < 2 || all[0].Check != fleet.FaultReturned || all[0].Hint.Remedies[0].Command != "talos-manager server poweroff control-plane-2" {
 			t.Fatalf("its troubles are %+v", all)
 		}
 

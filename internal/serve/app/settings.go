@@ -347,7 +347,7 @@ func (p *settingsParser) parseNetworks(name string) []netip.Prefix {
 }
 
 func (p *settingsParser) parseDuration(name string, minimum time.Duration) time.Duration {
-	d, err := time.ParseDuration(p.values[name])
+	d, err := fleet.ParseSpan(p.values[name])
 	if err != nil || d < minimum {
 		p.fail(name, "%q is not a duration of at least %s", p.values[name], minimum)
 	}

@@ -145,7 +145,7 @@ func (l *lab) showFaultyCheck(t *testing.T, c fleet.Cluster) string {
 	one, others := client.NodeGroup{Label: "control-plane-1"}, client.NodeGroup{Label: "worker-1, worker-2 and 295 more"}
 	form.FirewallCheck = &client.FirewallCheck{
 		CheckedAt: time.Now(), On: true, Notes: []string{"UDP ports were not tried."},
-		Faults: []client.FirewallFault{{Text: "Packets of 1500 bytes are lost on the vSwitch.", Hint: "lower it: talos-manager cluster update prod --private-mtu 1400. Then: talos-manager cluster firewall prod on"}},
+		Faults: []client.FirewallFault{{Text: "Packets of 1500 bytes are lost on the vSwitch.", Hint: "lower it: talos-manager cluster update prod --private-mtu 1400. Then: talos-manager firewall enable prod"}},
 		Ports: []client.CheckedPort{
 			{Nodes: one, Service: "etcd", Protocol: "tcp", Port: 2379, Measured: client.PortOpen, Manager: client.PortClosed, Stranger: client.PortClosed, Fault: true},
 			{Nodes: others, Service: "Flannel", Protocol: "udp", Port: 4789, Measured: client.CheckNotTried, Manager: client.PortClosed, Stranger: client.PortClosed},

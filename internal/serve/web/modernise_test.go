@@ -30,7 +30,7 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	l.get(t, "/modernise?version=v1.9.0", http.StatusOK).assertText(t, "No patch is out of date")
 	at := "/modernise?" + url.Values{"layer": {"config/base"}, "patch": {"search"}, "version": {"v1.14.1"}, "all": {"true"}}.Encode()
 	p = l.get(t, at, http.StatusOK)
-	p.assertText(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch modernise config/base search --talos-version v1.14.1 --all")
+	p.assertText(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch migrate config/base search --talos-version v1.14.1 --all")
 	if l.layerOf(t, ref).PatchText("search") != old {
 		t.Fatal("looking has changed the patch")
 	}

@@ -93,7 +93,7 @@ func TestARestoreTestIsRecordedAndDoesNotKeepTheKey(t *testing.T) {
 	assertErrorAt(t, l.upload(t, form, make([]byte, 1<<20), nil, http.StatusUnprocessableEntity), "restore-file", "too large")
 
 	l.upload(t, form, []byte("\ufeff"+secret+"\r\n"), nil, http.StatusOK)
-	l.waitForRestoreTest(t).assertText(t, "Not started", "cannot be fetched", "talos-manager cluster backup drill prod --identity prod-backup.key")
+	l.waitForRestoreTest(t).assertText(t, "Not started", "cannot be fetched", "talos-manager cluster backup test prod --identity prod-backup.key")
 	must(t, os.Truncate(file, 1000))
 	l.submit(t, p, form, url.Values{"text": {secret}}, http.StatusOK)
 	l.waitForRestoreTest(t).assertText(t, "Failed", "it has changed since it was made", "Back up again…")

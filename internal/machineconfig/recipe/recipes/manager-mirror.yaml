@@ -82,4 +82,4 @@ patches:
       {{- end }}
 notes:
   - text: |
-      See what comes: talos-manager mirror status
+      See what comes: talos-manager registry-cache status

@@ -32,7 +32,7 @@ const lostServerReason = "it was given up as lost, and would boot with its old d
 func (s *Site) bulkPower() bulkAction {
 	b := s.bulkVerb(verb.Power, map[string]string{"state": "on"})
 	b.title, b.summary, b.noun, b.donePrefix = "Switch servers on", "Their providers switch them on. Nothing is lost.", "server", "Switching on "
-	b.command = page.Command{Label: b.title, CLI: "server power SERVER SERVER on", API: `POST /api/v1/servers/SERVER/power {"state": "on"}`}
+	b.command = page.Command{Label: b.title, CLI: "server poweron SERVER SERVER", API: `POST /api/v1/servers/SERVER/power {"state": "on"}`}
 	b.describe = func(v fleet.Server, row *planRow) {
 		switch {
 		case v.IsLost():

@@ -170,11 +170,15 @@ func (req request) command(label string) page.Command {
 	}
 
 	body := req.optionsJSON(false)
-	words := []string{req.Command(), page.ShellQuote(req.targetRef())}
+	var words []string
 	if options, err := req.ParseOptions(body); err == nil {
 		for _, arg := range req.FormatArgs(options) {
 			words = append(words, page.ShellQuote(arg))
 		}
 	}
-	return page.Command{Label: label, CLI: strings.Join(words, " ") + " --wait", API: "POST /api/v1" + req.targetURL() + "/" + req.Path() + " " + string(body)}
+	return page.Command{
+		Label: label,
+		CLI:   fleet.CommandLine(req.Command(), page.ShellQuote(req.targetRef()), words...) + " --wait",
+		API:   "POST /api/v1" + req.targetURL() + "/" + req.Path() + " " + string(body),
+	}
 }

@@ -17,7 +17,7 @@ func (s *Site) LoadBackupPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	now := page.Command{Label: "Back it up", CLI: "cluster backup now " + page.ShellQuote(c.Name) + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/backup {}"}
+	now := page.Command{Label: "Back it up", CLI: "cluster backup create " + page.ShellQuote(c.Name) + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/backup {}"}
 	if plan.Destination == "" {
 		if ask := page.WhomToAsk(r.Context(), "set-backup-plan", tabURL(c)); ask != "" {
 			form := page.ActionForm{Title: "Back up " + c.Name, Back: tabURL(c), Refusal: "Its backups must be set up first. " + ask}

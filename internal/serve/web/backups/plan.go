@@ -113,7 +113,7 @@ func hasErrorUnderMore(ctx context.Context) bool {
 
 func planCommand(c fleet.Cluster) page.Command {
 	return page.Command{
-		Label: "Set where backups go", CLI: "cluster backup plan " + page.ShellQuote(c.Name) + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h",
+		Label: "Set where backups go", CLI: "cluster backup schedule " + page.ShellQuote(c.Name) + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h",
 		API: "PUT /api/v1/clusters/" + c.Name + `/backup-plan {"to": "/var/lib/talos-manager/backups", "recipient": "age1...", "every": "6h"}`,
 	}
 }

@@ -37,7 +37,7 @@ type restoreRun struct {
 func drillCommand(cluster string) page.Command {
 	return page.Command{
 		Label: "Test a restore on a machine with Linux and the key",
-		CLI:   "cluster backup drill " + page.ShellQuote(cluster) + " --identity " + page.ShellQuote(records.BackupKeyFileName(cluster)),
+		CLI:   "cluster backup test " + page.ShellQuote(cluster) + " --identity " + page.ShellQuote(records.BackupKeyFileName(cluster)),
 	}
 }
 

@@ -108,7 +108,7 @@ func accessCommands(name string) []page.Command {
 	return []page.Command{
 		{Label: "Use kubectl with your own role", CLI: "cluster kubeconfig " + name + " --login --merge"},
 		{Label: "Create an admin talosconfig", CLI: "cluster talosconfig " + name + " -f talosconfig", API: "GET " + path + "/talosconfig"},
-		{Label: "Create a read-only talosconfig for a month", CLI: "cluster talosconfig " + name + " --role os:reader --lasts 30d -f talosconfig", API: "POST " + path + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
+		{Label: "Create a read-only talosconfig for a month", CLI: "cluster talosconfig " + name + " --role os:reader --expires 30d -f talosconfig", API: "POST " + path + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
 		{Label: "Fetch an admin kubeconfig", CLI: "cluster kubeconfig " + name + " -f kubeconfig", API: "GET " + path + "/kubeconfig"},
 		{Label: "List who has access", CLI: "cluster access list " + name, API: "GET " + path + "/access"},
 		{Label: "List what may stay open", CLI: "cluster access remaining " + name, API: "GET /api/v1/remaining-access?cluster=" + name},

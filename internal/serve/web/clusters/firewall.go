@@ -49,8 +49,8 @@ func (s *Site) LoadFirewallPage(r *http.Request) (page.View, error) {
 	name := f.Cluster.Name
 	v.Sheet = func() (page.Sheet, error) { return firewallSheet(report), nil }
 	v.Commands = []page.Command{
-		{Label: "Show its firewall", CLI: "cluster firewall " + name, API: "GET /api/v1/clusters/" + name + "/firewall"},
-		{Label: "Try its ports", CLI: "cluster firewall " + name + " check", API: "POST /api/v1/clusters/" + name + "/firewall/check"},
+		{Label: "Show its firewall", CLI: "firewall show " + name, API: "GET /api/v1/clusters/" + name + "/firewall"},
+		{Label: "Try its ports", CLI: "firewall check " + name, API: "POST /api/v1/clusters/" + name + "/firewall/check"},
 	}
 	return v, nil
 }

@@ -37,7 +37,7 @@ func parseFirewallFields(form url.Values) (fleet.FirewallSettings, error) {
 	return firewall.Normalize(s)
 }
 
-// applyFlags changes the fields as the flags of `cluster firewall NAME on` would. The button of a hint has them in its query.
+// applyFlags changes the fields as the flags of `firewall enable NAME` would. The button of a hint has them in its query.
 func applyFlags(fields, flags url.Values) {
 	for flag, name := range map[string]string{"kubernetes": "kubernetes", "talos": "talos", "manager": "manager", "cni": "cni", "talos-only": "talosOnly"} {
 		if flags.Has(flag) {
@@ -167,7 +167,7 @@ func (s *Site) LoadFirewallOffPage(r *http.Request) (page.View, error) {
 	if !settings.On {
 		form.Refusal = "It is off already."
 	}
-	command := page.Command{Label: "Switch it off", CLI: "cluster firewall " + c.Name + " off", API: "PUT /api/v1/clusters/" + c.Name + "/firewall {}"}
+	command := page.Command{Label: "Switch it off", CLI: "firewall disable " + c.Name, API: "PUT /api/v1/clusters/" + c.Name + "/firewall {}"}
 	return firewallActionView(c, form, firewallOffPage(form), command), nil
 }
 

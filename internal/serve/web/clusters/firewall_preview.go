@@ -92,15 +92,15 @@ func firewallActionView(c fleet.Cluster, form page.ActionForm, body templ.Compon
 
 // firewallOnCommand returns the command and the request that turn the saved settings into s. Flags change only what they name.
 func firewallOnCommand(c fleet.Cluster, saved, s client.FirewallSettings) page.Command {
-	words := []string{"cluster firewall", c.Name, "on"}
+	words := []string{"firewall enable", c.Name}
 	addFlag := func(flag string, old, values []string, empty string) {
 		if !slices.Equal(old, values) {
 			words = append(words, "--"+flag, page.ShellQuote(cmp.Or(strings.Join(values, ","), empty)))
 		}
 	}
-	addFlag("kubernetes", saved.Kubernetes, s.Kubernetes, firewall.WordEverywhere)
-	addFlag("talos", saved.Talos, s.Talos, firewall.WordNobody)
-	addFlag("manager", saved.Manager, s.Manager, "measured")
+	addFlag("kubernetes-cidr", saved.Kubernetes, s.Kubernetes, firewall.WordEverywhere)
+	addFlag("talos-cidr", saved.Talos, s.Talos, firewall.WordNobody)
+	addFlag("manager-cidr", saved.Manager, s.Manager, "measured")
 	addFlag("cni", []string{saved.CNI}, []string{s.CNI}, "")
 	if s.TalosOnly != saved.TalosOnly {
 		words = append(words, "--talos-only="+strconv.FormatBool(s.TalosOnly))

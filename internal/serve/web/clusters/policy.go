@@ -123,7 +123,7 @@ func readPolicy(r *http.Request) (client.Policy, error) {
 	if err != nil {
 		return settings, err
 	}
-	if soak, err := time.ParseDuration(settings.Soak); err == nil && soak == 0 {
+	if soak, err := fleet.ParseSpan(settings.Soak); err == nil && soak == 0 {
 		settings.Soak = ""
 	}
 

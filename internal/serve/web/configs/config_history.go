@@ -46,7 +46,7 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 		"", configHistoryPage(d),
 		page.Command{Label: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.apiPath("/revisions")},
 		page.Command{Label: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
-		page.Command{Label: "Go back to one", CLI: "layer revert " + layer + " REVISION --why '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
+		page.Command{Label: "Go back to one", CLI: "layer revert " + layer + " REVISION --reason '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "revisions", Columns: []string{"saved", "what", "by", "reason", "revision"}}

@@ -21,7 +21,7 @@ func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
 		page.Command{Label: "Show it", CLI: "layer show " + layer, API: "GET " + h.apiPath("")},
 		page.Command{Label: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
 		page.Command{Label: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"place": 0}`},
-		page.Command{Label: "Switch a patch off", CLI: "patch off " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
+		page.Command{Label: "Switch a patch off", CLI: "patch disable " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
 		page.Command{Label: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.apiPath("/patches/NAME/remove") + ` {"why": "…"}`},
 		page.Command{Label: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.apiPath("/publish") + ` {"why": "…"}`},
 	)

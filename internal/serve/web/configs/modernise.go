@@ -87,7 +87,7 @@ func (s *Site) moderniseView(d moderniseData) page.View {
 		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.pageURL(), ReloadOn: page.MatchTables(),
 		Body: func([]fleet.LogLine) templ.Component { return modernisePage(d) },
 		Commands: []page.Command{{
-			Label: "Rewrite a file, without a manager", CLI: "config modernise FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
+			Label: "Rewrite a file, without a manager", CLI: "config migrate FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
 			API: "POST /api/v1/modernise " + formatJSON(map[string]any{"text": "machine: {}", "talosVersion": cmp.Or(d.Version, machineconfig.NewestTalos())}),
 		}},
 	}
@@ -130,7 +130,7 @@ func (d *moderniseData) commands() []page.Command {
 	if err != nil {
 		return nil
 	}
-	cli, body := "patch modernise "+page.ShellQuote(d.Layer)+" "+page.ShellQuote(d.Patch), map[string]any{}
+	cli, body := "patch migrate "+page.ShellQuote(d.Layer)+" "+page.ShellQuote(d.Patch), map[string]any{}
 	if d.Version != "" {
 		cli += " --talos-version " + page.ShellQuote(d.Version)
 		body["talosVersion"] = d.Version

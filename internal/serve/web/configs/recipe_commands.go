@@ -31,7 +31,7 @@ func recipeCLICommand(name string, req recipeRequest) string {
 		}
 	}
 
-	for _, f := range [][2]string{{"--talos-version", req.use.TalosVersion}, {"--as", req.use.As}, {"--schematic", req.use.Schematic}, {"--why", req.save.Reason}} {
+	for _, f := range [][2]string{{"--talos-version", req.use.TalosVersion}, {"--as", req.use.As}, {"--schematic", req.use.Schematic}, {"--reason", req.save.Reason}} {
 		if f[1] != "" {
 			words = append(words, f[0], page.ShellQuote(f[1]))
 		}

@@ -30,7 +30,7 @@ func operationCommands(op fleet.Operation, skippable bool, similar []progress.St
 		all = append(all, page.Command{Label: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
 	}
 	if len(similar) > 1 && op.State == fleet.Failed {
-		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(similar), `", "`) + `"]}`})
+		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --similar", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(similar), `", "`) + `"]}`})
 	}
 
 	if op.State == fleet.Failed || op.State == fleet.Cancelled {

@@ -30,7 +30,7 @@ func (s *Site) LoadListPage(r *http.Request) (page.View, error) {
 		Title: "Orders", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: page.OrdersPath,
 		Body:  func([]fleet.LogLine) templ.Component { return listPage(list) },
 		Parts: []page.Part{list}, ReloadOn: page.MatchTables("orders"),
-		Commands: []page.Command{{Label: "List the open orders", CLI: "server orders", API: "GET /api/v1/orders"}},
+		Commands: []page.Command{{Label: "List the open orders", CLI: "order list", API: "GET /api/v1/orders"}},
 	}, err
 }
 

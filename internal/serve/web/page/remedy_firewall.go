@@ -28,6 +28,7 @@ func parseFlags(args []string) url.Values {
 	for i, arg := range args {
 		flag, isFlag := strings.CutPrefix(arg, "--")
 		name, value, hasValue := strings.Cut(flag, "=")
+		name = strings.TrimSuffix(name, "-cidr") // the form's fields have the names of the API
 		switch {
 		case !isFlag:
 		case hasValue:

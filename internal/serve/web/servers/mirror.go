@@ -41,7 +41,7 @@ func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
 			}
 			return out, nil
 		},
-		Commands: []page.Command{{Label: "Show these images", CLI: "mirror status", API: "GET /api/v1/mirror"}},
+		Commands: []page.Command{{Label: "Show these images", CLI: "registry-cache status", API: "GET /api/v1/mirror"}},
 	}, nil
 }
 

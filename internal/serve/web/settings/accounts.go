@@ -87,10 +87,10 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 			{Label: "List the accounts", CLI: "account list", API: "GET /api/v1/accounts"},
 			{Label: "Add an account", CLI: "account add --name NAME --token-stdin < token", API: `POST /api/v1/accounts {"name": "NAME", "provider": "hetzner_cloud", "token": "…"}`},
 			{Label: "Test the credentials of accounts", CLI: "account check ACCOUNT", API: "POST /api/v1/accounts/ACCOUNT/check"},
-			{Label: "Show how many calls are left", CLI: "account budgets", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
+			{Label: "Show how many calls are left", CLI: "account rate-limits", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
 			{Label: "Change the credentials of an account", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
 			{Label: "List their servers now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
-			{Label: "List what costs money and belongs to nobody", CLI: "account leftovers", API: "GET /api/v1/leftovers"},
+			{Label: "List what costs money and belongs to nobody", CLI: "orphan list", API: "GET /api/v1/leftovers"},
 			{Label: "Forget an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
 		},
 	}, nil

@@ -33,7 +33,7 @@ func (s *Site) LoadDeleteLeftoverPage(r *http.Request) (page.View, error) {
 		Title: form.Title, Section: "/settings", Crumbs: []page.Crumb{{Name: "Accounts", Href: "/accounts"}}, Address: form.Post,
 		Body: func([]fleet.LogLine) templ.Component { return deleteLeftoverPage(form, l) },
 		Commands: []page.Command{{
-			Label: "Delete it", CLI: "account leftovers " + l.Account.Name + " --delete " + l.Name, API: "POST /api/v1" + form.Post + ` {"name": "` + l.Name + `"}`,
+			Label: "Delete it", CLI: "orphan delete " + l.Account.Name + " " + l.Name, API: "POST /api/v1" + form.Post + ` {"name": "` + l.Name + `"}`,
 		}},
 	}, nil
 }

@@ -38,11 +38,11 @@ func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 			return out, nil
 		},
 		Commands: []page.Command{
-			{Label: "List the alert channels", CLI: "notifier list", API: "GET /api/v1/notifiers"},
-			{Label: "Add an alert channel", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
-			{Label: "Change an alert channel", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
-			{Label: "Send a test message", CLI: "notifier test NAME", API: "POST /api/v1/notifiers/NAME/test"},
-			{Label: "Forget an alert channel", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
+			{Label: "List the alert channels", CLI: "alert-channel list", API: "GET /api/v1/notifiers"},
+			{Label: "Add an alert channel", CLI: "alert-channel add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
+			{Label: "Change an alert channel", CLI: "alert-channel update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
+			{Label: "Send a test message", CLI: "alert-channel test NAME", API: "POST /api/v1/notifiers/NAME/test"},
+			{Label: "Forget an alert channel", CLI: "alert-channel remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
 		},
 	}, err
 }

@@ -46,8 +46,8 @@ func (s *Site) LoadPeoplePage(r *http.Request) (v page.View, err error) {
 			return out, nil
 		},
 		Commands: []page.Command{
-			{Label: "List the people", CLI: "person list", API: "GET /api/v1/people"},
-			{Label: "Add a person", CLI: "person add NAME --role reader", API: `POST /api/v1/people {"name": "NAME", "roles": [{"role": "reader"}]}`},
+			{Label: "List the people", CLI: "user list", API: "GET /api/v1/people"},
+			{Label: "Add a person", CLI: "user add NAME --role reader", API: `POST /api/v1/people {"name": "NAME", "roles": [{"role": "reader"}]}`},
 			{Label: "List all sessions", CLI: "session list", API: "GET /api/v1/sessions"},
 		},
 	}, err
@@ -120,17 +120,17 @@ func (s *Site) loadPersonPage(r *http.Request, ref string) (v page.View, err err
 func personCommands(d personData) []page.Command {
 	api := "/api/v1" + personURL(d.Name)
 	all := []page.Command{
-		{Label: "Show the person", CLI: "person show " + d.Name, API: "GET " + api},
-		{Label: "List what may stay open", CLI: "cluster access remaining --person " + d.Name, API: "GET /api/v1/remaining-access?person=" + url.QueryEscape(d.Name)},
-		{Label: "End all their sessions", CLI: "session end --person " + d.Name, API: "DELETE " + api + "/sessions"},
+		{Label: "Show the person", CLI: "user show " + d.Name, API: "GET " + api},
+		{Label: "List what may stay open", CLI: "cluster access remaining --user " + d.Name, API: "GET /api/v1/remaining-access?person=" + url.QueryEscape(d.Name)},
+		{Label: "End all their sessions", CLI: "session revoke --user " + d.Name, API: "DELETE " + api + "/sessions"},
 	}
 	if d.isAdmin() {
-		return append(all, page.Command{Label: "Switch admin off", CLI: "person disable-admin", API: "POST " + api + "/disable"})
+		return append(all, page.Command{Label: "Switch admin off", CLI: "user disable-admin", API: "POST " + api + "/disable"})
 	}
 	return append(all,
-		page.Command{Label: "Give a role", CLI: "person update " + d.Name + " --role reader", API: "PATCH " + api + ` {"roles": [{"role": "reader"}]}`},
-		page.Command{Label: "Reset the password", CLI: "person reset " + d.Name, API: "POST " + api + "/reset {}"},
-		page.Command{Label: "Remove the person", CLI: "person remove " + d.Name, API: "DELETE " + api},
+		page.Command{Label: "Give a role", CLI: "user update " + d.Name + " --role reader", API: "PATCH " + api + ` {"roles": [{"role": "reader"}]}`},
+		page.Command{Label: "Reset the password", CLI: "user reset " + d.Name, API: "POST " + api + "/reset {}"},
+		page.Command{Label: "Remove the person", CLI: "user remove " + d.Name, API: "DELETE " + api},
 	)
 }
 

@@ -72,7 +72,7 @@ func (s *Site) LoadProfilePage(r *http.Request) (v page.View, err error) {
 		Body: func([]fleet.LogLine) templ.Component { return profilePage(d) },
 		Commands: []page.Command{
 			{Label: "List the sessions", CLI: "session list", API: "GET /api/v1/sessions"},
-			{Label: "End a session", CLI: "session end ID", API: "DELETE /api/v1/sessions/ID"},
+			{Label: "End a session", CLI: "session revoke ID", API: "DELETE /api/v1/sessions/ID"},
 		},
 	}, err
 }

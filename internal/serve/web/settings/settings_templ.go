@@ -640,7 +640,7 @@ func filesCard() templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.CopyBox("export-command", "talos-manager export --to fleet --seal PUBLIC_KEY").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.CopyBox("export-command", "talos-manager export --dir fleet --seal PUBLIC_KEY").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

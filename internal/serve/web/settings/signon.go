@@ -44,11 +44,11 @@ func (s *Site) LoadSignOnPage(r *http.Request) (v page.View, err error) {
 			return out, nil
 		},
 		Commands: []page.Command{
-			{Label: "List the groups", CLI: "group list", API: "GET /api/v1/groups"},
-			{Label: "Give a role to a group", CLI: "group set NAME --role reader", API: `PUT /api/v1/groups {"name": "NAME", "roles": [{"role": "reader"}]}`},
-			{Label: "Take the roles from a group", CLI: "group remove NAME", API: "DELETE /api/v1/groups?name=NAME"},
-			{Label: "List who has logged in", CLI: "identity list", API: "GET /api/v1/identities"},
-			{Label: "Let a removed person in again", CLI: "identity unblock NAME", API: "POST /api/v1/identities/NAME/unblock"},
+			{Label: "List the groups", CLI: "sso group list", API: "GET /api/v1/groups"},
+			{Label: "Give a role to a group", CLI: "sso group set NAME --role reader", API: `PUT /api/v1/groups {"name": "NAME", "roles": [{"role": "reader"}]}`},
+			{Label: "Take the roles from a group", CLI: "sso group remove NAME", API: "DELETE /api/v1/groups?name=NAME"},
+			{Label: "List who has logged in", CLI: "sso identity list", API: "GET /api/v1/identities"},
+			{Label: "Let a removed person in again", CLI: "sso identity unblock NAME", API: "POST /api/v1/identities/NAME/unblock"},
 		},
 	}, err
 }
