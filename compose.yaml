@@ -1,4 +1,4 @@
-# Talos Manager with Postgres: see docs/install-manager.md. Any setting can go in a .env file next to this file.
+# Talos Manager with Postgres: see docs/getting-started/install-manager.md. Any setting can go in a .env file next to this file.
 services:
   manager:
     build: .

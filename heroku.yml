@@ -1,4 +1,4 @@
-# `git push heroku` builds the image from source: docs/install-manager.md
+# `git push heroku` builds the image from source: docs/getting-started/install-manager.md
 build:
   docker:
     web: Dockerfile

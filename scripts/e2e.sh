@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make e2e: the tests that need real Talos nodes. What they do to the cluster is in docs/how-to-add/release.md.
+# make e2e: the tests that need real Talos nodes. What they do to the cluster is in docs/development/how-to-add/release.md.
 set -euo pipefail
 if [ ! -r "${TALOS_E2E_CONFIG:-}" ]; then
 	echo "TALOS_E2E_CONFIG has to name the talosconfig of a cluster whose nodes may reboot" >&2

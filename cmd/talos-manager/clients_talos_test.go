@@ -42,7 +42,7 @@ func (cs *clientSuite) testTalosReads(t *testing.T) {
 	}{
 		{"version", func() (bool, error) {
 			v, err := c.Version(cs.ctx)
-			return err == nil && strings.HasPrefix(v.Messages[0].Version.Tag, "v1.") && v.Messages[0].Platform.Name == "metal", err // docs/decisions/first-boot.md
+			return err == nil && strings.HasPrefix(v.Messages[0].Version.Tag, "v1.") && v.Messages[0].Platform.Name == "metal", err // docs/development/decisions/first-boot.md
 		}},
 		{"services", func() (bool, error) {
 			v, err := c.ServiceList(cs.ctx)

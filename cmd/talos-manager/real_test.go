@@ -14,7 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// `make e2e` runs this against an existing cluster of real Talos nodes; docs/how-to-add/release.md describes the effects. The
+// `make e2e` runs this against an existing cluster of real Talos nodes; docs/development/how-to-add/release.md describes the effects. The
 // subtests must run in this order, because later ones revert the changes of earlier ones.
 func TestARealCluster(t *testing.T) {
 	c := openRealCluster(t, os.Getenv("TALOS_E2E_CONFIG"))

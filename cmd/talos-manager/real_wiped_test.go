@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/tier"
 )
 
-// Anything more invasive than a reboot must be enabled by a variable; docs/how-to-add/release.md has the table.
+// Anything more invasive than a reboot must be enabled by a variable; docs/development/how-to-add/release.md has the table.
 const (
 	installerEnv = "TALOS_E2E_INSTALLER" // installer image to upgrade to
 	machinesEnv  = "TALOS_E2E_MACHINES"  // program that controls the machines' power; also allows deleting their data

@@ -21,7 +21,7 @@ func (p *program) accessRemaining() *cobra.Command {
 		Long: `List the access to clusters that does not end when a person or token is removed: files that last, and the keys of the CAs, which
 administrators and people who read secrets could copy. A CA rotation ("cluster rotate-ca") ends both. It does not end what
 somebody has left in a cluster: service account tokens, bindings, pods. Nor can it replace the service account key or the CA
-of etcd: see docs/security.md.
+of etcd: see docs/guides/security.md.
 
 It also lists former holders of read-only Talos certificates. They could read the join token and the Secrets of inline manifests.`,
 		Example: "  talos-manager cluster access remaining prod\n  talos-manager cluster access remaining --user anna",
@@ -90,7 +90,7 @@ func (p *program) noteRemainingAccess(ctx context.Context, c *client.Client, per
 func (p *program) suggestRotation(all []client.RemainingAccess) {
 	rotatable := slices.DeleteFunc(slices.Clone(all), func(a client.RemainingAccess) bool { return a.Through == client.ThroughManifests })
 	if len(rotatable) < len(all) {
-		p.Notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/security.md")
+		p.Notef("warning: manifests contain the join token and inline Secrets, which a CA rotation does not replace: see docs/guides/security.md")
 	}
 	for _, cluster := range slices.Compact(lists.Map(rotatable, func(a client.RemainingAccess) string { return a.Cluster })) {
 		p.Notef("hint: to end it: %s", fleet.Command("cluster rotate-ca", cluster))

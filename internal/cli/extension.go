@@ -19,7 +19,7 @@ func (p *program) extensionCommand() *cobra.Command {
 		`A system extension adds files to Talos, and often a service: a privileged container that Talos runs. "init" creates the
 files of one, and "install" brings them to the nodes of a cluster. "init", "lint" and "build" need no manager.
 
-For official extensions, use a schematic. See docs/extensions.md.`,
+For official extensions, use a schematic. See docs/guides/extensions.md.`,
 		p.extensionInit(), p.extensionLint(), p.extensionInstall(), extensionList.build(p), p.extensionRemove(),
 		p.extensionBuild())
 }

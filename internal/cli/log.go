@@ -20,7 +20,7 @@ import (
 
 func (p *program) logCommand() *cobra.Command {
 	return p.newGroupCommand("log", "Search the stored logs of nodes", `Logs of the nodes' services and kernels. The manager stores them if it was started with --node-logs-listen, and if the machine configs send them
-there: see the recipe manager-logs and docs/logs.md.`, p.logSearch(), p.logStatus())
+there: see the recipe manager-logs and docs/guides/logs.md.`, p.logSearch(), p.logStatus())
 }
 
 // maxLogLines is the manager's limit per request.

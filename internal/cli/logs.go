@@ -15,7 +15,7 @@ import (
 func (p *program) logsCommand() *cobra.Command {
 	cmd := p.logSearch()
 	cmd.Use, cmd.Short = "logs [NODE] [SERVICE]", "Print the logs of all nodes, of one, or of a service"
-	cmd.Long = `Print the last lines that nodes have logged, from the manager's store: see "log search" and docs/logs.md.
+	cmd.Long = `Print the last lines that nodes have logged, from the manager's store: see "log search" and docs/guides/logs.md.
 
 With NODE and SERVICE, the lines come from the node itself, so the manager need not store any. A filter or an output format still
 needs the store. As in talosctl, -n may name the nodes instead.`

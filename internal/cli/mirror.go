@@ -15,7 +15,7 @@ import (
 
 func (p *program) mirrorCommand() *cobra.Command {
 	return p.newGroupCommand("registry-cache", "The registry cache for nodes", `The registry cache fetches each container image once for all nodes. Start the manager with --mirror-listen, and point the
-machine configs at it: see the recipe manager-mirror and docs/registry-cache.md.`, p.mirrorStatus())
+machine configs at it: see the recipe manager-mirror and docs/guides/registry-cache.md.`, p.mirrorStatus())
 }
 
 func (p *program) mirrorStatus() *cobra.Command {

@@ -21,7 +21,7 @@ func (p *program) ssoCommand() *cobra.Command {
 		`Single sign-on (SSO) lets users log in with an OpenID Connect (OIDC) provider.
 
 To set up SSO, register a client at your provider, and start the manager with --oidc-issuer, --oidc-client-id and
---oidc-client-secret. Then give roles to the provider's groups. See docs/single-sign-on.md.`,
+--oidc-client-secret. Then give roles to the provider's groups. See docs/guides/sso.md.`,
 		p.groupCommand(), p.identityCommand())
 	cmd.Example = "  talos-manager sso group set platform --role administrator"
 	return cmd

@@ -10,13 +10,13 @@ import (
 
 // Programs rely on the codes, so the docs must list each with the text that pages show.
 func TestEveryCauseIsInTheDocs(t *testing.T) {
-	docs, err := os.ReadFile("../../docs/rest-api.md")
+	docs, err := os.ReadFile("../../docs/reference/rest-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for code, words := range codeDescriptions {
 		if !strings.Contains(string(docs), fmt.Sprintf("- `%s`: %s\n", string(code), words)) {
-			t.Errorf("%s, %s: docs/rest-api.md does not have it", string(code), words)
+			t.Errorf("%s, %s: docs/reference/rest-api.md does not have it", string(code), words)
 		}
 	}
 }

@@ -97,11 +97,11 @@ func TestTheNamesOfEachSupportedKubernetesAreKnown(t *testing.T) {
 	oldest, _ := KubernetesRange("v1.6.0")
 	_, newest := KubernetesRange(NewestTalos())
 	if !kubeNames()["etcd"].has("name", fleet.Minor(EtcdMinorFor(NewestTalos()))) {
-		t.Errorf("kubenames.txt lacks etcd %s: see docs/how-to-add/talos-version.md", EtcdMinorFor(NewestTalos()))
+		t.Errorf("kubenames.txt lacks etcd %s: see docs/development/how-to-add/talos-version.md", EtcdMinorFor(NewestTalos()))
 	}
 	for minor := fleet.Minor(oldest); minor <= fleet.Minor(newest); minor++ {
 		if !isKnownMinor(minor) {
-			t.Errorf("kubenames.txt lacks Kubernetes v1.%d: see docs/how-to-add/talos-version.md", minor)
+			t.Errorf("kubenames.txt lacks Kubernetes v1.%d: see docs/development/how-to-add/talos-version.md", minor)
 		}
 		p := kubeComponent{name: fleet.APIServer, minor: minor}
 		for _, found := range p.dependencyProblems(nil) {

@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Limits for new patches, beside those of yamlnode. docs/limits.md lists them for users.
+// Limits for new patches, beside those of yamlnode. docs/reference/limits.md lists them for users.
 const (
 	maxOperations       = 1_000
 	maxSubstitutedBytes = 4 << 20

@@ -13,7 +13,7 @@ import (
 )
 
 // A new operation needs a description, its steps, and one line in the list of each. All other code must learn of it from there:
-// see docs/how-to-add/operation.md.
+// see docs/development/how-to-add/operation.md.
 func TestOperationKindsAreNotHardCoded(t *testing.T) {
 	described := append(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster)...)
 	named := func(path, name string) {

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Limits bound all texts of one Parser together. docs/limits.md lists them for users.
+// Limits bound all texts of one Parser together. docs/reference/limits.md lists them for users.
 type Limits struct {
 	nodes       int  // keys, values, lists and mappings as typed, for each MiB of text
 	perDocument bool // nodes counts each document alone, because the caller keeps none

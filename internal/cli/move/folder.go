@@ -49,7 +49,7 @@ func (f folder) noManagerError() error {
 func (f folder) check(ctx context.Context) error {
 	if f.has(movedDatabase) {
 		return fleet.Errorf(fleet.Conflict, "%s is left from an earlier move", f.path(movedDatabase)).
-			WithHint("take it out of the folder if the manager runs without it; else see \"Move it back\" in docs/install-manager.md")
+			WithHint("take it out of the folder if the manager runs without it; else see \"Move it back\" in docs/getting-started/install-manager.md")
 	}
 	if !f.has(store.FileName) {
 		return f.noManagerError()

@@ -74,7 +74,7 @@ func Open(o Options) (m *Move, err error) {
 	return m, nil
 }
 
-const postgresHint = "install a manager on the server with the same DATABASE_URL and SEAL_KEY, then stop this one: docs/install-manager.md"
+const postgresHint = "install a manager on the server with the same DATABASE_URL and SEAL_KEY, then stop this one: docs/getting-started/install-manager.md"
 
 func (m *Move) resume() (err error) {
 	if !m.lock.Locked() {
@@ -161,7 +161,7 @@ func (m *Move) Start(ctx context.Context, https HTTPS, timeout time.Duration) er
 	m.Progress("starting the manager on %s", m.Server)
 	if _, err := m.server.run(ctx, "start", m.Mark.ID, nil); err != nil {
 		return withAdvice(err, fmt.Sprintf("The manager is handed over to %s and may run there, so it does not start here. "+
-			"Repeat the command to finish, or see \"Move it back\" in docs/install-manager.md", m.Mark.Server))
+			"Repeat the command to finish, or see \"Move it back\" in docs/getting-started/install-manager.md", m.Mark.Server))
 	}
 
 	if err := m.CheckSettings(ctx, https); err != nil {

@@ -105,7 +105,7 @@ func (c *dataCopy) checkDiskKeys(ctx context.Context, s *store.Store, layers []f
 	case listen == "":
 	case len(uses) > 0:
 		return fleet.Errorf(fleet.Refused, "encrypted disks would no longer open after the move: KMS_LISTEN is set, and there are kms keys in %s", fleet.JoinTruncated(uses, 3)).
-			WithHint("change these disks to another kind of key first, and back to kms after the move: docs/security.md. " +
+			WithHint("change these disks to another kind of key first, and back to kms after the move: docs/guides/security.md. " +
 				"If they use another key server, restart the manager without KMS_LISTEN")
 	case len(unapplied) > 0:
 		return fleet.Errorf(fleet.Refused, "KMS_LISTEN is set, and nodes with unapplied changes may still get their disk keys from this manager: %s", fleet.JoinTruncated(unapplied, 3)).

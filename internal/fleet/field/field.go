@@ -2,7 +2,7 @@
 //
 //	PrivateMTU *int `json:"privateMTU,omitempty" form:"mtu" label:"MTU" doc:"MTU of the private network"`
 //
-// docs/how-to-add/field.md lists the tags. The package handles strings, ints, bools, lists of strings and pointers to them, and skips
+// docs/development/how-to-add/field.md lists the tags. The package handles strings, ints, bools, lists of strings and pointers to them, and skips
 // fields of other types. It knows nothing of what a field means: package manage checks that.
 package field
 

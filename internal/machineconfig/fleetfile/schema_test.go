@@ -22,7 +22,7 @@ import (
 var update = flag.Bool("update", false, "rewrite golden files")
 
 func TestTheSchemaAndTheReferenceAreCurrent(t *testing.T) {
-	for path, want := range map[string][]byte{"../../../docs/fleet.schema.json": Schema(), "../../../docs/files-reference.md": referencePage()} {
+	for path, want := range map[string][]byte{"../../../docs/fleet.schema.json": Schema(), "../../../docs/reference/files.md": referencePage()} {
 		if *update {
 			if err := os.WriteFile(path, want, 0o644); err != nil {
 				t.Fatal(err)

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write the faults in testdata/cases.txt 
 func TestTheTableHasTheKubernetesOfTheNewestTalos(t *testing.T) {
 	want := imageMinor(constants.DefaultKubernetesVersion)
 	if loadFieldTable().newest != want || imageMinor(strings.TrimSpace(gendata.VersionTag))+talosToKubeMinorOffset != want {
-		t.Errorf("Talos %s has Kubernetes 1.%d, the table ends with 1.%d: see docs/how-to-add/talos-version.md", gendata.VersionTag, want, loadFieldTable().newest)
+		t.Errorf("Talos %s has Kubernetes 1.%d, the table ends with 1.%d: see docs/development/how-to-add/talos-version.md", gendata.VersionTag, want, loadFieldTable().newest)
 	}
 }
 

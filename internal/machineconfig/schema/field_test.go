@@ -165,6 +165,6 @@ func TestEveryDeprecatedFieldSaysWhatToWrite(t *testing.T) {
 func TestTheTableKnowsTheReleaseOfTheLibrary(t *testing.T) {
 	releases := loadTable().releases
 	if newest := releases[len(releases)-1]; newest != gendata.VersionTag {
-		t.Errorf("the table ends with %s, the library is %s: see docs/how-to-add/talos-version.md", newest, gendata.VersionTag)
+		t.Errorf("the table ends with %s, the library is %s: see docs/development/how-to-add/talos-version.md", newest, gendata.VersionTag)
 	}
 }

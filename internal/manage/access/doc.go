@@ -8,7 +8,7 @@
 //  2. The route names an action, and rights/rules.go has the rule of each. access.Authorize checks that rule in the
 //     clusters of the record that the path names. The API and the pages share the actions.
 //  3. From then on, store shows the request only the clusters in which the caller may do the action. So a name in its
-//     body reaches no further than one in its path (docs/decisions/rights.md).
+//     body reaches no further than one in its path (docs/development/decisions/rights.md).
 //  4. Where the content needs more than the route, the use case calls rights.Check: see rights.go in operation and
 //     patches.
 //  5. A request that needs more than a reader is in the audit log before it acts. The steps of an operation run without

@@ -25,5 +25,5 @@
 //     and machineconfig/diff compares the results.
 //  5. bootconfig serves the machine config to the booting server. One transaction records all concurrent requests, and
 //     checks that no record has changed since rendering. The response starts only when that transaction is on disk
-//     (docs/decisions/boot-storm.md).
+//     (docs/development/decisions/boot-storm.md).
 package patches

@@ -60,7 +60,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 	if len(survey.reachable) == 0 {
 		return survey, fleet.Errorf(fleet.Refused, "no control plane of cluster %s answers, and etcd needs one to start on", req.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("look at its control planes, and bring one back: %s. If none can come back, see \"All control planes are lost\" in docs/backup-and-recovery.md", fleet.Command("cluster health", req.Cluster.Name))
+			WithHint("look at its control planes, and bring one back: %s. If none can come back, see \"All control planes are lost\" in docs/guides/disaster-recovery.md", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	if savedSnapshotID == "" && requested.ID == "" && len(survey.reachableWithData()) == 0 {
 		return survey, o.noDataError(ctx, req)

@@ -24,7 +24,7 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 	if len(planes) == 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has no other control plane than %s: its etcd would be lost", cluster.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("if it is lost already, create a new cluster: %s. To restore a backup into it, see \"All control planes are lost\" in docs/backup-and-recovery.md",
+			WithHint("if it is lost already, create a new cluster: %s. To restore a backup into it, see \"All control planes are lost\" in docs/guides/disaster-recovery.md",
 				fleet.Command("cluster create", fleet.NamePlaceholder))
 	}
 

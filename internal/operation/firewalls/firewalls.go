@@ -8,7 +8,7 @@
 //  3. An operation that gives a node an address or a port first calls WaitForUpdate.
 //
 // The rules of a role become part of its machine configs only after a first node has passed a trial with them, so
-// that a mistake cannot lock the manager out. See docs/decisions/firewall.md.
+// that a mistake cannot lock the manager out. See docs/development/decisions/firewall.md.
 package firewalls
 
 import (

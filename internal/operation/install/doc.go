@@ -22,15 +22,15 @@
 //     each call that deletes, writes or stops something.
 //  5. "choose the disk" refuses a UUID that is not unique. It then calls verdict, as the plan and the dry run do. The
 //     operation asks a user before it deletes data that the disk policy does not cover. It also asks before it hides a
-//     system on another disk that would boot instead of Talos (docs/decisions/leftovers.md). The answer names each of
+//     system on another disk that would boot instead of Talos (docs/development/decisions/leftovers.md). The answer names each of
 //     these disks by serial number. The wizard confirms in advance, by serial number and contents; the install still
 //     asks if it finds anything else.
 //  6. "write the image" runs detached in the rescue system, under a lock with the operation's id, and reads everything
 //     back. If the manager crashes, the write continues, and a second writer is refused. The image comes from the
-//     factory or from imagecache (docs/decisions/image-cache.md).
+//     factory or from imagecache (docs/development/decisions/image-cache.md).
 //  7. "write the boot data" writes a one-time code to the META partition, and stores its hash in the database. GET
 //     /config then serves this server's machine config to a request with this code and the right UUID. Every refusal is
-//     recorded as an event (docs/decisions/first-boot.md). If the server cannot reach the manager, there is no code,
+//     recorded as an event (docs/development/decisions/first-boot.md). If the server cannot reach the manager, there is no code,
 //     and "hand over the config" pushes the config to Talos in maintenance mode. fleet.DefaultDelivery decides this
 //     once, when the install is requested.
 //  8. A server with own extensions, or with the Talos of an earlier node on its disk, first gets a "standalone" config:

@@ -36,7 +36,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 		return pause.WithHint("look at the server's screen. If it restarts again and again, it cannot start the image with your extensions, and the previous Talos is still on its disk. "+
 			"Choose the other Talos entry in the boot menu, never the one that resets it. When it is up, make that entry the default: %s. "+
 			"Do that before any retry or upgrade, which would overwrite the good entry. "+
-			"Without a screen, use the rescue system: see \"A node does not come back\" in docs/extensions.md. Both ways follow Talos' source, and are untested on real servers",
+			"Without a screen, use the rescue system: see \"A node does not come back\" in docs/guides/extensions.md. Both ways follow Talos' source, and are untested on real servers",
 			fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
 	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and no rollback is possible. Reinstall it: %s, then %s, then %s",

@@ -42,7 +42,7 @@ func ReadMoveMark(dataDir string) (m MoveMark, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(text, &m) != nil || m.State == "" {
 		return m, fleet.Errorf(fleet.Refused, "the manager of %s may have moved to a server: %s cannot be read", dataDir, file).
-			WithHint("make sure that it runs nowhere else, then see \"Move it back\" in docs/install-manager.md")
+			WithHint("make sure that it runs nowhere else, then see \"Move it back\" in docs/getting-started/install-manager.md")
 	}
 	return m, nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/base/yamlnode"
 )
 
-// Limits on templates and variables. docs/limits.md lists them for users.
+// Limits on templates and variables. docs/reference/limits.md lists them for users.
 const (
 	maxExpandedBytes = 4 << 20  // of the output, and of any one value
 	maxComputedBytes = 32 << 20 // of all values of a template
