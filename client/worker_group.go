@@ -22,7 +22,7 @@ type WorkerGroup struct {
 	Summary     string        `json:"summary" doc:"like: 3 of 5, limit reached"`
 	NextTry     time.Time     `json:"nextTry,omitzero" doc:"when it tries again to order what is missing"`
 	NeedsPerson bool          `json:"needsPerson,omitempty" doc:"it does not go on by itself"`
-	Paused      bool          `json:"paused,omitempty" doc:"its records may be stale, so it orders, repairs and deletes nothing; a change with count resumes it"`
+	Paused      bool          `json:"paused,omitempty" doc:"it orders, repairs and deletes nothing until a change sets count"`
 	Hint        string        `json:"hint,omitempty"`
 	Busy        bool          `json:"busy,omitempty" doc:"members are joining or leaving, and nothing holds that up"`
 	Operation   string        `json:"operation,omitempty" doc:"id of an operation that now orders, replaces or removes a member"`
@@ -64,6 +64,8 @@ type WorkerGroupChange struct {
 	ReplaceAfter string   `json:"replaceAfter,omitempty" doc:"how long a node may be dead before it is replaced, like 30m, or never; a new group has 30m"`
 	Add          []string `json:"add,omitempty" doc:"Cloud workers of the cluster that become members"`
 	End          bool     `json:"end,omitempty" doc:"end the group; its servers stay as ordinary workers"`
+	Delete       bool     `json:"delete,omitempty" doc:"scale the pool to 0, and delete it once its servers are gone"`
+	Pause        bool     `json:"pause,omitempty" doc:"stop ordering, repairing and deleting until a change sets count"`
 	GroupConsent
 }
 

@@ -74,11 +74,11 @@ func (p *program) applyRenames(root *cobra.Command) {
 	}
 }
 
-// newCommand returns the action's command. selector is the released flag that selects the action, or nil.
-func (a action) newCommand(r fleet.Rename, released *cobra.Command, selector *pflag.Flag) *cobra.Command {
-	prefix, names := "  talos-manager "+r.Current+" ", strings.Fields(a.args)
+// describe returns a command with the help, arguments and flags of the action.
+func (a action) describe(path string, released *cobra.Command) *cobra.Command {
+	prefix, names := "  talos-manager "+path+" ", strings.Fields(a.args)
 	cmd := &cobra.Command{
-		Use: strings.TrimSpace(lastWord(r.Current) + " " + a.args), Short: a.short, Long: a.short + ".\n\n" + released.Long,
+		Use: strings.TrimSpace(lastWord(path) + " " + a.args), Short: a.short, Long: a.short + ".\n\n" + released.Long,
 		Example: prefix + strings.ReplaceAll(a.example, "\n", "\n"+prefix), Args: expectArgs(names...),
 	}
 	released.Flags().VisitAll(func(f *pflag.Flag) {
@@ -86,12 +86,17 @@ func (a action) newCommand(r fleet.Rename, released *cobra.Command, selector *pf
 			cmd.Flags().AddFlag(f)
 		}
 	})
+	return cmd
+}
 
+// newCommand returns the action's command. selector is the released flag that selects the action, or nil.
+func (a action) newCommand(r fleet.Rename, released *cobra.Command, selector *pflag.Flag) *cobra.Command {
+	cmd := a.describe(r.Current, released)
 	withWord := func(args []string) []string {
 		switch {
 		case selector != nil || r.Word == "" || len(args) == 0:
 			return args
-		case len(names) > 1: // NODE restart SERVICE
+		case strings.Contains(a.args, " "): // NODE restart SERVICE
 			return slices.Insert(slices.Clone(args), 1, r.Word)
 		}
 		return append(slices.Clone(args), r.Word)

@@ -121,7 +121,7 @@ func writeBackupSummary(t *term.Table, b app.Backup, command string) {
 	}
 	if len(b.PausedPools) > 0 {
 		t.Field("paused pools", strings.Join(b.PausedPools, ", "))
-		t.Field("to resume", "talos-manager cluster workers CLUSTER --group POOL --count N")
+		t.Field("to resume", "talos-manager pool resume CLUSTER POOL")
 	}
 	switch {
 	case command == "create":

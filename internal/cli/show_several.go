@@ -15,7 +15,7 @@ import (
 // acceptSeveralNames lets the last argument of a show command be repeated. The command runs once for each name.
 func (p *program) acceptSeveralNames(cmd *cobra.Command) {
 	fixed := len(strings.Fields(cmd.Use)) - 2 // arguments before the names, such as the layer of patches
-	if fixed < 0 {
+	if fixed < 0 || strings.HasSuffix(cmd.Use, "]") {
 		return
 	}
 	cmd.Use += "..."

@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"slices"
-	"strconv"
 	"time"
 )
 
@@ -38,6 +37,7 @@ type GroupProgress struct {
 	FailedAt time.Time      `json:"failedAt,omitzero"`  // when it last gave up a new server that had not joined
 	Silence  GroupSilence   `json:"silence,omitzero"`
 	Hold     GroupHold      `json:"hold,omitzero"`
+	Deleting bool           `json:"deleting,omitempty"` // the pool is deleted once it has no members
 	// Detached lists the members that left without being deleted since the cost was last confirmed.
 	Detached []DetachedMember `json:"detached,omitempty"`
 }
@@ -70,19 +70,21 @@ type GroupHold struct {
 	NeedsPerson bool      `json:"needsPerson,omitempty"`
 	Hint        Advice    `json:"hint,omitzero"`
 
-	// Paused is set if the pool's records may be stale. It then does nothing until a user repeats its count.
+	// Paused is set by a user, or if the pool's records may be stale. It then does nothing until a user resumes it.
 	Paused bool `json:"paused,omitempty"`
+	ByUser bool `json:"byUser,omitempty"`
 	// Imported is set if a paused pool came from files. NonMembers names the ordinary servers in these files.
 	Imported   bool     `json:"imported,omitempty"`
 	NonMembers []string `json:"nonMembers,omitempty"`
 }
 
-// Command returns the command that shows or changes the pool.
-func (g WorkerGroup) Command(cluster string, args ...string) Remedy {
-	if g.Name != DefaultGroup {
-		args = append([]string{"--group", g.Name}, args...)
+// Command returns the command "pool VERB" for the pool. Its stored action and arguments have the released form.
+func (g WorkerGroup) Command(verb, cluster string, args ...string) Remedy {
+	r := Command("pool "+verb, cluster, append([]string{g.Name}, args...)...)
+	if r.Action, r.Args = "cluster workers", args; g.Name != DefaultGroup {
+		r.Args = append([]string{"--group", g.Name}, args...)
 	}
-	return Command("cluster workers", cluster, args...)
+	return r
 }
 
 // PausedHold returns the hold that pauses the pool. cause completes "paused because".
@@ -92,7 +94,7 @@ func (g WorkerGroup) PausedHold(cluster, cause string) GroupHold {
 
 // ResumeHint explains how to resume a paused pool.
 func (g WorkerGroup) ResumeHint(cluster string) Advice {
-	return Advicef("to review what it would order and delete, and resume it: %s", g.Command(cluster, "--count", strconv.Itoa(g.Count)))
+	return Advicef("to review what it would order and delete, and resume it: %s", g.Command("resume", cluster))
 }
 
 // IsRemoving reports whether a member is among the removals.

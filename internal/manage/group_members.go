@@ -171,6 +171,9 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 			out.Summary += fmt.Sprintf(", %d %s", count[state], state)
 		}
 	}
+	if g.Deleting {
+		out.Summary += ", deleting"
+	}
 	if out.AwaitingCNI > 0 {
 		out.Summary += ", " + fleet.NoCNIReason
 	}
@@ -180,7 +183,8 @@ func (m *Manager) describeGroup(ctx context.Context, c fleet.Cluster, g fleet.Wo
 	if out.NeedsPerson, out.Hint = hold.NeedsPerson, hold.Hint.Text; !hold.NeedsPerson {
 		out.NextTry = hold.RetryAt
 	}
-	out.Busy = hold.Reason == "" && (count[client.MemberOrdered]+count[client.MemberJoining]+count[client.MemberLeaving] > 0 || len(out.Members) < g.Count)
+	changing := count[client.MemberOrdered] + count[client.MemberJoining] + count[client.MemberLeaving]
+	out.Busy = hold.Reason == "" && (changing > 0 || len(out.Members) < g.Count || g.Deleting)
 	out.Operation, err = m.groupOperation(ctx, c, members)
 	return out, err
 }
@@ -198,7 +202,8 @@ func refusalHold(c fleet.Cluster, g fleet.WorkerGroup, o fleet.Order) fleet.Grou
 		}
 	}
 	hold.Hint = fleet.Advicef("to try again now: %s\nFor another type or location: %s\nTo stop ordering, lower --count",
-		g.Command(c.Name, "--count", fmt.Sprint(g.Count)), g.Command(c.Name, "--type", "TYPE", "--location", "LOCATION"))
+		g.Command("scale", c.Name, "--count", fmt.Sprint(g.Count)),
+		g.Command("update", c.Name, "--type", "TYPE", "--location", "LOCATION"))
 	if hold.Reason == string(provider.LimitReached) {
 		hold.Hint = fleet.Advicef("%s. To raise the limit: %s", hold.Hint, LimitsURL)
 	}
@@ -219,7 +224,7 @@ func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) 
 		when = "in its place once this one is deleted, or an administrator agrees to pay for both"
 	}
 	return fmt.Sprintf("Its group %s is kept at %d, and orders another server %s. For one worker less: `%s`.",
-		g.Name, g.Count, when, g.Command(c.Name, "--remove", s.Ref())), err
+		g.Name, g.Count, when, g.Command("scale", c.Name, "--remove", s.Ref())), err
 }
 
 // groupOperation returns the ID of an active operation that orders, replaces or removes a member, or "".

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/base/lists"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/remote/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -61,7 +62,11 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 		}
 	}
 	if r.End {
-		return p, p.checkEnd()
+		return p, nil
+	}
+	if r.Pause && !old.Hold.Paused {
+		p.group.Hold = fleet.GroupHold{Reason: "paused", Paused: true, ByUser: true, Hint: old.ResumeHint(c.Name)}
+		return p, nil
 	}
 
 	if old.Hold.Paused && !resume {
@@ -86,16 +91,29 @@ func (m *Manager) planGroup(ctx context.Context, c fleet.Cluster, old fleet.Work
 	return p, m.planPrice(ctx, p, account)
 }
 
-func (p *groupPlan) title() string { return "group " + p.group.Name + " of " + p.cluster.Name }
+func (p *groupPlan) title() string { return "node pool " + p.group.Name + " of " + p.cluster.Name }
 
-func (p *groupPlan) checkEnd() error {
-	switch r := p.request; {
-	case p.old.ID == "":
-		return fleet.Errorf(fleet.NotFound, "cluster %s has no group %q", p.cluster.Name, p.group.Name)
-	case r.Count != nil || len(r.Add)+len(r.Remove)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != "":
-		return fleet.Errorf(fleet.Invalid, "a group that ends takes no other change, and its servers stay").WithHint("to delete them, first set its count to 0")
+// checkSoleAction checks that a request to end, delete or pause a pool names an existing one, and changes nothing else.
+func checkSoleAction(c fleet.Cluster, g fleet.WorkerGroup, r client.WorkerGroupChange) error {
+	changesSize := r.Count != nil || len(r.Remove) > 0
+	if r.Delete { // its preview fills in both
+		changesSize = r.Count != nil && *r.Count != 0
+	}
+	changesSettings := len(r.Add)+len(r.Locations) > 0 || r.Type+r.ReplaceAfter != ""
+	switch actions := len(lists.Filter([]bool{r.End, r.Delete, r.Pause}, func(set bool) bool { return set })); {
+	case actions == 0:
+	case g.ID == "":
+		return fleet.Errorf(fleet.NotFound, "cluster %s has no node pool %q", c.Name, g.Name)
+	case actions > 1 || changesSize || changesSettings:
+		return fleet.Errorf(fleet.Invalid, "deleting or pausing a node pool cannot be combined with other changes").
+			WithHint("make one change at a time")
 	}
 	return nil
+}
+
+// deletes reports whether the pool is deleted once it is empty. Scaling it cancels an earlier deletion.
+func (p *groupPlan) deletes() bool {
+	return p.request.Delete || p.old.Deleting && p.request.Count == nil && p.group.Count == 0
 }
 
 func (p *groupPlan) planSettings() (err error) {
@@ -236,7 +254,8 @@ func (p *groupPlan) toOrder() int {
 func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Account) error {
 	g := &p.group
 	isOtherOffer := g.Type != p.old.Type || !slices.Equal(g.Locations, p.old.Locations)
-	grows := g.Count > p.old.Count || p.toOrder() > 0 || p.resumes() && g.Count > 0
+	wasStale := p.resumes() && !p.old.Hold.ByUser
+	grows := g.Count > p.old.Count || p.toOrder() > 0 || wasStale && g.Count > 0
 	isRepeated := p.request.Count != nil && g.Count == p.old.Count && g.Count > 0
 	if !isOtherOffer && !grows && !isRepeated {
 		return nil
@@ -333,6 +352,9 @@ func (m GroupMember) ref() string {
 }
 
 func (p *groupPlan) describeSettings() []string {
+	if p.deletes() {
+		return []string{fmt.Sprintf("The %s is deleted once it has no servers.", p.title())}
+	}
 	g, old := p.group, p.old
 	all := []string{fmt.Sprintf("The %s is kept at %s.", p.title(), describeGroupSpec(g.GroupSpec))}
 	if old.ID != "" && len(p.staying) > 0 && (g.Type != old.Type || !slices.Equal(g.Locations, old.Locations)) {

@@ -88,8 +88,14 @@ func (m *Manager) planNamedGroup(
 		g = groups[i]
 	}
 
+	if err := checkSoleAction(c, g, r); err != nil {
+		return nil, err
+	}
+	if r.Delete {
+		r.Count = new(0)
+	}
 	var account fleet.Account
-	if g.ID == "" && !r.End || r.Account != "" {
+	if g.ID == "" || r.Account != "" {
 		if err := checkAccess(ctx); err != nil {
 			return nil, err
 		}
@@ -197,6 +203,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 
 	g.Revision++
 	g.GroupProgress = fleet.GroupProgress{Added: slices.Clone(g.Added), Removals: slices.Clone(g.Removals), SetAt: now, Hold: g.Hold}
+	g.Deleting = p.deletes()
 	if p.monthly == (fleet.Price{}) { // only confirming the cost releases them
 		for _, d := range p.detached {
 			g.Detached = append(g.Detached, d.DetachedMember)
@@ -209,7 +216,15 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 	}
 
 	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", replaced after " + replaceAfterText(g.ReplaceAfter)
-	if p.resumes() {
+	switch {
+	case p.request.Delete:
+		text += "; deleting"
+	case p.request.Pause:
+		text += "; paused"
+		if err := withdrawOrders(ctx, e, p.staying, now); err != nil {
+			return err
+		}
+	case p.resumes():
 		text += "; resumed"
 	}
 	for _, m := range p.added {

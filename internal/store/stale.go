@@ -88,11 +88,11 @@ func (e *Edit) pauseGroups(ctx context.Context, cause string) error {
 		if err != nil {
 			return err
 		}
-		if g.Hold.Paused {
+		if g.Hold.Paused && !g.Hold.ByUser {
 			continue
 		}
 		g.Revision++
-		g.Removals, g.Silence = nil, fleet.GroupSilence{}
+		g.Removals, g.Silence, g.Deleting = nil, fleet.GroupSilence{}, false
 		g.Hold = g.PausedHold(displayName(ctx, e.t, "clusters", g.ClusterID), cause)
 		if err := e.UpdateWorkerGroup(ctx, g); err != nil {
 			return err

@@ -65,6 +65,9 @@ func (o *Operations) checkGroup(ctx context.Context, id string, maxGap time.Dura
 	if err != nil || f.group.Hold.Paused {
 		return err
 	}
+	if f.group.Deleting && len(f.members) == 0 {
+		return o.deleteGroup(ctx, f.group)
+	}
 	f.maxGap = maxGap
 	removalHold, err := o.continueRemovals(ctx, f)
 	if err != nil {

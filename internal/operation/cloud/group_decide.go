@@ -136,7 +136,7 @@ func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
 		hold.Reason = "registry.k8s.io blocks the IP address of " + m.Name
 		hold.Hint = fleet.Advicef("create another server: %s. When it has joined, swap the two: %s",
 			fleet.Command("server create", "", "--cluster", f.cluster.Name, "--type", m.Order.Type, "--location", m.Order.Location),
-			g.Command(f.cluster.Name, "--add", fleet.NamePlaceholder, "--remove", m.Name))
+			g.Command("scale", f.cluster.Name, "--add", fleet.NamePlaceholder, "--remove", m.Name))
 	case len(failed) > 1 || followsFailure:
 		hold.Reason = "two new servers in a row have failed"
 	case m.isListed: // it has joined late, or after the backup from which the records come, and may hold data
@@ -177,7 +177,7 @@ func orderHold(f groupFacts) fleet.GroupHold {
 }
 
 func (f groupFacts) confirmHint(purpose string) fleet.Advice {
-	return fleet.Advicef("%s: %s", purpose, f.group.Command(f.cluster.Name, "--count", fmt.Sprint(f.group.Count)))
+	return fleet.Advicef("%s: %s", purpose, f.group.Command("scale", f.cluster.Name, "--count", fmt.Sprint(f.group.Count)))
 }
 
 // decideOnSilence watches a silent member, and replaces it once it has been watched for long enough.

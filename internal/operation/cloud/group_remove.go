@@ -147,8 +147,21 @@ func (o *Operations) spareMember(ctx context.Context, seen fleet.WorkerGroup, m 
 func (o *Operations) stopRemovals(ctx context.Context, seen fleet.WorkerGroup, cancelled string) error {
 	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
-		g.Removals = nil
+		g.Removals, g.Deleting = nil, false
 		text := fmt.Sprintf("group %s removes no more members: the removal of %s was cancelled", g.Name, cancelled)
 		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, text)
+	})
+}
+
+// deleteGroup finishes the deletion of a pool, unless it has changed since it was seen empty.
+func (o *Operations) deleteGroup(ctx context.Context, seen fleet.WorkerGroup) error {
+	return o.Store.Edit(ctx, "delete node pool "+seen.Name, nil, func(e *store.Edit) error {
+		if g, err := e.LockWorkerGroup(ctx, seen.ID); err != nil || g.Revision != seen.Revision {
+			return cmp.Or[error](err, store.ErrStale)
+		}
+		if err := e.RemoveWorkerGroup(ctx, seen.ID); err != nil {
+			return err
+		}
+		return e.Audit(ctx, groupActor, "group.end", "cluster", seen.ClusterID, "deleted the node pool "+seen.Name)
 	})
 }
