@@ -233,7 +233,7 @@ func (c *clusterModel) remove(command ...string) {
 	}, command...)
 
 	c.checkBilledResources()
-	orphans := c.cli("account", "leftovers")
+	orphans := c.cli("orphan", "list")
 	for _, m := range members {
 		if !c.isDeleted(m) && !strings.Contains(orphans, " "+m.Name+" ") {
 			c.t.Fatalf("%s is still billed, but not listed:\n%s", m.Name, orphans)

@@ -36,6 +36,8 @@ var actions = []action{
 	{"up", 12, (*clusterModel).isDown, (*clusterModel).upAtRandom},
 	{"up with its own CNI", 5, (*clusterModel).hasNoRecord, (*clusterModel).upWithOwnCNI},
 	{"scale the pool", 5, (*clusterModel).isUp, (*clusterModel).scaleAtRandom},
+	{"pause the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).pausePool},
+	{"delete the pool", 2, (*clusterModel).hasPoolMember, (*clusterModel).deletePool},
 	{"grow a tainted pool", 2, (*clusterModel).canGrowPool, (*clusterModel).growTaintedPool},
 	{"patch and apply", 2, (*clusterModel).isUp, (*clusterModel).patchAndApply},
 	{"upgrade Talos", 2, (*clusterModel).hasOldTalos, (*clusterModel).upgradeTalos},
@@ -93,10 +95,13 @@ func runScenario(t *testing.T) {
 	})
 	l.step("grow a tainted pool", c.growTaintedPool)
 	l.step("hung node", c.hangPoolMember)
+	l.step("pause the pool", c.pausePool)
 	l.step("restore after a repair", c.restoreAfterRenewal)
 	l.step("restore after a scale-down", c.restoreAfterScaleDown)
 	l.step("destroy", c.destroy)
 	l.step("up after destroy", func() { c.upInCloud(2) })
+	l.step("scale the pool", func() { c.scale(1) })
+	l.step("delete the pool", c.deletePool)
 	l.step("down", func() { c.down() })
 	l.step("up after down", func() { c.upInCloud(2) })
 }

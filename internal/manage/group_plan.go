@@ -111,9 +111,9 @@ func checkSoleAction(c fleet.Cluster, g fleet.WorkerGroup, r client.WorkerGroupC
 	return nil
 }
 
-// deletes reports whether the pool is deleted once it is empty. Scaling it cancels an earlier deletion.
+// deletes reports whether the pool is deleted once it is empty. Scaling it up cancels an earlier deletion.
 func (p *groupPlan) deletes() bool {
-	return p.request.Delete || p.old.Deleting && p.request.Count == nil && p.group.Count == 0
+	return p.request.Delete || p.old.Deleting && p.group.Count == 0
 }
 
 func (p *groupPlan) planSettings() (err error) {
