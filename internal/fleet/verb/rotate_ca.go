@@ -8,7 +8,7 @@ import (
 
 // RotateCA replaces a cluster's certificate authorities.
 var RotateCA = Verb{
-	Kind: "cluster.rotate-ca", Title: "Rotate the certificate authorities", ProgressTitle: "Rotating the certificate authorities", Noun: "CA rotation", ReleasedNoun: "exchange of authorities", Part: "authorities", Reconfigures: true,
+	Kind: "cluster.rotate-ca", Title: "Rotate CA", ProgressTitle: "Rotating the certificate authorities", Noun: "CA rotation", ReleasedNoun: "exchange of authorities", Part: "authorities", Reconfigures: true,
 	Short:   "Rotate the Talos and Kubernetes certificate authorities (CA rotation)",
 	Options: RotateCAOptions{},
 	Does: []string{
@@ -31,7 +31,7 @@ var RotateCA = Verb{
 	RetryHelp: "It continues with the same new CAs. Nodes that have them already are left alone.",
 	Duration:  2 * time.Minute,
 	Page: Page{
-		Label: "Renew the certificates", Heading: "Renew the certificates of %s", Keywords: "certificate CA rotation rotate authorities revoke",
+		Heading: "Rotate the CA of %s", Keywords: "renew the certificates certificate CA rotation rotate authorities revoke", Dangerous: true,
 		Summary: "A CA rotation: every kubeconfig and talosconfig stops working, and people must fetch new ones. No node reboots, and no data is lost.",
 	},
 }

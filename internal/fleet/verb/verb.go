@@ -93,6 +93,7 @@ type Page struct {
 	Summary      string // one or two sentences: what happens, and what is lost
 	Keywords     string // other words that people search it by
 	Common       bool   // menus list it first
+	Dangerous    bool   // menus list it in red, like the operations that wipe
 	WorksWhenOff bool   // offered for a server that is switched off
 	Several      bool   // also has a page for several servers, at /NAME
 }
