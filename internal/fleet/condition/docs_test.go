@@ -15,19 +15,19 @@ func TestTheManualListsEveryState(t *testing.T) {
 	// A word is the string after a code or after "Word:". Operations add their own words, and the manual shows examples.
 	states := findInFiles(t, `(?:, [A-Z]\w+,|Word:) "([^"]+)"`, "condition.go", "cluster.go")
 	states[verb.Reboot.ProgressTitle], states[stoppedWord(verb.Install.Kind)] = true, true
-	listed := findInFiles(t, `(?m)(?:^\||\*\*,) \*\*([^*]+)`, "../../../docs/guides/alerts.md")
+	listed := findInFiles(t, `(?m)(?:^\||\*\*,) \*\*([^*]+)`, "../../../docs/reference/alerts.md")
 
 	if want, got := slices.Sorted(maps.Keys(states)), slices.Sorted(maps.Keys(listed)); !slices.Equal(got, want) {
-		t.Errorf("docs/guides/alerts.md has the states\n%q, want\n%q", got, want)
+		t.Errorf("docs/reference/alerts.md has the states\n%q, want\n%q", got, want)
 	}
 }
 
 // Programs switch on the kind of a cause.
 func TestTheManualListsEveryKind(t *testing.T) {
-	listed := findInFiles(t, "`([a-z-]+)`", "../../../docs/guides/alerts.md")
+	listed := findInFiles(t, "`([a-z-]+)`", "../../../docs/reference/alerts.md")
 	for kind := range findInFiles(t, `\tKind\w+ +Kind = "([^"]+)"`, "cause.go") {
 		if !listed[kind] {
-			t.Errorf("docs/guides/alerts.md lacks the kind %s", kind)
+			t.Errorf("docs/reference/alerts.md lacks the kind %s", kind)
 		}
 	}
 }
