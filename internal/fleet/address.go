@@ -22,8 +22,8 @@ func RedactURL(address string) string {
 func CheckEndpoint(cluster, endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" || u.Path != "" && u.Path != "/" {
-		return Errorf(Invalid, "cluster %s: endpoint %q", cluster, endpoint).
-			WithHint("write it as https://HOST:6443, where HOST is a load balancer, a DNS name or the first control plane")
+		return Errorf(Invalid, "cluster %s: invalid endpoint %q", cluster, endpoint).
+			WithHint("use https://HOST:6443, where HOST is a load balancer, a DNS name or the first control plane")
 	}
 	return nil
 }

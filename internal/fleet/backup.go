@@ -55,17 +55,17 @@ func (p BackupPlan) Validate() error {
 	case p.Destination == "" && p.Interval == 0:
 		return nil
 	case isS3 && !strings.HasPrefix(p.Destination, "https://") && !strings.HasPrefix(p.Destination, "http://"), !isS3 && !filepath.IsAbs(p.Destination):
-		return Errorf(Invalid, "%q is not a backup target", p.Destination).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
+		return Errorf(Invalid, "invalid backup destination %q", p.Destination).WithHint("use a directory like /var/lib/talos-manager/backups, or a bucket like https://fsn1.your-objectstorage.com/BUCKET")
 	case isS3 && bucket == "":
-		return Errorf(Invalid, "%s names no bucket", p.Destination).WithHint("write it as https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
+		return Errorf(Invalid, "%s has no bucket name", p.Destination).WithHint("use https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
 	case isS3 && (p.KeyID == "" || p.Secret == ""):
-		return Errorf(Invalid, "S3 storage needs an access key").WithHint("give its ID and its secret")
+		return Errorf(Invalid, "S3 storage requires an access key").WithHint("specify its ID and secret")
 	case p.Recipient == "":
-		return Errorf(Invalid, "the backups need a recipient: a public key to encrypt them with").WithHint("create a key outside the cluster, keep it there, and give its public key: age-keygen -o backups.key")
+		return Errorf(Invalid, "backups require a recipient: a public key for encryption").WithHint("create and store a key outside the cluster, and pass its public key: age-keygen -o backups.key")
 	case p.Interval != 0 && p.Interval < minBackupInterval:
-		return Errorf(Invalid, "backups can be made every %s at most", FormatDuration(minBackupInterval))
+		return Errorf(Invalid, "the minimum backup interval is %s", FormatDuration(minBackupInterval))
 	case p.Keep < 0 || p.KeepFor < 0:
-		return Errorf(Invalid, "the number and age of backups to keep cannot be negative")
+		return Errorf(Invalid, "backup retention count and age cannot be negative")
 	}
 	return nil
 }

@@ -36,9 +36,9 @@ func (l CloudLink) checkReaches(title, accountID, location, zone string) error {
 	switch {
 	case l.ID == "":
 	case l.AccountID != accountID:
-		return Errorf(Refused, "%s is in the project of another account", title).WithHint("order the server with that account")
+		return Errorf(Refused, "%s is in another account's project", title).WithHint("order the server with that account")
 	case l.Zone != zone:
-		return Errorf(Refused, "%s is in the zone %s, and %s is in %s", title, l.Zone, location, zone).WithHint("choose a location in %s", l.Zone)
+		return Errorf(Refused, "%s is in zone %s, but %s is in %s", title, l.Zone, location, zone).WithHint("choose a location in %s", l.Zone)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (c *Cluster) BalancerSummary() string {
 	}
 	summary := cmp.Or(strings.Join(names, ", "), "no control plane")
 	if len(s.Others) > 0 {
-		summary += "; left alone: " + JoinTruncated(s.Others, 3)
+		summary += "; unmanaged: " + JoinTruncated(s.Others, 3)
 	}
 	return summary
 }

@@ -28,7 +28,7 @@ func ChooseDisk(server, wanted string, disks []Disk) (Disk, error) {
 			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).
 			WithHint("its disks are %s; choose another one, or ask Hetzner to replace one of these", DescribeDisks(disks))
 	case found[0].SizeBytes < MinDiskBytes:
-		return Disk{}, Errorf(Refused, "disk %s of server %s has less than 10 GB", wanted, server).
+		return Disk{}, Errorf(Refused, "disk %s of server %s is smaller than 10 GB", wanted, server).
 			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
 	}
 
@@ -57,7 +57,7 @@ func chooseOnlyDisk(server string, disks []Disk) (Disk, error) {
 		return Disk{}, Errorf(Refused, "server %s has no disk of 10 GB or more", server).
 			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
 	}
-	return Disk{}, Errorf(Refused, "server %s has %d disks and none was chosen", server, len(fit)).
+	return Disk{}, Errorf(Refused, "server %s has %d disks and none was selected", server, len(fit)).
 		WithCause(Cause{Code: CodeNoDisk, Disks: disks}).
 		WithHint("assign one by its WWID: %s; its disks are %s", Command("server assign", server, "--disk", "WWID"), DescribeDisks(disks))
 }

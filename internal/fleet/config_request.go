@@ -26,5 +26,5 @@ func (s *Server) ConfigRequestAdvice() Advice {
 	case !s.Assignment.Assigned() || s.Assignment.Draft:
 		return Advicef("Assign it: %s. Then install it: %s", Command("server assign", s.Ref(), "--cluster", NamePlaceholder), install)
 	}
-	return Advicef("To give it one, install it: %s", install)
+	return Advicef("To configure it, install it: %s", install)
 }

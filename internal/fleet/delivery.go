@@ -31,7 +31,7 @@ func (d Delivery) Note() string {
 	if d != Push {
 		return ""
 	}
-	return "The manager sends the machine config and its secrets to the server's address: it compares UUID, network cards and disks " +
+	return "The manager sends the machine config and its secrets to the server's address: it compares UUID, interfaces and disks " +
 		"and pins the certificate, but there is no one-time code, so an attacker on the network path could pose as the server."
 }
 

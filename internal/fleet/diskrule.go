@@ -37,13 +37,13 @@ type diskCondition struct {
 
 var conditionPattern = regexp.MustCompile(`^([a-z]+)\s*(>=|<=|=|>|<)\s*(.+)$`)
 
-const ruleHint = "write it as rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*: conditions are transport=, type=ssd|hdd, size=, size>=, size<=, size>, size<, model=, serial=, wwid=; smallest or largest picks one of several"
+const ruleHint = "use rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*: conditions are transport=, type=ssd|hdd, size=, size>=, size<=, size>, size<, model=, serial=, wwid=; smallest or largest picks one of several"
 
 // ParseDiskRule parses a rule. Its errors are Invalid.
 func ParseDiskRule(text string) (DiskRule, error) {
 	body, ok := strings.CutPrefix(text, DiskRulePrefix)
 	if !ok {
-		return DiskRule{}, Errorf(Invalid, "%q is not a disk rule", text).WithHint(ruleHint)
+		return DiskRule{}, Errorf(Invalid, "invalid disk rule %q", text).WithHint(ruleHint)
 	}
 	r := DiskRule{text: text}
 	for _, word := range strings.Split(body, ",") {
@@ -60,7 +60,7 @@ func (r *DiskRule) addTerm(term string) error {
 		return fmt.Errorf("a condition is empty")
 	case term == "smallest" || term == "largest":
 		if r.preference != "" {
-			return fmt.Errorf("%s and %s: one of smallest and largest is enough", r.preference, term)
+			return fmt.Errorf("%s and %s: specify only one of smallest and largest", r.preference, term)
 		}
 		r.preference = term
 		return nil
@@ -68,11 +68,11 @@ func (r *DiskRule) addTerm(term string) error {
 
 	m := conditionPattern.FindStringSubmatch(term)
 	if m == nil {
-		return fmt.Errorf("%q is not a condition", term)
+		return fmt.Errorf("invalid condition %q", term)
 	}
 	c := diskCondition{field: m[1], op: m[2], value: strings.TrimSpace(m[3])}
 	if c.field != "size" && c.op != "=" {
-		return fmt.Errorf("%s is compared with = only", c.field)
+		return fmt.Errorf("%s supports only =", c.field)
 	}
 
 	switch c.field {
@@ -84,14 +84,14 @@ func (r *DiskRule) addTerm(term string) error {
 		c.bytes = n
 	case "type":
 		if c.value != "ssd" && c.value != "hdd" {
-			return fmt.Errorf("type is ssd or hdd, not %q", c.value)
+			return fmt.Errorf("type must be ssd or hdd, not %q", c.value)
 		}
 	case "transport", "model", "serial", "wwid":
 		if _, err := path.Match(c.value, ""); err != nil {
 			return fmt.Errorf("%s: %q is not a valid pattern", c.field, c.value)
 		}
 	case "name", "path", "dev":
-		return fmt.Errorf("a disk's name changes between boots")
+		return fmt.Errorf("disk names change between boots")
 	default:
 		return fmt.Errorf("unknown condition %q", c.field)
 	}
@@ -106,7 +106,7 @@ var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([KMGTP]?)(i?)B?$`)
 func parseSize(text string) (int64, error) {
 	m := sizePattern.FindStringSubmatch(text)
 	if m == nil || m[3] == "i" && m[2] == "" {
-		return 0, fmt.Errorf("%q is not a size: write 400GB, 1.92TB or 512GiB", text)
+		return 0, fmt.Errorf("invalid size %q: use 400GB, 1.92TB or 512GiB", text)
 	}
 	base := 1000.0
 	if m[3] == "i" {
@@ -119,7 +119,7 @@ func parseSize(text string) (int64, error) {
 		}
 	}
 	if err != nil || n > 1<<62 {
-		return 0, fmt.Errorf("%q is not a size", text)
+		return 0, fmt.Errorf("invalid size %q", text)
 	}
 	return int64(n), nil
 }
@@ -171,10 +171,10 @@ func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 
 	if len(best) > 1 {
 		return Disk{}, Errorf(Refused, "%d disks of server %s match %q", len(best), server, r.text).
-			WithHint("they are %s; narrow the rule, or name one by its WWID", DescribeDisks(best))
+			WithHint("they are %s; narrow the rule, or select one by WWID", DescribeDisks(best))
 	}
 	if best[0].ID() == "" && len(disks) > 1 {
-		return Disk{}, Errorf(Refused, "the disk of server %s that matches %q has neither WWID nor serial number, so a config cannot name it", server, r.text).
+		return Disk{}, Errorf(Refused, "the disk of server %s that matches %q has neither WWID nor serial number, so a config cannot select it", server, r.text).
 			WithHint("its disks are %s", DescribeDisks(disks))
 	}
 	return best[0], nil

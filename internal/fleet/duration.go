@@ -55,7 +55,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	}
 	d, err := ParseSpan(text)
 	if err != nil || d <= 0 {
-		return 0, Errorf(Invalid, "%q is not a duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
+		return 0, Errorf(Invalid, "%q is not a duration", text).WithHint("use 30s, 15m, 1h30m or 30d")
 	}
 	return d, nil
 }

@@ -28,7 +28,7 @@ func (e Extension) TalosConflict(version string) string {
 		return "is for Talos " + e.TalosVersions
 	}
 	if oldest, err := ParseVersion(e.MinTalos); err == nil && v.Before(oldest) {
-		return fmt.Sprintf("needs Talos %s or later, because of %s", oldest, e.MinTalosReason)
+		return fmt.Sprintf("requires Talos %s or later, because of %s", oldest, e.MinTalosReason)
 	}
 	return ""
 }

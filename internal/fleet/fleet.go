@@ -52,7 +52,7 @@ func CheckName(kind, name string) error {
 		return nil
 	}
 	return Errorf(Invalid, "%s name %q is not a DNS label", kind, name).
-		WithHint("use 1 to 63 of a-z, 0-9 and '-', with a letter or digit at both ends")
+		WithHint("use 1 to 63 characters (a-z, 0-9, '-'), starting and ending with a letter or digit")
 }
 
 // Account is one Robot login or one Cloud project, or a group of manually added servers.
@@ -87,7 +87,7 @@ func (a *Account) Validate() error {
 		}
 	case HetznerRobot:
 		if a.User == "" || a.Password == "" {
-			return Errorf(Invalid, "account %s needs a webservice user and its password", a.Name).
+			return Errorf(Invalid, "account %s requires a webservice user and password", a.Name).
 				WithHint("create them at https://robot.hetzner.com/preferences/index: Webservice and app settings")
 		}
 	case Manual: // there is no API, so no credentials are needed

@@ -50,7 +50,7 @@ const (
 // Normalize fills in defaults and rejects a gate that could never pass. It does not parse the expression.
 func (g *Gate) Normalize() error {
 	if !dnsLabel.MatchString(g.Name) {
-		return Errorf(Invalid, "%q is not a valid gate name", g.Name).WithHint("use lower-case letters, digits and dashes: shop-answers")
+		return Errorf(Invalid, "%q is not a valid gate name", g.Name).WithHint("use lowercase letters, digits and dashes: shop-healthy")
 	}
 	if g.Check == "" {
 		g.Check = g.inferCheck()
@@ -66,7 +66,7 @@ func (g *Gate) Normalize() error {
 	}
 	switch object, address := g.Kind+g.Namespace+g.Object+g.Selector+g.Expression != "", g.URL != "" || g.Status != 0; {
 	case object && g.Check != GateObject || address && g.Check != GateHTTP:
-		return Errorf(Invalid, "gate %s checks %s, and takes no object or address", g.Name, g.Check).WithHint("give it only one of them")
+		return Errorf(Invalid, "gate %s checks %s, and accepts no object or URL", g.Name, g.Check).WithHint("specify only one of them")
 	case g.Check == GateNodes || g.Check == GatePods || g.Check == GateEtcd:
 		return nil
 	case g.Check == GateObject:
@@ -74,7 +74,7 @@ func (g *Gate) Normalize() error {
 	case g.Check == GateHTTP:
 		return g.checkURL()
 	}
-	return Errorf(Invalid, "gate %s does not say what to check", g.Name).WithHint("call it nodes, pods or etcd, or give it an object with an expression, or an address")
+	return Errorf(Invalid, "gate %s has nothing to check", g.Name).WithHint("name it nodes, pods or etcd, or specify an object with an expression, or a URL")
 }
 
 // inferCheck derives the check from the fields that are set, or else from the gate's name.
@@ -90,13 +90,13 @@ func (g *Gate) inferCheck() GateCheck {
 
 func (g *Gate) checkObject() error {
 	if parts := strings.Split(g.Kind, "/"); len(parts) < 2 || len(parts) > 3 || strings.Contains("/"+g.Kind+"/", "//") {
-		return Errorf(Invalid, "%q is not a kind of object", g.Kind).WithHint("write version and kind as manifests have them: apps/v1/Deployment, v1/Pod")
+		return Errorf(Invalid, "invalid object kind %q", g.Kind).WithHint("use the apiVersion and kind: apps/v1/Deployment, v1/Pod")
 	}
 	if g.Expression == "" {
-		return Errorf(Invalid, "gate %s does not say what has to be true of the object", g.Name).WithHint("for example object.status.readyReplicas == object.spec.replicas")
+		return Errorf(Invalid, "gate %s has no expression for the object", g.Name).WithHint("for example object.status.readyReplicas == object.spec.replicas")
 	}
 	if g.Object != "" && g.Selector != "" {
-		return Errorf(Invalid, "gate %s has both the name of an object and a selector", g.Name).WithHint("give it one of them")
+		return Errorf(Invalid, "gate %s has both an object name and a selector", g.Name).WithHint("specify only one of them")
 	}
 	return nil
 }
@@ -104,16 +104,16 @@ func (g *Gate) checkObject() error {
 func (g *Gate) checkURL() error {
 	u, err := url.Parse(g.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return Errorf(Invalid, "gate %s: this is not an http or https URL", g.Name).WithHint("write https://shop.example.com/health")
+		return Errorf(Invalid, "gate %s: this is not an http or https URL", g.Name).WithHint("use a URL like https://shop.example.com/health")
 	}
 	if u.User != nil {
-		return Errorf(Invalid, "gate %s: its address contains a password, which every user could read", g.Name).WithHint("use an address without a password")
+		return Errorf(Invalid, "gate %s: its URL contains a password, which every user could read", g.Name).WithHint("use a URL without a password")
 	}
 	if g.Status == 0 {
 		g.Status = http.StatusOK
 	}
 	if g.Status < 100 || g.Status > 599 {
-		return Errorf(Invalid, "gate %s: there is no HTTP status %d", g.Name, g.Status)
+		return Errorf(Invalid, "gate %s: invalid HTTP status %d", g.Name, g.Status)
 	}
 	return nil
 }
@@ -124,11 +124,11 @@ func (g *Gate) Description() string {
 	case GateNodes:
 		return "all nodes are Ready"
 	case GatePods:
-		return "no more pods are unready than before"
+		return "the number of unready pods has not grown"
 	case GateEtcd:
-		return "etcd has its quorum and no alarm"
+		return "etcd has quorum and no alarms"
 	case GateHTTP:
-		return g.URL + " answers " + strconv.Itoa(g.Status)
+		return g.URL + " returns " + strconv.Itoa(g.Status)
 	}
 	target := strings.TrimPrefix(g.Namespace+"/"+g.Object, "/")
 	if g.Selector != "" {

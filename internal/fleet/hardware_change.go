@@ -33,14 +33,14 @@ func CompareFacts(old, new Facts) []HardwareChange {
 	}
 	compareBoard(old, new, report)
 	if old.Firmware != "" && old.Firmware != new.Firmware {
-		report(ChangedFirmware, "it booted by %s and boots by %s now: the boot mode was changed in its firmware", old.Firmware, new.Firmware)
+		report(ChangedFirmware, "its firmware boot mode changed from %s to %s", old.Firmware, new.Firmware)
 	}
 	if !old.SecureBoot && new.SecureBoot {
-		report(ChangedFirmware, "secure boot was switched on")
+		report(ChangedFirmware, "Secure Boot was enabled")
 	}
 	// The memory that the kernel reserves varies by some megabytes between kernels. A missing module is at least a gigabyte.
 	if old.MemoryBytes-new.MemoryBytes > max(512<<20, old.MemoryBytes/32) {
-		report(ChangedMemory, "its memory was %d GB and is %d GB now", RoundToGiB(old.MemoryBytes), RoundToGiB(new.MemoryBytes))
+		report(ChangedMemory, "its memory changed from %d GB to %d GB", RoundToGiB(old.MemoryBytes), RoundToGiB(new.MemoryBytes))
 	}
 	compareDisks(old.Disks, new.Disks, report)
 	return all
@@ -56,10 +56,10 @@ func compareBoard(old, new Facts, report func(string, string, ...any)) {
 		{"UUID", old.UUID, new.UUID},
 		{"serial number", old.Serial, new.Serial},
 		{"board", old.Board.Product, new.Board.Product},
-		{"board's serial number", old.Board.Serial, new.Board.Serial},
+		{"board serial number", old.Board.Serial, new.Board.Serial},
 	} {
 		if v.was != "" && v.was != v.is {
-			report(ChangedBoard, "its %s was %s and is %s now: the mainboard was replaced", v.name, v.was, cmp.Or(v.is, "missing"))
+			report(ChangedBoard, "its %s changed from %s to %s: the mainboard was replaced", v.name, v.was, cmp.Or(v.is, "missing"))
 			boardChanged = true
 		}
 	}
@@ -70,11 +70,11 @@ func compareBoard(old, new Facts, report func(string, string, ...any)) {
 	switch {
 	case len(gone) == 0 && len(added) == 0 || len(was) == 0:
 	case boardChanged || len(gone) > 0 && len(added) > 0:
-		report(ChangedNIC, "its network cards were %s and are %s now", strings.Join(was, ", "), cmp.Or(strings.Join(is, ", "), "none"))
+		report(ChangedNIC, "its network interfaces changed from %s to %s", strings.Join(was, ", "), cmp.Or(strings.Join(is, ", "), "none"))
 	case len(gone) > 0:
-		report(ChangedNIC, "its network card %s is gone", strings.Join(gone, ", "))
+		report(ChangedNIC, "its network interface %s is missing", strings.Join(gone, ", "))
 	default:
-		report(ChangedNIC, "it has a new network card %s", strings.Join(added, ", "))
+		report(ChangedNIC, "it has a new network interface %s", strings.Join(added, ", "))
 	}
 }
 
@@ -95,7 +95,7 @@ func compareDisks(old, new []Disk, report func(string, string, ...any)) {
 	for _, g := range gone {
 		i := slices.IndexFunc(added, func(c Disk) bool { return c.SizeBytes == g.SizeBytes && c.Rotational == g.Rotational })
 		if i < 0 {
-			report(ChangedDisk, "disk %s is gone", g.describe())
+			report(ChangedDisk, "disk %s is missing", g.describe())
 			continue
 		}
 		report(ChangedDisk, "disk %s was replaced by %s", g.describe(), added[i].describe())

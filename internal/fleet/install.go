@@ -51,7 +51,7 @@ func CheckImageSHA256(sum string) error {
 		return nil
 	}
 	if raw, err := hex.DecodeString(sum); err != nil || len(raw) != sha256.Size {
-		return Errorf(Invalid, "SHA-256 of the image %q is not 64 hex digits", sum).WithHint("sha256sum FILE prints it; leave it out if you do not know it")
+		return Errorf(Invalid, "image SHA-256 %q is not 64 hex digits", sum).WithHint("get it with sha256sum FILE, or omit it")
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (s *Server) CurrentFacts() Facts {
 		f.Arrays = slices.DeleteFunc(slices.Clone(f.Arrays), func(a Array) bool { return slices.ContainsFunc(a.Members, previous.hasDevice) })
 		d.Partitions, d.Signatures, d.BootCode = nil, []string{"gpt"}, false
 		d.Talos = &ExistingTalos{Cluster: s.Installed.Cluster}
-		d.Contents = []string{"what our last install wrote"}
+		d.Contents = []string{"data from the previous install"}
 		f.Disks[i] = d
 	}
 	return f

@@ -71,9 +71,9 @@ func (c Cluster) WantedKubernetesUpgrade() KubernetesUpgrade {
 func (c Cluster) KubernetesProgress(servers []Server) string {
 	switch u := c.KubernetesUpgrade; {
 	case u.Version == c.KubernetesVersion && len(u.Abandoned) > 0:
-		return "half-way back from " + u.Abandoned[len(u.Abandoned)-1]
+		return "partially rolled back from " + u.Abandoned[len(u.Abandoned)-1]
 	case u.Version != "":
-		return "half-way to " + u.Version
+		return "partially upgraded to " + u.Version
 	}
 
 	differing := 0

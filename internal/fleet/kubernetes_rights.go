@@ -26,14 +26,14 @@ func KubernetesRoles() []string { return []string{"view", "edit", "admin"} }
 func (r KubernetesRights) Check() error {
 	switch {
 	case r.Role == "":
-		return Errorf(Invalid, "a namespace needs rights").WithHint("choose view, edit or admin")
+		return Errorf(Invalid, "a namespace requires a role").WithHint("choose view, edit or admin")
 	case !slices.Contains(KubernetesRoles(), r.Role):
-		return Errorf(Invalid, "%q are no rights of a kubeconfig", r.Role).WithHint("choose view, edit or admin")
+		return Errorf(Invalid, "invalid kubeconfig role %q", r.Role).WithHint("choose view, edit or admin")
 	case r.Namespace != "":
 		return CheckName("namespace", r.Namespace)
 	case r.Role == "edit": // Talos exempts kube-system from pod security
-		return Errorf(Invalid, "the rights \"edit\" need a namespace: in all namespaces they lead to root on the control planes").
-			WithHint("name a namespace, or choose admin")
+		return Errorf(Invalid, "the role \"edit\" requires a namespace: cluster-wide, it allows root access to the control planes").
+			WithHint("specify a namespace, or choose admin")
 	}
 	return nil
 }

@@ -148,24 +148,24 @@ func (c Contents) Validate(layerName string, scope Scope) error {
 			return err
 		}
 		if seen[p.Name] {
-			return Errorf(Invalid, "%s: two patches are named %q", layerName, p.Name).WithHint("give each a name of its own")
+			return Errorf(Invalid, "%s: two patches are named %q", layerName, p.Name).WithHint("use unique names")
 		}
 		seen[p.Name] = true
 		if scope == ScopeRole && p.Role != "" {
-			return Errorf(Invalid, "%s, patch %q: limited to role %s, but the layer is for one role already", layerName, p.Name, p.Role).
-				WithHint("leave the patch's role out")
+			return Errorf(Invalid, "%s, patch %q: limited to role %s, but the layer is already role-specific", layerName, p.Name, p.Role).
+				WithHint("omit the patch's role")
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(c.Variables)) {
 		if strings.ContainsRune(c.Variables[name], 0) {
-			return Errorf(Invalid, "%s: the value of variable %s contains a zero byte", layerName, name).WithHint("leave it out")
+			return Errorf(Invalid, "%s: the value of variable %s contains a NUL byte", layerName, name).WithHint("remove it")
 		}
 	}
 
 	if scope != ScopeConfig && (c.InstallImage != "" || c.KubernetesVersion != "" || c.KubeSpan) {
-		return Errorf(Invalid, "%s: an installer image, a Kubernetes version and KubeSpan belong into a config", layerName).
-			WithHint("set them in the config of these servers; KubeSpan may be a patch too")
+		return Errorf(Invalid, "%s: an installer image, a Kubernetes version and KubeSpan belong in a config", layerName).
+			WithHint("set them in the config of these servers; KubeSpan can also be a patch")
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (p *Patch) validate(layerName string) error {
 	case p.Provider != "" && p.Provider != HetznerCloud && p.Provider != HetznerRobot && p.Provider != Manual:
 		return Errorf(Invalid, "%s, patch %q: unknown provider %q", layerName, p.Name, p.Provider).WithHint("use %s, %s, %s or none", HetznerCloud, HetznerRobot, Manual)
 	case strings.ContainsRune(p.Text, 0):
-		return Errorf(Invalid, "%s, patch %q contains a zero byte", layerName, p.Name).WithHint("a patch is text: YAML or JSON")
+		return Errorf(Invalid, "%s, patch %q contains a NUL byte", layerName, p.Name).WithHint("a patch must be YAML or JSON text")
 	}
 	return nil
 }

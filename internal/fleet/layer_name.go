@@ -20,6 +20,6 @@ func ParseLayerRef(name string) (LayerRef, error) {
 	case len(parts) == 3 && scope == ScopeRole && parts[1] != "":
 		return LayerRef{Scope: scope, Owner: parts[1], Role: Role(parts[2])}, nil
 	}
-	return LayerRef{}, Errorf(Invalid, "there is no layer %q", name).
-		WithHint("write config/NAME, cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker or server/NAME")
+	return LayerRef{}, Errorf(Invalid, "invalid layer %q", name).
+		WithHint("use config/NAME, cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker or server/NAME")
 }

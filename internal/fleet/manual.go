@@ -26,13 +26,13 @@ func ParseSSHAddress(text string) (netip.AddrPort, error) {
 	switch {
 	case err != nil:
 		return netip.AddrPort{}, Errorf(Invalid, "%q is not an IP address", text).
-			WithHint("use an IPv4 or IPv6 address, with a port if it is not 22: 203.0.113.10, [2001:db8::1]:2222. Host names are not accepted: look up the address first")
+			WithHint("use an IPv4 or IPv6 address, with a port if it is not 22: 203.0.113.10, [2001:db8::1]:2222. Hostnames are not accepted: resolve them first")
 	case addrPort.Port() == 0:
-		return netip.AddrPort{}, Errorf(Invalid, "%q has an invalid port", text).WithHint("leave the port out to use 22")
+		return netip.AddrPort{}, Errorf(Invalid, "%q has an invalid port", text).WithHint("omit the port to use 22")
 	case a.Zone() != "" || a.IsLinkLocalUnicast():
-		return netip.AddrPort{}, Errorf(Invalid, "%s is a link-local address", a).WithHint("use an address that can be reached from here")
+		return netip.AddrPort{}, Errorf(Invalid, "%s is a link-local address", a).WithHint("use an address that the manager can reach")
 	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return netip.AddrPort{}, Errorf(Invalid, "%s is not the address of a machine", a).WithHint("use the address of its rescue system")
+		return netip.AddrPort{}, Errorf(Invalid, "%s is not a host address", a).WithHint("use the address of its rescue system")
 	}
 	return netip.AddrPortFrom(a, addrPort.Port()), nil
 }

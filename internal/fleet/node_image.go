@@ -137,17 +137,17 @@ func (d ImageDrift) describe(lacks, runs string) string {
 	var lacking, parts []string
 	switch {
 	case d.Installer != "":
-		parts = append(parts, runs+" another image than "+d.Installer)
+		parts = append(parts, runs+" an image other than "+d.Installer)
 	case len(d.Missing) > 0:
 		lacking = append(lacking, "schematic "+d.Schematic+" ("+shortExtensionNames(d.Missing)+")")
 	case d.Schematic != "":
-		parts = append(parts, runs+" another schematic than "+d.Schematic)
+		parts = append(parts, runs+" a schematic other than "+d.Schematic)
 	}
 
 	missing, extra := ownExtensionNames(d.MissingOwn), ownExtensionNames(d.ExtraOwn)
 	for _, name := range missing {
 		if slices.Contains(extra, name) {
-			parts = append(parts, runs+" another version of extension "+name)
+			parts = append(parts, runs+" a different version of extension "+name)
 		} else {
 			lacking = append(lacking, "extension "+name)
 		}

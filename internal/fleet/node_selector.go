@@ -22,7 +22,7 @@ func ParseNodeSelector(text string) (NodeSelector, error) {
 		case !isTerm:
 			sel.names = append(sel.names, part)
 		case key == "" || value == "" && slices.Contains(serverKeys, key):
-			return NodeSelector{}, Errorf(Invalid, "%q names no nodes", part).WithHint("write their names, or a selector: role=worker,location=fsn1")
+			return NodeSelector{}, Errorf(Invalid, "%q specifies no nodes", part).WithHint("use node names or a selector: role=worker,location=fsn1")
 		case key == "role" && value == "control-plane": // as Kubernetes spells it
 			sel.terms[key] = append(sel.terms[key], string(ControlPlane))
 		default:
@@ -31,7 +31,7 @@ func ParseNodeSelector(text string) (NodeSelector, error) {
 	}
 	for _, role := range sel.terms["role"] {
 		if role != string(Worker) && role != string(ControlPlane) {
-			return NodeSelector{}, Errorf(Invalid, "there is no role %q", role).WithHint("use role=%s or role=%s", Worker, ControlPlane)
+			return NodeSelector{}, Errorf(Invalid, "unknown role %q", role).WithHint("use role=%s or role=%s", Worker, ControlPlane)
 		}
 	}
 	if len(sel.names) > 0 && len(sel.terms) > 0 {
@@ -94,7 +94,7 @@ func (sel NodeSelector) Resolve(c *Cluster, nodes []Server) (NodeSelector, error
 		return NodeSelector{names: ids, terms: sel.terms}, nil
 	}
 
-	hint := Advicef("see its nodes: %s", Command("cluster show", c.Name))
+	hint := Advicef("list its nodes: %s", Command("cluster show", c.Name))
 	if near := SimilarServerNames(unknown[0], nodes); len(near) > 0 {
 		hint = Advicef("did you mean %s? Or %s", strings.Join(near, " or "), hint)
 	}

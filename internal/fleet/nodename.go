@@ -44,5 +44,5 @@ func (s *Server) NodeNameWarning() string {
 	if !s.Assignment.Assigned() || name == s.Name || s.Provider == Manual {
 		return ""
 	}
-	return "the node of " + s.Name + " is called " + name + ". Hetzner's cloud controller finds a server by the name of its node: if the cluster uses it, give the server the same name: talos-manager server rename " + s.Ref() + " " + name
+	return "the node of " + s.Name + " is named " + name + ". Hetzner's cloud controller finds servers by node name: if the cluster uses it, rename the server to match: talos-manager server rename " + s.Ref() + " " + name
 }

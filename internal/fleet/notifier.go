@@ -41,17 +41,17 @@ func (n *Notifier) Validate() error {
 		return err
 	}
 	if !slices.Contains(NotifierKinds, n.Kind) {
-		return Errorf(Invalid, "there is no kind of alert channel %q", n.Kind).WithHint("use slack, email, ntfy or webhook")
+		return Errorf(Invalid, "unknown alert channel type %q", n.Kind).WithHint("use slack, email, ntfy or webhook")
 	}
 	if err := n.checkAddress(); err != nil {
 		return err
 	}
 	if _, err := time.LoadLocation(n.TimeZone); err != nil || n.TimeZone == "Local" {
-		return Errorf(Invalid, "there is no time zone %q", n.TimeZone).WithHint("write it as Europe/Berlin")
+		return Errorf(Invalid, "unknown time zone %q", n.TimeZone).WithHint("use a name like Europe/Berlin")
 	}
 	for _, text := range n.QuietHours {
 		if _, err := ParseWindow(text); err != nil {
-			return Errorf(Invalid, "%q are not valid quiet hours", text).WithHint("write days and times: daily 22:00-07:00, Sat-Sun 00:00-24:00")
+			return Errorf(Invalid, "invalid quiet hours %q", text).WithHint("specify days and times: daily 22:00-07:00, Sat-Sun 00:00-24:00")
 		}
 	}
 	return nil
@@ -60,16 +60,16 @@ func (n *Notifier) Validate() error {
 func (n *Notifier) checkAddress() error {
 	if n.Kind == Email {
 		if all, err := mail.ParseAddressList(n.Address); err != nil || len(all) == 0 {
-			return Errorf(Invalid, "%q are not valid e-mail addresses", n.Address).WithHint("write them as anna@example.com, ben@example.com")
+			return Errorf(Invalid, "invalid email addresses %q", n.Address).WithHint("use a list like anna@example.com, ben@example.com")
 		}
 		return nil
 	}
 	u, err := url.Parse(n.Address)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-		return Errorf(Invalid, "the address of alert channel %s is not an http or https URL", n.Name).WithHint("copy it from the settings of the chat, as https://hooks.slack.com/services/…")
+		return Errorf(Invalid, "the address of alert channel %s is not an http or https URL", n.Name).WithHint("copy the webhook URL from your chat app: https://hooks.slack.com/services/…")
 	}
 	if n.Kind == Ntfy && strings.Trim(u.Path, "/") == "" {
-		return Errorf(Invalid, "the address of alert channel %s has no topic", n.Name).WithHint("write it as https://ntfy.sh/TOPIC")
+		return Errorf(Invalid, "the URL of alert channel %s has no topic", n.Name).WithHint("use https://ntfy.sh/TOPIC")
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (u PendingUpgrade) Text() string {
 	case same:
 		return JoinTruncated(names, maxNames) + " " + first.describe("lack", "run")
 	}
-	return JoinTruncated(names, maxNames) + " run other schematics or extensions than the saved ones"
+	return JoinTruncated(names, maxNames) + " do not run the saved schematic or extensions"
 }
 
 // KeptSchematicNote says that a node keeps extensions although the settings name no schematic, or returns "".
@@ -54,7 +54,7 @@ func (s *Server) KeptSchematicNote(c Cluster) string {
 	if s.Assignment.SchematicID != "" || c.SchematicID != "" || s.Image == nil || len(s.Image.Extensions) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("cluster %s has no schematic, so upgrades of %s keep the extensions that it runs (%s). To remove them, assign it an empty one: %s. Then: %s",
+	return fmt.Sprintf("cluster %s has no schematic, so upgrades of %s keep its current extensions (%s). To remove them, assign it an empty one: %s. Then: %s",
 		c.Name, s.Name, shortExtensionNames(s.Image.Extensions), Command("schematic create", "plain", "--yaml", "'customization: {}'").Command,
 		Command("server assign", s.Ref(), "--schematic", "plain").Command)
 }

@@ -65,10 +65,10 @@ const PolicyActor = "policy"
 // Validate rejects a malformed policy, or a policy that could never act.
 func (p *Policy) Validate() error {
 	if !slices.Contains([]Channel{NoChannel, PatchChannel, MinorChannel, PinnedChannel}, p.Channel) {
-		return Errorf(Invalid, "there is no channel %q", p.Channel).WithHint("use %s, %s or %s", PatchChannel, MinorChannel, PinnedChannel)
+		return Errorf(Invalid, "unknown release channel %q", p.Channel).WithHint("use %s, %s or %s", PatchChannel, MinorChannel, PinnedChannel)
 	}
 	if _, err := time.LoadLocation(p.TimeZone); err != nil || p.TimeZone == "Local" {
-		return Errorf(Invalid, "there is no time zone %q", p.TimeZone).WithHint("write it as Europe/Berlin")
+		return Errorf(Invalid, "unknown time zone %q", p.TimeZone).WithHint("use a name like Europe/Berlin")
 	}
 	for _, text := range p.Windows {
 		if _, err := ParseWindow(text); err != nil {
@@ -81,16 +81,16 @@ func (p *Policy) Validate() error {
 		}
 	}
 	if (p.Upgrades() || p.Apply) && len(p.Windows) == 0 {
-		return Errorf(Invalid, "the policy has no maintenance window").WithHint("say when the cluster may be worked on: Sat 02:00-06:00")
+		return Errorf(Invalid, "the policy has no maintenance window").WithHint("specify one, such as Sat 02:00-06:00")
 	}
 	if p.Nodes < 0 || p.Soak < 0 {
-		return Errorf(Invalid, "the numbers of a policy cannot be negative")
+		return Errorf(Invalid, "policy values cannot be negative")
 	}
 	if _, err := ParseNodeSelector(p.Canary); err != nil {
 		return err
 	}
 	if p.Soak > 0 && p.Canary+p.CanaryCluster == "" {
-		return Errorf(Invalid, "the policy has a soak time of %s, but no canary", FormatDuration(p.Soak)).WithHint("say which nodes or which cluster go first")
+		return Errorf(Invalid, "the policy has a soak time of %s, but no canary", FormatDuration(p.Soak)).WithHint("specify canary nodes or a canary cluster")
 	}
 	return nil
 }
@@ -149,13 +149,13 @@ func (p *Policy) Summary() string {
 	windows := strings.Join(p.Windows, ", ")
 	switch {
 	case p.Upgrades() && p.Apply:
-		return string(p.Channel) + " releases and saved settings, " + windows
+		return string(p.Channel) + " releases and saved config changes, " + windows
 	case p.Upgrades():
 		return string(p.Channel) + " releases, " + windows
 	case p.Apply:
-		return "saved settings, " + windows
+		return "saved config changes, " + windows
 	case p.Channel == PinnedChannel:
-		return "pinned: it stays at its version"
+		return "pinned: no automatic upgrades"
 	}
 	return "off"
 }

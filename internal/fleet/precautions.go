@@ -21,11 +21,11 @@ const (
 func (p Precaution) Goal() string {
 	return map[Precaution]string{
 		PrecautionBackup:        "a backup",
-		PrecautionSecondPlace:   "a second place for backups",
+		PrecautionSecondPlace:   "off-site backups",
 		PrecautionAlertChannel:  "an alert channel",
 		PrecautionRestoreTest:   "a restore test",
 		PrecautionControlPlanes: "three control planes",
-		PrecautionDataCentres:   "control planes in several data centres",
+		PrecautionDataCentres:   "control planes in several data centers",
 		PrecautionEndpoint:      "a highly available endpoint",
 	}[p]
 }

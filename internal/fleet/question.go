@@ -109,8 +109,8 @@ func (q *Question) ResolveAnswer(answer string) (string, error) {
 	case !isBulk || slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, word) }):
 		return answer, q.CheckAnswer(answer)
 	case word != q.BulkAnswer():
-		return "", Errorf(Refused, "%q only applies if nothing is lost, and here data would be lost", word).
-			WithHint("look at what is on the disks, then answer for this server alone with %s", q.describeAnswers())
+		return "", Errorf(Refused, "%q is not accepted here, because data would be lost", word).
+			WithHint("check the disk contents, then answer for this server individually with %s", q.describeAnswers())
 	case word == AnswerSmallest:
 		return q.SmallestDisk().Name, nil
 	}
@@ -141,11 +141,11 @@ func (q *Question) CheckAnswer(answer string) error {
 	answer = strings.TrimSpace(answer)
 	switch {
 	case answer == "":
-		return Errorf(Invalid, "no answer was given").WithHint("write what the question asks for, or cancel the operation")
+		return Errorf(Invalid, "an answer is required").WithHint("enter the requested value, or cancel the operation")
 	case len(q.Answers) == 0:
 		return nil
 	case q.RequireAll && !ListsExactly(answer, q.Answers):
-		return Errorf(Invalid, "%q is not exactly what the question asks for", answer).
+		return Errorf(Invalid, "%q does not exactly match the requested value", answer).
 			WithHint("answer with %s, or cancel the operation", q.describeAnswers())
 	case !q.RequireAll && !slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, answer) }):
 		return Errorf(Invalid, "%q is not an accepted answer", answer).

@@ -26,10 +26,10 @@ func (t Taint) String() string {
 // Validate rejects taints that the Kubernetes API would reject, or that its node controller would remove.
 func (t Taint) Validate() error {
 	if problems := validation.IsQualifiedName(t.Key); len(problems) > 0 {
-		return Errorf(Invalid, "taint %s: bad key %q: %s", t, t.Key, strings.Join(problems, "; "))
+		return Errorf(Invalid, "taint %s: invalid key %q: %s", t, t.Key, strings.Join(problems, "; "))
 	}
 	if problems := validation.IsValidLabelValue(t.Value); len(problems) > 0 {
-		return Errorf(Invalid, "taint %s: bad value %q: %s", t, t.Value, strings.Join(problems, "; "))
+		return Errorf(Invalid, "taint %s: invalid value %q: %s", t, t.Value, strings.Join(problems, "; "))
 	}
 	switch t.Effect {
 	case NoSchedule, PreferNoSchedule, NoExecute:
@@ -38,8 +38,8 @@ func (t Taint) Validate() error {
 	}
 	switch t.Key {
 	case "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable", "node.kubernetes.io/unschedulable":
-		return Errorf(Invalid, "taint %s belongs to Kubernetes, which sets and removes it by itself", t).
-			WithHint("choose a key of your own, or cordon the node")
+		return Errorf(Invalid, "taint %s is managed by Kubernetes", t).
+			WithHint("use a custom key, or cordon the node")
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func ParseTaint(s string) (Taint, error) {
 	}
 	t.Key, t.Value, hasValue = strings.Cut(t.Key, "=")
 	if !hasEffect && !hasValue {
-		return Taint{}, Errorf(Invalid, "taint %q has neither a value nor an effect", s).WithHint("write key=value:NoSchedule or key:NoExecute")
+		return Taint{}, Errorf(Invalid, "taint %q has neither a value nor an effect", s).WithHint("use key=value:NoSchedule or key:NoExecute")
 	}
 	if err := t.Validate(); err != nil {
 		return Taint{}, err
@@ -93,10 +93,10 @@ func UniqueTaints(taints []Taint) []Taint {
 func CheckLabels(labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		if problems := validation.IsQualifiedName(k); len(problems) > 0 {
-			return Errorf(Invalid, "label %s=%s: bad key %q: %s", k, labels[k], k, strings.Join(problems, "; "))
+			return Errorf(Invalid, "label %s=%s: invalid key %q: %s", k, labels[k], k, strings.Join(problems, "; "))
 		}
 		if problems := validation.IsValidLabelValue(labels[k]); len(problems) > 0 {
-			return Errorf(Invalid, "label %s=%s: bad value %q: %s", k, labels[k], labels[k], strings.Join(problems, "; "))
+			return Errorf(Invalid, "label %s=%s: invalid value %q: %s", k, labels[k], labels[k], strings.Join(problems, "; "))
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func ParseLabels(s string) (map[string]string, error) {
 	for _, part := range SplitList(s, ruleSeparators) {
 		k, v, _ := strings.Cut(part, "=")
 		if old, twice := labels[k]; twice && old != v {
-			return nil, Errorf(Invalid, "label %s is given twice, as %q and %q", k, old, v)
+			return nil, Errorf(Invalid, "label %s is set twice, as %q and %q", k, old, v)
 		}
 		labels[k] = v
 	}
@@ -197,7 +197,7 @@ func (r *Rule) Validate() error {
 		return err
 	}
 	if r.Match == "" {
-		return Errorf(Invalid, "a rule needs a part of server names to match").WithHint("--match worker")
+		return Errorf(Invalid, "a rule requires a server name substring to match").WithHint("--match worker")
 	}
 	if _, sel, err := r.parseMatch(); err != nil {
 		return err
@@ -205,7 +205,7 @@ func (r *Rule) Validate() error {
 		return Errorf(Invalid, "the rule both sets label %s and matches on it", slices.Sorted(maps.Keys(r.Labels))[i]).WithHint("use another label for one of the two")
 	}
 	if len(r.Labels)+len(r.Taints) == 0 {
-		return Errorf(Invalid, "a rule needs labels or taints").WithHint("--label key=value, --taint key=value:NoSchedule")
+		return Errorf(Invalid, "a rule requires labels or taints").WithHint("--label key=value, --taint key=value:NoSchedule")
 	}
 	if err := CheckLabels(r.Labels); err != nil {
 		return err

@@ -37,11 +37,11 @@ func (e RuleEffect) String() string {
 func (e RuleEffect) describe() string {
 	switch e.Outcome {
 	case RuleUnknown:
-		return "changes unknown; Kubernetes does not answer, or lacks the node"
+		return "changes unknown; Kubernetes is unreachable or lacks the node"
 	case RuleUnchanged:
 		return "no change"
 	case RuleLater:
-		return "no change until installed or taken over"
+		return "no change until installed or adopted"
 	}
 	var parts []string
 	if len(e.Set) > 0 {

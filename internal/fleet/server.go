@@ -125,7 +125,7 @@ func (s *Server) ManualApplyReason() string {
 	case s.ConfigHash == ChangedOnNode:
 		return "was changed on the node"
 	case s.ConfigHash == TakenOver, s.ConfigHash == "" && s.Installed.At.IsZero(): // earlier releases do not record TakenOver
-		return "has differed since it was taken over"
+		return "has differed since it was adopted"
 	}
 	return ""
 }
@@ -159,7 +159,7 @@ const unadoptedPrefix = "It runs already"
 
 // UnadoptedReason returns the StateReason for a Known server whose Talos answers as a node of its cluster.
 func UnadoptedReason(hostname string) string {
-	return unadoptedPrefix + ", as node " + hostname + " of this cluster. Take it over; an install would wipe it"
+	return unadoptedPrefix + ", as node " + hostname + " of this cluster. Adopt it; an install would wipe it"
 }
 
 // IsUnadopted reports whether Talos on s answers as a node of its cluster although our records say that it is not one. Either it
@@ -254,7 +254,7 @@ func CheckUUID(server, uuid string) error {
 	}
 	return Errorf(Refused, "server %s: its SMBIOS UUID %q %s", server, strings.ToLower(strings.TrimSpace(uuid)), reason).
 		WithCause(Cause{Code: CodeUUID}).
-		WithHint("some rented servers come without a proper UUID, and disk encryption needs one. Ask the provider's support to set it: `%s` has the mail to send. Or `%s`: META then gives Talos a random one, for good",
+		WithHint("some rented servers come without a valid UUID, which disk encryption requires. Ask the provider's support to set it: `%s` shows the email to send. Or run `%s` to store a permanent random UUID in META",
 			Command("server show", server), Command("server install", server, "--override-uuid"))
 }
 
@@ -267,9 +267,9 @@ func uuidProblem(uuid string) string {
 	case !uuidPattern.MatchString(uuid):
 		return "is not a UUID"
 	case placeholderUUIDs[uuid]:
-		return "is the board maker's placeholder"
+		return "is a vendor placeholder"
 	case strings.HasSuffix(uuid, "-000000000000"):
-		return "ends in zeroes: its maker did not fill it in"
+		return "ends in zeros: the vendor did not set it"
 	case hasLowEntropy(uuid):
 		return "is mostly one character"
 	}

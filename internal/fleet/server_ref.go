@@ -141,7 +141,7 @@ func Candidates(servers []Server, clusters map[string]string) []Candidate {
 
 // String returns "worker-3 (node cp-2 of cluster prod, 192.0.2.3, ready)".
 func (c Candidate) String() string {
-	facts := []string{"in no cluster", c.Address, c.State}
+	facts := []string{"unassigned", c.Address, c.State}
 	if c.Node != "" {
 		facts[0] = "node " + c.Node + " of cluster " + c.Cluster
 	}
@@ -164,7 +164,7 @@ func AmbiguousError(name string, servers []Candidate) *Error {
 	if len(servers) > maxListed {
 		texts = append(texts, "and more")
 	}
-	e := Errorf(Conflict, "%q means more than one server: %s", name, strings.Join(texts, "; ")).WithHint("name one by its id: %s", strings.Join(ids, ", "))
+	e := Errorf(Conflict, "%q matches more than one server: %s", name, strings.Join(texts, "; ")).WithHint("specify one by ID: %s", strings.Join(ids, ", "))
 	e.Ambiguity = &Ambiguity{name, servers}
 	return e
 }

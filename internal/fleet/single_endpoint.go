@@ -22,6 +22,6 @@ func (c *Cluster) HasSingleEndpoint(controlPlanes []Server) bool {
 // SingleEndpointWarning is for a cluster that gets three or more control planes behind the address of one.
 func SingleEndpointWarning(cluster string) string {
 	return "The endpoint is a single point of failure: it is the address of one control plane, so kubectl cannot " +
-		"connect while that server is down. Once the cluster runs, point a load balancer (TCP 6443) or a DNS name at " +
+		"connect while that server is down. Once the cluster is up, point a load balancer (TCP 6443) or a DNS name at " +
 		"all control planes, and run: " + Command("cluster endpoint", cluster, "https://HOST:6443").Command
 }

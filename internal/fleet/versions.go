@@ -35,9 +35,9 @@ func FormatVersions(running, wanted string) string {
 	case wanted == "":
 		return running
 	case running == "":
-		return wanted + " wanted"
+		return wanted + " requested"
 	}
-	return running + ", " + wanted + " wanted"
+	return running + ", " + wanted + " requested"
 }
 
 // FormatKubernetesVersions is like FormatVersions, and appends the text of Cluster.KubernetesProgress.

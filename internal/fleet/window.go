@@ -25,27 +25,27 @@ const day = 24 * time.Hour
 // ParseWindow parses "Sat 02:00-06:00", "Mon-Fri 22:00-04:00" or "daily 01:00-05:00".
 func ParseWindow(text string) (w Window, err error) {
 	invalid := func(reason string) (Window, error) {
-		return Window{}, Errorf(Invalid, "maintenance window %q: %s", text, reason).WithHint("write days and times: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00")
+		return Window{}, Errorf(Invalid, "maintenance window %q: %s", text, reason).WithHint("specify days and times: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00")
 	}
 	m := windowPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
-		return invalid("it is none")
+		return invalid("invalid format")
 	}
 	if w.Days = parseWeekdays(strings.ToLower(m[1])); w.Days == nil {
-		return invalid("there is no day " + m[1])
+		return invalid("unknown day " + m[1])
 	}
 	var clock [4]int
 	for i := range clock {
 		clock[i], _ = strconv.Atoi(m[i+2]) // the pattern matches only digits
 	}
 	if clock[0] > 23 || clock[1] > 59 || clock[2] > 24 || clock[3] > 59 || clock[2] == 24 && clock[3] > 0 {
-		return invalid("there is no such time")
+		return invalid("invalid time")
 	}
 	sinceMidnight := func(hour, minute int) time.Duration {
 		return time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute
 	}
 	if w.From, w.To = sinceMidnight(clock[0], clock[1]), sinceMidnight(clock[2], clock[3]); w.From == w.To {
-		return invalid("it ends when it begins")
+		return invalid("start and end are the same")
 	}
 	return w, nil
 }
@@ -116,11 +116,11 @@ func ParseFreeze(text string) (f Freeze, err error) {
 	}
 	for _, d := range []string{first, last} {
 		if _, err := time.Parse(time.DateOnly, d); err != nil {
-			return f, Errorf(Invalid, "%q is not a date", text).WithHint("write 2026-12-24, or the first and the last day: 2026-12-20..2027-01-06")
+			return f, Errorf(Invalid, "%q is not a date", text).WithHint("use 2026-12-24, or a range: 2026-12-20..2027-01-06")
 		}
 	}
 	if last < first {
-		return f, Errorf(Invalid, "%q ends before it begins", text).WithHint("write the first day first")
+		return f, Errorf(Invalid, "%q ends before it begins", text).WithHint("put the earlier date first")
 	}
 	return Freeze{first, last}, nil
 }

@@ -48,7 +48,7 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, fetchRunning pa
 	out.Server = s
 	if !s.IsNode() || !s.Assignment.Assigned() || s.Assignment.Draft {
 		return out, fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", s.Name).
-			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Ref()))
+			WithHint("if it is already running, adopt it: %s", fleet.Command("server adopt", s.Ref()))
 	}
 
 	ac := acceptor{m: m, node: queriedNode{Server: s}}
@@ -223,7 +223,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 		return err
 	}
 	if hidden[0] {
-		return fleet.Errorf(fleet.Refused, "the config that %s runs differs in a secret, which the manager does not save in a patch", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
+		return fleet.Errorf(fleet.Refused, "the running config of %s differs in a secret, which the manager does not save in a patch", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.refByID, Contents: contents}}, NextInstall: true}
@@ -234,7 +234,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 	for i, remaining := range after {
 		for _, s := range remaining {
 			if containsSetting(ac.settings, s) || !containsSetting(before[i], s) {
-				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still run something else: %s", l.LayerRef, nodes[i].Name, s.Text).
+				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still have config drift: %s", l.LayerRef, nodes[i].Name, s.Text).
 					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
 			}
 		}
@@ -246,14 +246,14 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 // checkSameDrift rejects a shared layer unless all of its nodes run the settings being accepted. It returns the drift of each node.
 func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]extract.Setting, error) {
 	refused := func(format string, a ...any) error {
-		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", ac.node.Ref(), "--layer=server"))
+		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server only: %s", fleet.Command("server accept", ac.node.Ref(), "--layer=server"))
 	}
 	if l.Scope != fleet.ScopeServer && len(nodes) < 2 {
-		return nil, refused("%s has no other node that runs the same", l.LayerRef)
+		return nil, refused("%s has no other node with the same change", l.LayerRef)
 	}
 	for _, n := range nodes {
 		if n.err != nil {
-			return nil, refused("it is not known what %s runs: %w", n.Name, n.err)
+			return nil, refused("cannot read the running config of %s: %w", n.Name, n.err)
 		}
 	}
 
@@ -264,7 +264,7 @@ func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes 
 	for i, differs := range found {
 		for _, s := range ac.settings {
 			if !containsSetting(differs, s) {
-				return nil, refused("not all nodes of %s run the same: %s does not", l.LayerRef, nodes[i].Name)
+				return nil, refused("not all nodes of %s have this change: %s does not", l.LayerRef, nodes[i].Name)
 			}
 		}
 	}

@@ -60,8 +60,8 @@ func (m *Manager) checkDuplicateCredentials(ctx context.Context, a fleet.Account
 func checkCredentialsUnique(a fleet.Account, all iter.Seq[fleet.Account]) error {
 	for other := range all {
 		if other.Name != a.Name && other.Provider == a.Provider && other.Token == a.Token && other.User == a.User {
-			return fleet.Errorf(fleet.Conflict, "account %s has the credentials of account %s", a.Name, other.Name).
-				WithHint("you need not do anything: %s lists these servers already", other.Name)
+			return fleet.Errorf(fleet.Conflict, "account %s has the same credentials as account %s", a.Name, other.Name).
+				WithHint("no action is needed: %s already lists these servers", other.Name)
 		}
 	}
 	return nil

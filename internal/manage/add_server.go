@@ -65,13 +65,13 @@ func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, a
 		case other.ID == s.ID:
 		case !rights.ScopeOf(ctx).Contains(other.Assignment.ClusterID):
 			if hasSSHAddress(other, addr) {
-				return fleet.Errorf(fleet.Conflict, "a server outside your clusters has the address %s already", addr.Addr()).WithHint("check the address")
+				return fleet.Errorf(fleet.Conflict, "a server outside your clusters already has the address %s", addr.Addr()).WithHint("check the address")
 			}
 		case other.Name == s.Name:
-			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
+			return fleet.Errorf(fleet.Conflict, "server %s already exists, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
 		case hasSSHAddress(other, addr):
-			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, addr.Addr()).
-				WithHint("look at it: %s", fleet.Command("server show", other.Ref()))
+			return fleet.Errorf(fleet.Conflict, "server %s already has the address %s", other.Name, addr.Addr()).
+				WithHint("inspect it: %s", fleet.Command("server show", other.Ref()))
 		}
 	}
 	return nil
@@ -95,8 +95,8 @@ func (m *Manager) ensureManualAccount(ctx context.Context, actor, ref string) (f
 	a, err := m.Store.Account(ctx, name)
 	switch {
 	case err == nil && a.Provider != fleet.Manual:
-		return a, fleet.Errorf(fleet.Invalid, "account %s is at %s, which lists its servers", a.Name, a.Provider).
-			WithHint("name an account of provider %s, or a new one", fleet.Manual)
+		return a, fleet.Errorf(fleet.Invalid, "account %s uses provider %s, which discovers servers automatically", a.Name, a.Provider).
+			WithHint("specify an account with provider %s, or a new one", fleet.Manual)
 	case err == nil:
 		return a, nil
 	case fleet.KindOf(err) != fleet.NotFound:
@@ -126,8 +126,8 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 		return s, err
 	}
 	if s.Provider != fleet.Manual {
-		return s, fleet.Errorf(fleet.Invalid, "server %s is at %s, which knows its address", s.Name, s.Provider).
-			WithHint("read it again: %s", fleet.Command("server sync", ""))
+		return s, fleet.Errorf(fleet.Invalid, "server %s gets its address from %s", s.Name, s.Provider).
+			WithHint("refresh it: %s", fleet.Command("server sync", ""))
 	}
 
 	updated := s
@@ -169,16 +169,16 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 		return err
 	}
 	if order.ID != "" && s.Assignment.Assigned() {
-		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and removing its record would not end its bill", s.Name).
+		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and removing its record would not stop its billing", s.Name).
 			WithHint("to delete it: %s. To remove the whole cluster: %s", fleet.Command("server destroy", s.Ref()), fleet.Command("down", "CLUSTER"))
 	}
 	if s.IsNode() {
-		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and runs as its node", s.Name).
-			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Command("server leave", s.Ref()))
+		return fleet.Errorf(fleet.Conflict, "server %s is a running node of a cluster", s.Name).
+			WithHint("wipe and detach it first: %s", fleet.Command("server leave", s.Ref()))
 	}
 	if s.Assignment.Assigned() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
+			WithHint("detach it from its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 	}
 	if err := m.Store.RemoveServer(ctx, s.ID); err != nil {
 		return err

@@ -137,7 +137,7 @@ func (m *Manager) stageFiles(ctx context.Context, actor string, r client.FleetFi
 		return a, a.refuseIfProblem(err)
 	}
 	if len(docs.Accounts)+len(docs.Schematics)+len(docs.Configs)+len(docs.Clusters)+len(docs.Rules)+len(docs.Servers)+len(docs.WorkerGroups)+len(docs.Notifiers) == 0 {
-		a.refuse(fleetfile.Position{}, fleet.Errorf(fleet.Invalid, "the files have only secrets").WithHint("add the files that refer to them"))
+		a.refuse(fleetfile.Position{}, fleet.Errorf(fleet.Invalid, "the files contain only secrets").WithHint("add the files that refer to them"))
 		return a, nil
 	}
 	for _, doc := range docs.Secrets {
@@ -251,11 +251,11 @@ func (a *applier) resolve(path string, v fleetfile.Value, stored string) (string
 		return text, nil
 	}
 	if stored == "" {
-		return "", atField(path, fleet.Errorf(fleet.Invalid, "secret %s is in none of the files, and the manager does not have it", v.Secret).
-			WithHint("add the file with the secrets; export and import write it with --seal"))
+		return "", atField(path, fleet.Errorf(fleet.Invalid, "secret %s is neither in the files nor stored in the manager", v.Secret).
+			WithHint("add the secrets file; export and import write it with --seal"))
 	}
 	if len(a.secrets) > 0 {
-		a.warn(path, fleet.Errorf(fleet.Invalid, "secret %s is not among the secrets in the files, so the stored value stays", v.Secret))
+		a.warn(path, fleet.Errorf(fleet.Invalid, "secret %s is not in the files, so the stored value is kept", v.Secret))
 	}
 	return stored, nil
 }

@@ -24,7 +24,7 @@ func (a *applier) stageAccount(ctx context.Context, doc fleetfile.Account) (id s
 		return "", err
 	}
 	if account.Provider != fleet.Provider(doc.Provider) {
-		return "", atField("provider", fleet.Errorf(fleet.Invalid, "account %s is at %s", old.Name, old.Provider).WithHint("give the account at %s another name", doc.Provider))
+		return "", atField("provider", fleet.Errorf(fleet.Invalid, "account %s uses provider %s", old.Name, old.Provider).WithHint("use another name for the %s account", doc.Provider))
 	}
 
 	account.User = cmp.Or(doc.User, old.User)
@@ -53,7 +53,7 @@ func (a *applier) changeCredentials(ctx context.Context, account fleet.Account) 
 	}
 	a.after.accounts[account.ID] = account
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.UpdateAccount(ctx, account) })
-	a.addEvent("account.rotate", "account", account.ID, "gave "+account.Name+" other credentials")
+	a.addEvent("account.rotate", "account", account.ID, "rotated the credentials of "+account.Name)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (a *applier) addAccount(ctx context.Context, account fleet.Account) error {
 	}
 
 	if err := checkCredentialsUnique(account, maps.Values(a.after.accounts)); err != nil {
-		return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("files do not rename accounts: use the stored name")
+		return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("files cannot rename accounts: use the stored name")
 	}
 	if a.imported != nil {
 		return a.addListing(account, a.imported.Listings[account.Name])

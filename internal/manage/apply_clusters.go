@@ -177,13 +177,13 @@ func (a *applier) newClusterSecrets(c fleet.Cluster, v fleetfile.Value) ([]byte,
 	}
 	text, defined := a.secrets[v.Secret]
 	if v.Secret != "" && !defined {
-		return nil, fleet.Errorf(fleet.Refused, "the secrets of cluster %s are in none of the files, and new ones would lock its nodes out", c.Name).
-			WithHint("add the file with the secret %s; export and import write it with --seal. If no node of the cluster runs, remove this line", v.Secret)
+		return nil, fleet.Errorf(fleet.Refused, "the secrets of cluster %s are not in the files, and new ones would lock its nodes out", c.Name).
+			WithHint("add the file with the secret %s; export and import write it with --seal. If none of its nodes is running, remove this line", v.Secret)
 	}
 	bundle := []byte(cmp.Or(text, v.Text))
 	if a.imported == nil {
-		a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already", c.Name).
-			WithHint("if they do, take them over after the apply: %s", fleet.Command("cluster adopt", c.Name)))
+		a.warn("secrets", fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, so its nodes may already be running", c.Name).
+			WithHint("if so, adopt them after the apply: %s", fleet.Command("cluster adopt", c.Name)))
 	}
 	return bundle, machineconfig.CheckSecrets(bundle, c.TalosVersion)
 }
@@ -224,11 +224,11 @@ func (a *applier) changeIdentity(ctx context.Context, c fleet.Cluster, doc fleet
 		c.Issuer, path, hint = doc.Issuer, "issuer", "pods would lose their tokens; remove this line"
 	}
 	if strings.TrimSuffix(doc.Endpoint, "/") != strings.TrimSuffix(c.Endpoint, "/") {
-		hint = fmt.Sprintf("write %s, or move the nodes first: %s", c.Endpoint, fleet.Command("cluster endpoint", c.Name, doc.Endpoint))
+		hint = fmt.Sprintf("use %s, or move the nodes first: %s", c.Endpoint, fleet.Command("cluster endpoint", c.Name, doc.Endpoint))
 		c.Endpoint, c.Issuer, path = doc.Endpoint, cmp.Or(doc.Issuer, c.Issuer), "endpoint"
 	}
 	if !fleetfile.SameYAML(fleetfile.YAML(bundle), fleetfile.YAML(c.Secrets)) {
-		c.Secrets, path, hint = []byte(bundle), "secrets", "its nodes have others. If its CAs were rotated, export again with --seal"
+		c.Secrets, path, hint = []byte(bundle), "secrets", "its nodes use different secrets. If its CAs were rotated, export again with --seal"
 		if err := machineconfig.CheckSecrets(c.Secrets, c.TalosVersion); err != nil {
 			return c, atField(path, err)
 		}
@@ -239,7 +239,7 @@ func (a *applier) changeIdentity(ctx context.Context, c fleet.Cluster, doc fleet
 
 	reason, err := a.inUseReason(ctx, c)
 	if reason != "" {
-		err = atField(path, fleet.Errorf(fleet.Refused, "the %s of cluster %s cannot change by a file: %s", path, c.Name, reason).WithHint("%s", hint))
+		err = atField(path, fleet.Errorf(fleet.Refused, "the %s of cluster %s cannot be changed in a file: %s", path, c.Name, reason).WithHint("%s", hint))
 	}
 	return c, err
 }

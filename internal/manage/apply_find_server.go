@@ -53,7 +53,7 @@ func (a *applier) findServer(ctx context.Context, f *serverFinder, doc fleetfile
 	if doc.Address == "" {
 		if doc.HostKey+doc.Account+doc.Architecture != "" {
 			return fleet.Server{}, fleet.Errorf(fleet.Invalid, "server %s has no address, so hostKey, account and architecture do not apply", doc.Name).
-				WithHint("to name a server of one account, write name: ACCOUNT/NAME")
+				WithHint("to select a server in a specific account, use name: ACCOUNT/NAME")
 		}
 		if len(a.refusals) > maxSuggestions && f.names.ids[doc.Name] == nil {
 			return fleet.Server{}, atField("name", unknownNameError("server", doc.Name, nil))
@@ -82,7 +82,7 @@ func (a *applier) findServer(ctx context.Context, f *serverFinder, doc fleetfile
 		s := a.after.servers[named[0]]
 		if !hasSSHAddress(s, addr) && (id != "" || s.Provider != fleet.Manual) {
 			return s, atField("address", fleet.Errorf(fleet.Invalid, "server %s is at %s, not at %s", s.Name, s.Address(), addr.Addr()).
-				WithHint("correct the name or the address, or leave the address out"))
+				WithHint("correct the name or the address, or omit the address"))
 		}
 		id = s.ID
 	}
@@ -110,7 +110,7 @@ func (a *applier) addManualServer(ctx context.Context, f *serverFinder, s fleet.
 	account, exists := findIn(a.after.accounts, func(account fleet.Account) bool { return account.Name == accountName })
 	if exists && account.Provider != fleet.Manual {
 		return s, atField("account", fleet.Errorf(fleet.Invalid, "account %s lists no server at %s", account.Name, s.Address()).
-			WithHint("correct the address, or name an account of provider %s", fleet.Manual))
+			WithHint("correct the address, or specify an account with provider %s", fleet.Manual))
 	}
 	if !exists {
 		account = fleet.Account{ID: fleet.NewID(), Name: accountName, Provider: fleet.Manual, CreatedAt: a.m.Now()}
@@ -138,7 +138,7 @@ func (a *applier) changeManualServer(f *serverFinder, old, wanted fleet.Server, 
 			WithHint("correct the file, or remove the server first: %s", fleet.Command("server remove", old.Ref()))
 	}
 	if !slices.Contains(f.names.names[old.ID], doc.Name) {
-		a.warn("name", fleet.Errorf(fleet.Invalid, "the server at %s keeps its name %s: files do not rename servers", old.Address(), old.Name))
+		a.warn("name", fleet.Errorf(fleet.Invalid, "the server at %s keeps its name %s: files cannot rename servers", old.Address(), old.Name))
 	}
 	if wanted.ProviderID == old.ProviderID && wanted.HostKey == old.HostKey {
 		return old, nil
@@ -151,7 +151,7 @@ func (a *applier) changeManualServer(f *serverFinder, old, wanted fleet.Server, 
 	a.addWrite(func(ctx context.Context, e *store.Edit) error { return e.SetManualAddress(ctx, s) })
 	text := "moved " + s.Name + " from " + old.ProviderID + " to " + s.ProviderID
 	if s.ProviderID == old.ProviderID {
-		text = "gave " + s.Name + " another host key"
+		text = "changed the host key of " + s.Name
 	}
 	a.addEvent("server.move", "server", s.ID, text)
 	return s, nil

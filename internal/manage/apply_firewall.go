@@ -46,11 +46,11 @@ func normalizeFirewall(s fleet.FirewallSettings) (fleet.FirewallSettings, error)
 func firewallWarning(c fleet.Cluster, old, s fleet.FirewallSettings) string {
 	switch {
 	case !s.On && old.On:
-		return "is switched off at once: an update opens all ports of its nodes"
+		return "is disabled immediately: an update opens all ports of its nodes"
 	case !s.On && !reflect.ValueOf(s).IsZero():
-		return `stays off, because it lacks "on: true"`
+		return `stays disabled because it lacks "on: true"`
 	case !s.On || c.BootstrappedAt.IsZero():
 		return ""
 	}
-	return "changes at once: an update closes every port of its nodes that these settings do not open, and that the cluster does not need"
+	return "changes immediately: an update closes every port of its nodes that these settings do not open, and that the cluster does not need"
 }

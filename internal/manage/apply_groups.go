@@ -45,7 +45,7 @@ func (m *Manager) loadGroups(ctx context.Context, st *fleetState) error {
 func (a *applier) stageGroup(ctx context.Context, doc fleetfile.WorkerGroup) (id string, err error) {
 	clusterName, name, ok := strings.Cut(doc.Name, "/")
 	if !ok {
-		return "", atField("name", fleet.Errorf(fleet.Invalid, "the name of a group has its cluster").WithHint("write CLUSTER/%s", doc.Name))
+		return "", atField("name", fleet.Errorf(fleet.Invalid, "a node pool name must include its cluster").WithHint("use CLUSTER/%s", doc.Name))
 	}
 	clusterID, err := a.clusterID("name", cmp.Or(clusterName, "/"))
 	if err != nil {
@@ -149,7 +149,7 @@ func (a *applier) importHold(ctx context.Context, c fleet.Cluster, g fleet.Worke
 func (a *applier) groupChange(ctx context.Context, old fleet.WorkerGroup, doc fleetfile.WorkerGroup) (client.WorkerGroupChange, error) {
 	r := client.WorkerGroupChange{Type: doc.Type, Locations: doc.Locations}
 	if doc.Type == "" || doc.Account == "" || len(doc.Locations) == 0 {
-		return r, fleet.Errorf(fleet.Invalid, "a group needs an account, a type and locations")
+		return r, fleet.Errorf(fleet.Invalid, "a node pool requires an account, a type and locations")
 	}
 	after, err := parseReplaceAfter(cmp.Or(doc.ReplaceAfter, fleet.DurationText(defaultReplaceAfter)))
 	if r.ReplaceAfter = replaceAfterText(after); err != nil || old.ID != "" && doc.Count == old.Count {
@@ -195,9 +195,9 @@ func (a *applier) addGroupPlan(p *groupPlan) {
 func (a *applier) checkConsent() error {
 	for _, name := range a.plan.Consent.Remove {
 		if !slices.Contains(a.request.Remove, name) {
-			return fleet.Errorf(fleet.Refused, "the files would take %s out of its group and its cluster, and the request has no yes to that", name).
-				WithHint("send the consent of the plan with the files")
+			return fleet.Errorf(fleet.Refused, "the files would remove %s from its node pool and cluster, but the request does not confirm this", name).
+				WithHint("send the plan's consent with the files")
 		}
 	}
-	return checkAgreedSum("the changed groups of workers", a.monthly, a.request.Monthly)
+	return checkAgreedSum("the changed node pools", a.monthly, a.request.Monthly)
 }

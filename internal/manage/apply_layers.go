@@ -63,7 +63,7 @@ func (a *applier) stageConfig(ctx context.Context, doc fleetfile.Config) (id str
 	old, exists := findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Name })
 	if !exists && doc.Was != "" {
 		if old, exists = findIn(a.before.Configs, func(c fleet.Config) bool { return c.Name == doc.Was }); !exists {
-			a.warn("was", fleet.Errorf(fleet.Invalid, "there is no config %s to rename, so %s is a new one", doc.Was, doc.Name))
+			a.warn("was", fleet.Errorf(fleet.Invalid, "there is no config %s to rename, so %s is created", doc.Was, doc.Name))
 		}
 	}
 	c := old
@@ -219,6 +219,6 @@ func (a *applier) restorePatch(text, shown, whole string) (restored string, hidd
 	if redact.Matches(text, whole) {
 		return whole, true, nil
 	}
-	return "", false, fleet.Errorf(fleet.Invalid, "this patch has a secret taken out, and the text around it has changed").
-		WithHint("write ${NAME} in place of %s, and give the layer a variable NAME: {secret: …}", diff.Secret)
+	return "", false, fleet.Errorf(fleet.Invalid, "this patch has a redacted secret, and the surrounding text has changed").
+		WithHint("use ${NAME} in place of %s, and add the layer variable NAME: {secret: …}", diff.Secret)
 }

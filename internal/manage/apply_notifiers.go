@@ -23,7 +23,7 @@ func (a *applier) stageNotifier(_ context.Context, doc fleetfile.Notifier) (id s
 		return "", err
 	}
 	if n.Kind != fleet.NotifierKind(doc.Via) {
-		return "", atField("via", fleet.Errorf(fleet.Invalid, "alert channel %s sends by %s, which cannot change", n.Name, n.Kind).WithHint("give the new channel another name"))
+		return "", atField("via", fleet.Errorf(fleet.Invalid, "alert channel %s has type %s, which cannot change", n.Name, n.Kind).WithHint("use another name for the new channel"))
 	}
 
 	if n.Address, err = a.resolveRequired("address", doc.Address, old.Address); err != nil {

@@ -15,7 +15,7 @@ import (
 
 const (
 	prunedReason = "no longer in the files"
-	keepHint     = "put it back into the files, or leave out --prune"
+	keepHint     = "restore it in the files, or omit --prune"
 )
 
 // claim notes that the current document describes a record.
@@ -174,7 +174,7 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 			return err
 		}
 		if reason != "" {
-			return fleet.Errorf(fleet.Refused, "%s, and its nodes open only with its secrets", reason).WithHint("%s", keepHint)
+			return fleet.Errorf(fleet.Refused, "%s, and its secrets are required to access its nodes", reason).WithHint("%s", keepHint)
 		}
 	}
 	if doc.kind == kindServer { // nothing refers to a server, and there may be thousands
@@ -204,12 +204,12 @@ func (a *applier) checkUnused(ctx context.Context, doc documentID, id string) er
 	}
 	for _, g := range a.after.groups {
 		if g.ClusterID == id || g.AccountID == id {
-			users = append(users, "group "+a.after.groupName(g))
+			users = append(users, "node pool "+a.after.groupName(g))
 		}
 	}
 	if len(users) == 0 {
 		return nil
 	}
 	slices.SortFunc(users, fleet.CompareNames)
-	return fleet.Errorf(fleet.Refused, "it is used by %s", fleet.JoinTruncated(users, 5)).WithHint("put it back into the files, or change what uses it")
+	return fleet.Errorf(fleet.Refused, "it is used by %s", fleet.JoinTruncated(users, 5)).WithHint("restore it in the files, or change what uses it")
 }

@@ -73,7 +73,7 @@ func (a *applier) stageRule(_ context.Context, doc fleetfile.Rule) (id string, e
 		r.Taints = append(r.Taints, taint)
 	}
 	if r.Match == "" || len(r.Labels)+len(r.Taints) == 0 { // Validate would name flags
-		return "", fleet.Errorf(fleet.Invalid, "rule %s does nothing", r.Name).WithHint("give it a match, and labels or taints")
+		return "", fleet.Errorf(fleet.Invalid, "rule %s has no effect", r.Name).WithHint("add a match, and labels or taints")
 	}
 	return r.ID, r.Validate()
 }
@@ -96,7 +96,7 @@ func (a *applier) orderRules(docs map[string]fleetfile.Rule) {
 	for rest := a.after.rules; len(rest) > 0; {
 		i := slices.IndexFunc(rest, isReady)
 		if i < 0 {
-			a.refuse(docs[rest[0].Name].Source.At("after"), fleet.Errorf(fleet.Invalid, "rule %s comes after rules that come after each other", rest[0].Name).WithHint("take one of them out of after"))
+			a.refuse(docs[rest[0].Name].Source.At("after"), fleet.Errorf(fleet.Invalid, "rule %s depends on a cycle of rules", rest[0].Name).WithHint("remove one of them from the after field"))
 			ordered = append(ordered, rest...)
 			break
 		}
@@ -160,7 +160,7 @@ func (a *applier) warnAboutRule(r, old fleet.Rule) {
 	if len(nodes) == 0 {
 		return
 	}
-	text := "rule " + r.Name + " changes labels and taints at once, on " + fleet.JoinTruncated(nodes, 5)
+	text := "rule " + r.Name + " changes labels and taints immediately on " + fleet.JoinTruncated(nodes, 5)
 	if r.UsesLabels() || old.UsesLabels() {
 		text += ", where their labels match"
 	}

@@ -18,7 +18,7 @@ func (a *applier) inUseReason(ctx context.Context, c fleet.Cluster) (string, err
 		return reason, err
 	}
 	if name := a.findRunning(ctx, a.before, map[string]bool{c.ID: true})[c.ID]; name != "" {
-		return "server " + name + " runs as a node", nil
+		return "server " + name + " is a running node", nil
 	}
 	return "", nil
 }
@@ -43,8 +43,8 @@ func (a *applier) checkNewClusters(ctx context.Context, docs []fleetfile.Cluster
 				a.refuse(doc.Source.At("endpoint"), err)
 			}
 		case doc.Secrets == fleetfile.Value{}:
-			err := fleet.Errorf(fleet.Refused, "cluster %s comes without secrets, but server %s runs as a node: new secrets would lock it out", c.Name, server)
-			a.refuse(doc.Source.At(""), err.WithHint("add the cluster's secrets to the files. To install its servers anew, create it first: %s",
+			err := fleet.Errorf(fleet.Refused, "cluster %s has no secrets, but server %s is a running node: new secrets would lock it out", c.Name, server)
+			a.refuse(doc.Source.At(""), err.WithHint("add the cluster's secrets to the files. To reinstall its servers, create it first: %s",
 				fleet.Command("cluster create", c.Name, "--endpoint", c.Endpoint)))
 		default:
 			c.BootstrappedAt = c.CreatedAt

@@ -64,8 +64,8 @@ func (a *applier) refuseRenamedClusters(docs []fleetfile.Server) (refused bool) 
 		old := a.before.Clusters[id]
 		if c, ok := a.findCluster(slices.Collect(maps.Keys(moves[id]))[0]); ok && a.before.Clusters[c.ID].ID == "" {
 			refused = true
-			a.refuse(a.sources[c.ID].At("name"), fleet.Errorf(fleet.Refused, "cluster %s is new, and has all servers of cluster %s: a cluster keeps its name", c.Name, old.Name).
-				WithHint("call it %s. For a new cluster on the same servers, take them out of the old one first", old.Name))
+			a.refuse(a.sources[c.ID].At("name"), fleet.Errorf(fleet.Refused, "cluster %s is new, but has all servers of cluster %s: clusters cannot be renamed", c.Name, old.Name).
+				WithHint("name it %s. For a new cluster on the same servers, detach them from the old one first", old.Name))
 		}
 	}
 	return refused
@@ -80,7 +80,7 @@ func (a *applier) stageServer(ctx context.Context, s fleet.Server, doc fleetfile
 		return err
 	}
 	if rest := field.Convert[fleet.Assignment](doc); !to.Assigned() && (rest != fleet.Assignment{} || doc.Config+doc.Schematic != "") {
-		return fleet.Errorf(fleet.Invalid, "server %s has settings for a cluster, but no cluster", s.Name).WithHint("add the field cluster, or take the others out")
+		return fleet.Errorf(fleet.Invalid, "server %s has cluster settings but no cluster", s.Name).WithHint("add the cluster field, or remove the other fields")
 	}
 	return a.stageLayer(ctx, doc.Name, fileLayer{fleet.ScopeServer, s.ID, ""}, doc.Layer)
 }
@@ -150,7 +150,7 @@ func (a *applier) stageAssignment(ctx context.Context, s fleet.Server, to fleet.
 		running.State = fleet.Configured
 	}
 	if err := checkNodeCanChange(running, after, a.before.Clusters[from.ClusterID]); err != nil {
-		return atField(firstChangedField(from, to), fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("if that is a mistake, put the old value back. Otherwise, %s", fleet.AdviceOf(err)))
+		return atField(firstChangedField(from, to), fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("if that is a mistake, restore the old value. Otherwise, %s", fleet.AdviceOf(err)))
 	}
 	if from.Assigned() {
 		if err := a.m.checkNotInstalling(ctx, s); err != nil {
@@ -217,7 +217,7 @@ func firstChangedField(from, to fleet.Assignment) string {
 // pruneAssignment takes a server out of its cluster, and removes its patches.
 func (a *applier) pruneAssignment(ctx context.Context, s fleet.Server) error {
 	if s.IsNode() || s.IsUnadopted() {
-		return fleet.Errorf(fleet.Refused, "it runs as a node").WithHint("%s", keepHint)
+		return fleet.Errorf(fleet.Refused, "it is a running node").WithHint("%s", keepHint)
 	}
 	err := a.stageAssignment(ctx, s, fleet.Assignment{})
 	if err == nil {

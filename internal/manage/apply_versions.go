@@ -41,11 +41,11 @@ func (a *applier) changeVersions(ctx context.Context, old fleet.Cluster, doc fle
 	}
 	if c.WantedTalos != old.WantedTalos && c.WantedTalos != "" {
 		a.warn("talosVersion", fleet.Errorf(fleet.Invalid, "the nodes of cluster %s keep Talos %s until they are upgraded", c.Name, c.TalosVersion).
-			WithHint("after the apply, start that: %s", fleet.Command("cluster upgrade", c.Name)))
+			WithHint("after the apply, run: %s", fleet.Command("cluster upgrade", c.Name)))
 	}
 	if c.WantedKubernetes != old.WantedKubernetes && c.WantedKubernetes != "" {
 		a.warn("kubernetesVersion", fleet.Errorf(fleet.Invalid, "cluster %s keeps Kubernetes %s until it is upgraded", c.Name, c.KubernetesVersion).
-			WithHint("after the apply, start that: %s", fleet.Command("cluster kubernetes", c.Name)))
+			WithHint("after the apply, run: %s", fleet.Command("cluster kubernetes", c.Name)))
 	}
 	if c.TalosVersion != old.TalosVersion || c.KubernetesVersion != old.KubernetesVersion || c.WantedTalos != old.WantedTalos {
 		err = a.m.checkVersionsChangeable(ctx, old)
@@ -72,11 +72,11 @@ func (a *applier) checkTargets(ctx context.Context, old, c fleet.Cluster) error 
 		case slices.ContainsFunc(active, func(o fleet.Operation) bool { return verb.ByKind(o.Kind).Part == v.part }):
 			refusal = fleet.Errorf(fleet.Conflict, "cluster %s is being upgraded to %s", c.Name, v.oldTarget)
 		case fleet.IsOlder(v.target, v.runs):
-			refusal = fleet.Errorf(fleet.Refused, "cluster %s runs %s already, and files never take nodes back", c.Name, v.runs)
+			refusal = fleet.Errorf(fleet.Refused, "cluster %s already runs %s, and files cannot downgrade nodes", c.Name, v.runs)
 		default:
 			continue
 		}
-		return atField(v.path, refusal.WithHint("write %s: %s, or only its minor version", v.path, v.oldTarget))
+		return atField(v.path, refusal.WithHint("set %s: %s, or only its minor version", v.path, v.oldTarget))
 	}
 	return nil
 }

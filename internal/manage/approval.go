@@ -9,13 +9,13 @@ import (
 )
 
 // errNeedsApproval marks the refusal of a change that needs a second person's yes.
-var errNeedsApproval = errors.New("needs a second person's yes")
+var errNeedsApproval = errors.New("requires approval")
 
 func (m *Manager) checkNoApprovalRequired(ctx context.Context, clusterID, what string) error {
 	if required, err := m.Store.RequiresApproval(ctx, clusterID); err != nil || !required {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s %w", what, errNeedsApproval).WithHint("files cannot ask for one: make this change by its command or on its page")
+	return fleet.Errorf(fleet.Refused, "%s %w", what, errNeedsApproval).WithHint("files cannot request approval: make this change with its CLI command or in the console")
 }
 
 // checkStaysUnderApproval refuses an assignment that takes a server's data out of the care of a cluster that requires approval.

@@ -144,7 +144,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 	if !to.Assigned() && s.State != fleet.Known || leavesRunningNode {
 		reason := ""
 		if before.IsNode() || leavesRunningNode {
-			reason = "Talos still runs on it, as a node of its old cluster and with its secrets, until you install it again"
+			reason = "It still runs Talos as a node of its old cluster, with that cluster's secrets, until you reinstall it"
 		}
 		if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, reason); err != nil {
 			return s, err
@@ -161,7 +161,7 @@ func (m *Manager) checkNotInstalling(ctx context.Context, s fleet.Server) error 
 		return err
 	case len(busy) > 0:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).
-			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
+			WithHint("wait for it, or cancel it first: %s", fleet.Command("operation cancel", busy[0].ID))
 	}
 	return nil
 }
@@ -178,8 +178,8 @@ func (m *Manager) checkControlPlaneRemoval(ctx context.Context, s fleet.Server, 
 	if err != nil || c.BootstrappedAt.IsZero() {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s is a control plane of cluster %s: etcd counts it as a member until it leaves", s.Name, c.Name).
-		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Command("server leave", s.Ref()), fleet.Command("server leave", s.Ref(), "--lost"), fleet.UnassignCommand(s.Ref(), "--force"))
+	return fleet.Errorf(fleet.Refused, "server %s is a control plane of cluster %s: it remains an etcd member until it leaves", s.Name, c.Name).
+		WithHint("wipe and detach it: %s. If the server is lost: %s. To only unassign it: %s", fleet.Command("server leave", s.Ref()), fleet.Command("server leave", s.Ref(), "--lost"), fleet.UnassignCommand(s.Ref(), "--force"))
 }
 
 // describeAssignment returns the audit text for an assignment change, including any cleanup left to the user.
@@ -192,9 +192,9 @@ func describeAssignment(before, s fleet.Server) string {
 	case s.Assignment.Assigned():
 		return s.Name + " is assigned as a " + string(s.Assignment.Role) + ", node name " + s.Hostname()
 	case before.IsNode():
-		return s.Name + " taken out of its cluster. The machine continues to run, and Kubernetes still has its node. To remove it: kubectl drain and kubectl delete node " + before.Hostname()
+		return s.Name + " detached from its cluster. The machine keeps running, and Kubernetes still has its node. To remove it: kubectl drain and kubectl delete node " + before.Hostname()
 	}
-	return s.Name + " has no cluster"
+	return s.Name + " is unassigned"
 }
 
 // newServerChange applies c to the server's assignment and validates the result.
@@ -276,14 +276,14 @@ func resolveAssignmentRefs(records *store.Records, a *fleet.Assignment, c client
 
 func checkAssignment(s fleet.Server, a fleet.Assignment, c fleet.Cluster) error {
 	if !a.Assigned() {
-		return fleet.Errorf(fleet.Invalid, "server %s: no cluster is given", s.Name).WithHint("name one: --cluster NAME")
+		return fleet.Errorf(fleet.Invalid, "server %s: no cluster specified", s.Name).WithHint("pass --cluster NAME")
 	}
 	if a.Role != fleet.ControlPlane && a.Role != fleet.Worker {
 		return fleet.Errorf(fleet.Invalid, "server %s: unknown role %q", s.Name, a.Role).WithHint("use %s or %s", fleet.ControlPlane, fleet.Worker)
 	}
 	s.Assignment = a
 	if err := fleet.CheckName("host", s.Hostname()); err != nil {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; %s would do", fleet.AdviceOf(err), fleet.NodeName(s.Hostname()))
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; try %s", fleet.AdviceOf(err), fleet.NodeName(s.Hostname()))
 	}
 	if err := checkPrivateIP(s, a.PrivateIP, c); err != nil {
 		return err
@@ -303,11 +303,11 @@ func checkPrivateIP(s fleet.Server, address string, c fleet.Cluster) error {
 	}
 	ip, err := netip.ParseAddr(address)
 	if err != nil {
-		return fleet.Errorf(fleet.Invalid, "server %s: private address %q: %w", s.Name, address, err).WithHint("write it without a prefix length, as 10.0.1.1")
+		return fleet.Errorf(fleet.Invalid, "server %s: private address %q: %w", s.Name, address, err).WithHint("omit the prefix length, as in 10.0.1.1")
 	}
 	if network, err := netip.ParsePrefix(c.PrivateNetwork); err == nil && !network.Contains(ip) {
 		return fleet.Errorf(fleet.Invalid, "server %s: private address %s is not in the private network %s of cluster %s", s.Name, address, c.PrivateNetwork, c.Name).
-			WithHint("choose an address of the network")
+			WithHint("choose an address in that network")
 	}
 	return nil
 }
@@ -318,10 +318,10 @@ func checkEphemeralDisk(s fleet.Server, a fleet.Assignment) error {
 	case a.EphemeralDisk == "":
 		return nil
 	case !ok || id == "" || kind != "wwid" && kind != "uuid":
-		return fleet.Errorf(fleet.Invalid, "server %s: EPHEMERAL disk %q", s.Name, a.EphemeralDisk).WithHint("write wwid:… for a disk or uuid:… for an md array")
+		return fleet.Errorf(fleet.Invalid, "server %s: invalid EPHEMERAL disk %q", s.Name, a.EphemeralDisk).WithHint("use wwid:… for a disk or uuid:… for an md array")
 	case kind == "wwid" && id == s.InstallDisk():
-		return fleet.Errorf(fleet.Invalid, "server %s: EPHEMERAL disk %q is the disk to install on", s.Name, a.EphemeralDisk).
-			WithHint("leave it empty: EPHEMERAL is on the install disk then")
+		return fleet.Errorf(fleet.Invalid, "server %s: EPHEMERAL disk %q is the install disk", s.Name, a.EphemeralDisk).
+			WithHint("leave it empty to keep EPHEMERAL on the install disk")
 	}
 	return nil
 }
@@ -336,7 +336,7 @@ func checkInstallDisk(s fleet.Server, id string) error {
 	}
 	if kernelDiskName.MatchString(id) {
 		return fleet.Errorf(fleet.Invalid, "server %s: disk %q is a name that changes between boots", s.Name, id).
-			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Ref()))
+			WithHint("use its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Ref()))
 	}
 	if strings.HasPrefix(id, fleet.DiskRulePrefix) {
 		return checkDiskRule(s, id)

@@ -16,8 +16,8 @@ import (
 func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 	from, to := before.Assignment, after.Assignment
 	reinstall := func(reason string) error {
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of cluster %s, and %s", before.Name, c.Name, reason).
-			WithHint("only a new install changes that. Have it leave first, which deletes what is on it: %s", fleet.Command("server leave", before.Ref()))
+		return fleet.Errorf(fleet.Refused, "server %s is a running node of cluster %s, and %s", before.Name, c.Name, reason).
+			WithHint("changing that requires a reinstall. Wipe and detach it first: %s", fleet.Command("server leave", before.Ref()))
 	}
 	endpoint, _ := url.Parse(c.Endpoint) // checked when it was saved
 
@@ -27,7 +27,7 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 	case to.ClusterID != from.ClusterID:
 		return reinstall("has that cluster's secrets and data")
 	case to.Role != from.Role:
-		return reinstall("a node keeps the role that it joined with")
+		return reinstall("a node's role cannot change")
 	case after.Hostname() != before.Hostname():
 		return reinstall("Kubernetes cannot rename node " + before.Hostname())
 	case to.InstallDisk != from.InstallDisk && kernelDiskName.MatchString(to.InstallDisk):
@@ -37,21 +37,21 @@ func checkNodeCanChange(before, after fleet.Server, c fleet.Cluster) error {
 	case to.EphemeralDisk != from.EphemeralDisk:
 		return reinstall("Talos cannot move EPHEMERAL to another disk")
 	case to.Draft && !from.Draft:
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of cluster %s: with a draft, it would get no applies and no upgrades", before.Name, c.Name).
+		return fleet.Errorf(fleet.Refused, "server %s is a running node of cluster %s: as a draft, it would be skipped by applies and upgrades", before.Name, c.Name).
 			WithHint("save it without a draft. That changes nothing on the node yet")
 	case fleet.CanonicalAddress(to.PrivateIP) == fleet.CanonicalAddress(from.PrivateIP):
 		return nil
 	case from.Role == fleet.ControlPlane && !c.BootstrappedAt.IsZero():
-		return fleet.Errorf(fleet.Refused, "server %s runs as a control plane of cluster %s: with another private address, the members of etcd could lose it", before.Name, c.Name).
+		return fleet.Errorf(fleet.Refused, "server %s is a running control plane of cluster %s: changing its private address could disconnect it from etcd", before.Name, c.Name).
 			WithHint("assign the address to another server, and replace this one with it: %s", fleet.Command("server replace", before.Ref(), "--with", "SERVER"))
 	case from.PrivateIP == "":
 		return nil
 	case before.Observed == nil || !slices.Contains(before.Observed.Addresses, to.PrivateIP):
 		// The key service and the approval of certificates trust the record at once, and the old address becomes free.
-		return reinstall("the manager knows it by its private address " + from.PrivateIP)
+		return reinstall("the manager identifies it by its private address " + from.PrivateIP)
 	case endpoint != nil && fleet.CanonicalAddress(endpoint.Hostname()) == fleet.CanonicalAddress(from.PrivateIP):
 		return fleet.Errorf(fleet.Refused, "the private address %s of server %s is the endpoint of cluster %s: its nodes would lose the Kubernetes API", from.PrivateIP, before.Name, c.Name).
-			WithHint("move the endpoint first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
+			WithHint("change the endpoint first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (m *Manager) planAddition(ctx context.Context, req AssignRequest) (a Additi
 	roles := chooseRoles(req, servers, fleet.HasOtherControlPlanes(members, servers))
 	if req.NewCluster != nil && !slices.Contains(roles, fleet.ControlPlane) {
 		return a, fleet.Errorf(fleet.Invalid, "a new cluster needs a control plane").
-			WithHint("give one or three of the selected servers that role")
+			WithHint("assign that role to one or three of the selected servers")
 	}
 
 	a = Addition{Cluster: c, skipsRejected: req.Reassign}
@@ -179,7 +179,7 @@ func (m *Manager) planAddition(ctx context.Context, req AssignRequest) (a Additi
 func (m *Manager) loadTargetCluster(ctx context.Context, req AssignRequest) (c fleet.Cluster, members []fleet.Server, err error) {
 	n := req.NewCluster
 	if (n == nil) == (req.Cluster == "") {
-		return c, nil, fleet.Errorf(fleet.Invalid, "give either cluster or newCluster")
+		return c, nil, fleet.Errorf(fleet.Invalid, "specify either cluster or newCluster")
 	}
 	if n == nil {
 		if c, err = m.Store.Cluster(ctx, req.Cluster); err != nil {

@@ -21,7 +21,7 @@ func (m *Manager) CreateBackupPlan(ctx context.Context, actor, ref string, p fle
 	p.KeyMadeAt = m.Now()
 	_, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) {
 		if old.Destination != "" {
-			return old, fleet.Errorf(fleet.Conflict, "backups of %s are set up already", c.Name)
+			return old, fleet.Errorf(fleet.Conflict, "backups of %s are already configured", c.Name)
 		}
 		return p, nil
 	})
@@ -40,7 +40,7 @@ func (m *Manager) ReplaceBackupKey(ctx context.Context, actor string, c fleet.Cl
 	}
 	_, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) {
 		if old.Destination == "" || old.Recipient != oldRecipient {
-			return old, fleet.Errorf(fleet.Conflict, "the key of the backups of %s has changed since this page was loaded", c.Name)
+			return old, fleet.Errorf(fleet.Conflict, "the backup key of %s has changed since this page was loaded", c.Name)
 		}
 		updated := old
 		updated.Recipient, updated.KeyMadeAt, updated.KeySavedAt = recipient, m.Now(), time.Time{}
@@ -49,14 +49,14 @@ func (m *Manager) ReplaceBackupKey(ctx context.Context, actor string, c fleet.Cl
 	if err != nil {
 		return "", err
 	}
-	return secret, m.Store.Audit(ctx, actor, "backup.key", "cluster", c.ID, "new key for backups of "+c.Name+": "+recipient)
+	return secret, m.Store.Audit(ctx, actor, "backup.key", "cluster", c.ID, "new backup key for "+c.Name+": "+recipient)
 }
 
 // MarkBackupKeySaved records that the user has downloaded secret. It returns fleet.NotFound unless that is the plan's key.
 func (m *Manager) MarkBackupKeySaved(ctx context.Context, actor string, c fleet.Cluster, secret string) error {
 	_, err := m.Store.UpdateBackupPlan(ctx, c.ID, func(p fleet.BackupPlan) (fleet.BackupPlan, error) {
 		if p.Recipient == "" || p.Recipient != backup.RecipientOf(secret) {
-			return p, fleet.Errorf(fleet.NotFound, "this is not the key of the backups of %s", c.Name)
+			return p, fleet.Errorf(fleet.NotFound, "this is not the backup key of %s", c.Name)
 		}
 		p.KeySavedAt = m.Now()
 		return p, nil
@@ -64,5 +64,5 @@ func (m *Manager) MarkBackupKeySaved(ctx context.Context, actor string, c fleet.
 	if err != nil {
 		return err
 	}
-	return m.Store.Audit(ctx, actor, "backup.key", "cluster", c.ID, "key for backups of "+c.Name+" downloaded")
+	return m.Store.Audit(ctx, actor, "backup.key", "cluster", c.ID, "backup key of "+c.Name+" downloaded")
 }

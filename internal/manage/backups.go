@@ -87,9 +87,9 @@ func (m *Manager) auditBackupPlan(ctx context.Context, actor string, c fleet.Clu
 
 func describeBackupPlan(c fleet.Cluster, p fleet.BackupPlan) string {
 	if p.Destination == "" {
-		return "no backups of " + c.Name
+		return "backups disabled for " + c.Name
 	}
-	when := "on request"
+	when := "on demand"
 	if p.Interval > 0 {
 		when = "every " + fleet.FormatDuration(p.Interval)
 	}
@@ -102,7 +102,7 @@ func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
 	if fleet.IsBucket(p.Destination) || p.Destination == "" || m.Store.SQLite() != nil {
 		return ""
 	}
-	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use S3 storage"
+	return "with multiple manager replicas, each must mount " + p.Destination + " from a shared volume; otherwise use S3 storage"
 }
 
 func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
@@ -117,7 +117,7 @@ func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 	defer cancel()
 	localErr := func(err error) error {
 		return fleet.Errorf(fleet.Unavailable, "write a test file: %w", err).
-			WithHint("look at %s on the machine that the manager runs on: it may be full", os.TempDir())
+			WithHint("check %s on the manager's host: it may be full", os.TempDir())
 	}
 	file, err := os.CreateTemp("", "talos-manager-place-")
 	if err != nil {
@@ -153,7 +153,7 @@ func (m *Manager) OpenBackup(ctx context.Context, actor, ref, backupID string) (
 	if dest, err = backup.OpenDestinationOf(p, b); err != nil {
 		return b, nil, err
 	}
-	return b, dest, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" fetched")
+	return b, dest, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" downloaded")
 }
 
 // listTimeout keeps an unreachable destination from hiding the recorded backups.
@@ -202,7 +202,7 @@ func (m *Manager) findBackup(ctx context.Context, ref, backupID string) (c fleet
 			return c, b, nil
 		}
 	}
-	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, backupID).WithHint("see which there are: %s", fleet.Command("cluster backup list", c.Name))
+	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, backupID).WithHint("list the backups: %s", fleet.Command("cluster backup list", c.Name))
 }
 
 // RecordDrill stores the result of a restore test.
@@ -212,7 +212,7 @@ func (m *Manager) RecordDrill(ctx context.Context, actor, ref, backupID string, 
 		return d, err
 	}
 	if !slices.Contains(fleet.DrillResults(), d.Result) || d.Result != fleet.DrillPassed && d.Reason == "" {
-		return d, fleet.Errorf(fleet.Invalid, "%q is not a result of a restore test, or its reason is missing", d.Result)
+		return d, fleet.Errorf(fleet.Invalid, "%q is not a valid restore test result, or its reason is missing", d.Result)
 	}
 	d.ID, d.ClusterID, d.At, d.BackupID, d.Name, d.Actor = fleet.NewID(), c.ID, m.Now(), b.ID, b.Name, actor
 	if err := m.Store.AddDrill(ctx, d); err != nil {

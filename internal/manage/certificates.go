@@ -153,8 +153,8 @@ func (l *certificateLimits) take(person string, now time.Time) error {
 	}
 
 	if !l.byPerson[person].AllowN(now, 1) {
-		return fleet.Errorf(fleet.Exhausted, "%s has asked for more than %d certificates in a minute", person, certificatesPerMinute).
-			WithHint("use each one until shortly before its end")
+		return fleet.Errorf(fleet.Exhausted, "%s has requested more than %d certificates in a minute", person, certificatesPerMinute).
+			WithHint("reuse each one until shortly before it expires")
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (l linker) checkBalancerFits(ctx context.Context, c *fleet.Cluster, b provi
 	}
 	firewall, err := l.m.Store.Firewall(ctx, c.ID)
 	if err == nil && firewall.Settings.On && len(firewall.Settings.Kubernetes) > 0 {
-		return fleet.Errorf(fleet.Refused, "the firewall of %s limits the Kubernetes API to some networks, and would shut out load balancer %s", c.Name, b.Name).
+		return fleet.Errorf(fleet.Refused, "the firewall of %s restricts the Kubernetes API by CIDR, and would block load balancer %s", c.Name, b.Name).
 			WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", c.Name, "on", "--kubernetes-cidr", "everywhere"))
 	}
 	return err
@@ -118,7 +118,7 @@ func (l linker) findNetwork(ctx context.Context, ref string) (name string, link 
 	}
 	n := found.object
 	if n.Zone == "" {
-		return "", link, fleet.Errorf(fleet.Refused, "Cloud network %s has no subnet for Cloud servers", n.Name).WithHint("add one of the type cloud at Hetzner")
+		return "", link, fleet.Errorf(fleet.Refused, "Cloud network %s has no subnet for Cloud servers", n.Name).WithHint("add a subnet of type cloud at Hetzner")
 	}
 	return found.name, fleet.CloudLink{AccountID: found.accountID, ID: n.ID, Zone: n.Zone, Range: n.Range.String()}, nil
 }
@@ -199,7 +199,7 @@ func findInCloud[T any](
 		}
 		return matches[0], nil
 	case len(matches) > 1:
-		return found, fleet.Errorf(fleet.Invalid, "several accounts have a %s %q", kind, ref).WithHint("write %s", strings.Join(qualified, " or "))
+		return found, fleet.Errorf(fleet.Invalid, "several accounts have a %s %q", kind, ref).WithHint("use %s", strings.Join(qualified, " or "))
 	case listErr != nil:
 		return found, listErr
 	case len(names) == 0:

@@ -46,7 +46,7 @@ func (m *Manager) SaveClusterChange(ctx context.Context, actor, ref string, chan
 			if err := e.UpdateCluster(ctx, c); err != nil {
 				return err
 			}
-			if err := t.WriteMigratedLayers(ctx, e, actor, "machine configs in the form of Talos "+c.ConfigFormVersion()); err != nil {
+			if err := t.WriteMigratedLayers(ctx, e, actor, "migrated to config version "+c.ConfigFormVersion()); err != nil {
 				return err
 			}
 			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+summary)
@@ -162,7 +162,7 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 
 	if change.VSwitch != nil {
 		if _, known := records.VSwitches[*change.VSwitch]; !known && *change.VSwitch != "" {
-			return c, fleet.Errorf(fleet.NotFound, "no vSwitch %q", *change.VSwitch).WithHint("`%s` shows all", fleet.Command("vswitch list", ""))
+			return c, fleet.Errorf(fleet.NotFound, "no vSwitch %q", *change.VSwitch).WithHint("list them with `%s`", fleet.Command("vswitch list", ""))
 		}
 		c.VSwitchID = *change.VSwitch
 	}
@@ -182,7 +182,7 @@ func checkKubernetesTarget(c fleet.Cluster, version string) error {
 	if version == c.KubernetesVersion {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "Kubernetes of %s is %s: only an upgrade can give it another target", c.Name, c.KubernetesProgress(nil)).
+	return fleet.Errorf(fleet.Refused, "Kubernetes of %s is %s: only an upgrade can change the target", c.Name, c.KubernetesProgress(nil)).
 		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--kubernetes-version="+version))
 }
 
@@ -194,7 +194,7 @@ func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) 
 		if err != nil || reason == "" {
 			return err
 		}
-		return fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, reason).WithHint("wait until it runs, then upgrade its nodes")
+		return fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, reason).WithHint("wait until it is running, then upgrade its nodes")
 	}
 
 	installing, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: []fleet.State{fleet.Installing}, IncludeMissing: true, WithoutFacts: true})
@@ -208,10 +208,10 @@ func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) 
 // InUseReason returns why the cluster counts as in use, or "" if nothing of it is on any machine yet.
 func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (reason string, err error) {
 	if !c.BootstrappedAt.IsZero() {
-		return "it runs already", nil
+		return "it is already running", nil
 	}
 	if c.BootstrapServerID != "" {
-		return "its first control plane is chosen already", nil
+		return "its first control plane is already selected", nil
 	}
 	servers, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	for _, s := range servers {
@@ -231,9 +231,9 @@ func describeClusterChange(records *store.Records, old, c fleet.Cluster) string 
 		{"issuer", old.Issuer, c.Issuer},
 		{"Talos", old.TalosVersion, c.TalosVersion},
 		{"Kubernetes", old.KubernetesVersion, c.KubernetesVersion},
-		{"config form", old.ConfigForm, c.ConfigForm},
-		{"wanted Talos", old.WantedTalos, c.WantedTalos},
-		{"wanted Kubernetes", old.WantedKubernetes, c.WantedKubernetes},
+		{"config version", old.ConfigForm, c.ConfigForm},
+		{"target Talos", old.WantedTalos, c.WantedTalos},
+		{"target Kubernetes", old.WantedKubernetes, c.WantedKubernetes},
 		{"config", records.Configs[old.ConfigID].Name, records.Configs[c.ConfigID].Name},
 		{"schematic", records.Schematics[old.SchematicID].Name, records.Schematics[c.SchematicID].Name},
 		{"vSwitch", records.VSwitches[old.VSwitchID].Name, records.VSwitches[c.VSwitchID].Name},

@@ -60,8 +60,8 @@ func (m *Manager) BuildCluster(ctx context.Context, n client.NewCluster, bootstr
 	n.LoadBalancer, n.CloudNetwork, n.Endpoint = c.LoadBalancer, c.CloudNetwork, cmp.Or(n.Endpoint, c.Cloud.Balancer.Endpoint)
 	field.Copy(&c, n)
 	if n.Firewall && n.Secrets != "" {
-		return c, fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so its nodes may run already, and a firewall could close ports that they use", n.Name).
-			WithHint("create it without the firewall, and switch that on afterwards: then you see what closes")
+		return c, fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, so its nodes may be running, and a firewall could close ports that they use", n.Name).
+			WithHint("create it without the firewall, then enable it to preview which ports close")
 	}
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)
@@ -153,11 +153,11 @@ func endpointWithPort(c fleet.Cluster) string {
 func checkPrivateNetwork(c fleet.Cluster) error {
 	if c.PrivateNetwork != "" {
 		if p, err := netip.ParsePrefix(c.PrivateNetwork); err != nil || p != p.Masked() {
-			return fleet.Errorf(fleet.Invalid, "cluster %s: private network %q", c.Name, c.PrivateNetwork).WithHint("write it as 10.0.0.0/16")
+			return fleet.Errorf(fleet.Invalid, "cluster %s: invalid private network %q", c.Name, c.PrivateNetwork).WithHint("use a CIDR like 10.0.0.0/16")
 		}
 	}
 	if c.PrivateMTU != 0 && (c.PrivateMTU < 576 || c.PrivateMTU > 9000) {
-		return fleet.Errorf(fleet.Invalid, "cluster %s: MTU %d", c.Name, c.PrivateMTU).WithHint("use 1400 for a vSwitch, 1450 for a Cloud network, 0 for the usual one")
+		return fleet.Errorf(fleet.Invalid, "cluster %s: invalid MTU %d", c.Name, c.PrivateMTU).WithHint("use 1400 for a vSwitch, 1450 for a Cloud network, 0 for the default")
 	}
 	return checkCloudLinks(c)
 }
@@ -197,8 +197,8 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	}
 	if len(servers) > 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has %d servers", c.Name, len(servers)).
-			WithHint("take them out first. To remove the cluster with its servers: %s. To unassign a server and leave it running: %s. "+
-				"Without the cluster's secrets you cannot log in to its nodes",
+			WithHint("detach them first. To remove the cluster with its servers: %s. To unassign a server and leave it running: %s. "+
+				"Without the cluster's secrets you cannot access its nodes",
 				fleet.Command("down", c.Name), fleet.UnassignCommand(servers[0].Ref()))
 	}
 	loss := "Its secrets, patches and stored snapshots are deleted."

@@ -18,7 +18,7 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 		return a, err
 	}
 	if a.Provider == fleet.Manual {
-		return a, fleet.Errorf(fleet.Invalid, "account %s has no credentials: its servers were added by hand", a.Name)
+		return a, fleet.Errorf(fleet.Invalid, "account %s has no credentials: its servers were added manually", a.Name)
 	}
 
 	field.Copy(&a, to)
@@ -35,7 +35,7 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 		return a, err
 	}
 	a.CheckedAt, a.Problem = m.Now(), ""
-	return a, m.Store.Audit(ctx, actor, "account.rotate", "account", a.ID, "gave "+a.Name+" other credentials")
+	return a, m.Store.Audit(ctx, actor, "account.rotate", "account", a.ID, "rotated the credentials of "+a.Name)
 }
 
 // checkNewCredentials tries the changed credentials of a stored account.
@@ -65,7 +65,7 @@ func (m *Manager) checkListsKnownServers(ctx context.Context, a fleet.Account, d
 	}
 	listing, err := driver.List(ctx)
 	if err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "list the servers of account %s by its new credentials: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
+		return fleet.Errorf(fleet.KindOf(err), "list the servers of account %s with its new credentials: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
 	}
 	listed := map[string]bool{}
 	for _, s := range listing.Servers {
@@ -77,5 +77,5 @@ func (m *Manager) checkListsKnownServers(ctx context.Context, a fleet.Account, d
 		}
 	}
 	return fleet.Errorf(fleet.Refused, "the new credentials of account %s list none of its %d servers: they belong to another project or login", a.Name, len(known)).
-		WithHint("add them as an account of their own, and remove this one when its servers are gone")
+		WithHint("add them as a separate account, and remove this one when its servers are gone")
 }

@@ -17,11 +17,11 @@ func (m *Manager) AllowDiskUnlock(ctx context.Context, actor, ref string, durati
 		return until, err
 	}
 	if duration <= 0 || duration > maxUnlockWindow {
-		return until, fleet.Errorf(fleet.Invalid, "that can last for a week at most").WithHint("an hour is enough for a boot")
+		return until, fleet.Errorf(fleet.Invalid, "the maximum duration is one week").WithHint("an hour is enough for a boot")
 	}
 	until = m.Now().Add(duration)
 	if err := m.Store.AllowDiskUnlock(ctx, s.ID, until); err != nil {
 		return until, err
 	}
-	return until, m.Store.Audit(ctx, actor, "disk.window", "server", s.ID, "encrypted disks of "+s.Name+" may be opened from any address for "+fleet.FormatDuration(duration))
+	return until, m.Store.Audit(ctx, actor, "disk.window", "server", s.ID, "encrypted disks of "+s.Name+" can be unlocked from any address for "+fleet.FormatDuration(duration))
 }

@@ -82,7 +82,7 @@ func withoutEdits(layer fleet.Layer) fleet.Contents {
 // editedConfig validates the edit and returns the edited config with its secrets restored.
 func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
 	if strings.TrimSpace(e.To) == "" {
-		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Ref()))
+		return nil, fleet.Errorf(fleet.Invalid, "the machine config is empty").WithHint("edit the output of `%s`", fleet.Command("machine-config show", s.Ref()))
 	}
 	if err := machineconfig.CheckConfigOrPatch([]byte(e.To)); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.Con
 		return nil, err
 	}
 	if strings.TrimSpace(e.From) != strings.TrimSpace(string(redacted)) {
-		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Ref()))
+		return nil, fleet.Errorf(fleet.Conflict, "the saved machine config of %s has changed since it was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Ref()))
 	}
 	return patches.RestoreSecrets([]byte(e.To), redacted, rendered.YAML)
 }
@@ -116,7 +116,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	}
 	for _, c := range changes {
 		if c.SkipReason != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.SkipReason).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Ref(), "NAME", "@FILE"))
+			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.SkipReason).WithHint("revert this change. For secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Ref(), "NAME", "@FILE"))
 		}
 	}
 
@@ -134,5 +134,5 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	if err != nil || len(remaining) == 0 {
 		return edits, err
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "no patch gives exactly this result: %s", remaining[0].Text).WithHint("write it another way, or take it back")
+	return nil, fleet.Errorf(fleet.Invalid, "no patch produces exactly this result: %s", remaining[0].Text).WithHint("express the change differently, or revert it")
 }

@@ -47,7 +47,7 @@ func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string,
 		return "", nil
 	}
 
-	return fmt.Sprintf("no known server has the address %s. kubectl works only if the address leads to the control planes, as that of a load balancer does", ip), nil
+	return fmt.Sprintf("no known server has the address %s. kubectl works only if the address routes to the control planes, such as through a load balancer", ip), nil
 }
 
 func hasPublicOrPrivateIP(s fleet.Server, ip netip.Addr) bool {

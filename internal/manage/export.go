@@ -41,7 +41,7 @@ func (m *Manager) Export(ctx context.Context, actor string, r client.ExportReque
 	}
 	out.Secrets = string(sealed)
 
-	text := fmt.Sprintf("exported the secrets of the fleet, encrypted to %s", fleet.JoinTruncated(r.Recipients, 5))
+	text := fmt.Sprintf("exported the fleet's secrets, encrypted to %s", fleet.JoinTruncated(r.Recipients, 5))
 	return out, m.Store.Audit(ctx, actor, "fleet.export", "settings", "", text)
 }
 
@@ -56,12 +56,12 @@ func (m *Manager) exportNotes(ctx context.Context, st *fleetState) (notes []stri
 		extensions[u.Extension.Name] = true
 	}
 	if len(extensions) > 0 {
-		notes = append(notes, "your own extensions are not in files: "+fleet.JoinTruncated(slices.Sorted(maps.Keys(extensions)), 5)+
-			". On another manager, install them again before an upgrade")
+		notes = append(notes, "custom extensions are not exported: "+fleet.JoinTruncated(slices.Sorted(maps.Keys(extensions)), 5)+
+			". On another manager, reinstall them before an upgrade")
 	}
 
 	if slices.ContainsFunc(st.Layers(""), func(l fleet.Layer) bool { return l.Draft != "" }) {
-		notes = append(notes, "drafts of patches are not in files")
+		notes = append(notes, "patch drafts are not exported")
 	}
 	for _, c := range st.Clusters {
 		if len(c.AcceptedSecrets) > 0 {
@@ -70,7 +70,7 @@ func (m *Manager) exportNotes(ctx context.Context, st *fleetState) (notes []stri
 	}
 	for _, g := range st.groups {
 		if len(g.Added) > 0 {
-			notes = append(notes, "files do not say which servers were put into group "+st.groupName(g)+": on another manager, it orders all its workers")
+			notes = append(notes, "the export omits which servers were added to node pool "+st.groupName(g)+": on another manager, it orders all its workers")
 		}
 	}
 	for _, limit := range m.LayersPastLimits(ctx, st.Records, slices.Collect(maps.Values(st.servers))) {

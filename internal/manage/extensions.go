@@ -83,7 +83,7 @@ func (m *Manager) saveExtension(ctx context.Context, e fleet.Extension, files *e
 }
 
 func scratchError(err error) error {
-	return fleet.Errorf(fleet.Unavailable, "unpack the extension: %w", err).WithHint("check the free space and the permissions of the manager's data folder")
+	return fleet.Errorf(fleet.Unavailable, "unpack the extension: %w", err).WithHint("check the free space and permissions of the manager's data directory")
 }
 
 // checkVersionIsNew warns if an earlier upload has the same name and version, but other files.
@@ -96,7 +96,7 @@ func checkVersionIsNew(e fleet.Extension, all []fleet.Extension) extension.Probl
 	}
 	return extension.Problems{{
 		Warning: true, File: extension.ManifestFile, Field: "metadata.version",
-		Text: fmt.Sprintf("%s was uploaded before with other files, as %s", e.Version, all[i].ID()),
-		Hint: "give it a new version: nodes get the new files anyway, but both show the same version",
+		Text: fmt.Sprintf("%s was already uploaded with different files, as %s", e.Version, all[i].ID()),
+		Hint: "use a new version: nodes get the new files anyway, but both show the same version",
 	}}
 }

@@ -150,7 +150,7 @@ func (x nameIndex) find(kind, name string) (string, error) {
 	}
 	names := lists.Map(ids, x.nameOf)
 	slices.Sort(names)
-	return "", fleet.Errorf(fleet.Invalid, "%q means more than one %s", name, kind).WithHint("write one of these: %s", fleet.JoinTruncated(names, 5))
+	return "", fleet.Errorf(fleet.Invalid, "%q matches more than one %s", name, kind).WithHint("use one of: %s", fleet.JoinTruncated(names, 5))
 }
 
 func unknownNameError(kind, name string, known []string) *fleet.Error {

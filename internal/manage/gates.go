@@ -50,14 +50,14 @@ func normalizeGate(g fleet.Gate) (fleet.Gate, error) {
 			return g, err
 		}
 		if _, err := labels.Parse(g.Selector); err != nil {
-			return g, fleet.Errorf(fleet.Invalid, "gate %s: selector %q: %w", g.Name, g.Selector, err).WithHint("write it as for kubectl: app=web,tier!=test")
+			return g, fleet.Errorf(fleet.Invalid, "gate %s: selector %q: %w", g.Name, g.Selector, err).WithHint("use kubectl syntax: app=web,tier!=test")
 		}
 	}
 	return g, nil
 }
 
 func describeGate(c fleet.Cluster, g fleet.Gate) string {
-	return fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Description())
+	return fmt.Sprintf("rollouts of %s wait until %s", c.Name, g.Description())
 }
 
 // RemoveGate deletes a gate, so that roll-outs no longer wait for it.
@@ -73,5 +73,5 @@ func (m *Manager) RemoveGate(ctx context.Context, actor, cluster, name string) e
 }
 
 func describeGateRemoval(c fleet.Cluster, name string) string {
-	return fmt.Sprintf("roll-outs of %s do not wait for %s any more", c.Name, name)
+	return fmt.Sprintf("rollouts of %s no longer wait for %s", c.Name, name)
 }

@@ -55,7 +55,7 @@ func (m *Manager) IssueGrant(ctx context.Context, actor, ref string, req GrantRe
 		return nil, err
 	}
 	if req.Lifetime = cmp.Or(req.Lifetime, machineconfig.DefaultCredentialTTL); req.Lifetime < 0 || req.Lifetime > maxGrantLifetime {
-		return nil, fleet.Errorf(fleet.Invalid, "access can last for five years at most").WithHint("keep it short: a single certificate cannot be revoked")
+		return nil, fleet.Errorf(fleet.Invalid, "the maximum lifetime is five years").WithHint("keep it short: a single certificate cannot be revoked")
 	}
 	if err := checkAPI(req.API); err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (m *Manager) IssueGrant(ctx context.Context, actor, ref string, req GrantRe
 
 func checkAPI(api fleet.API) error {
 	if api != fleet.TalosAPI && api != fleet.KubernetesAPI {
-		return fleet.Errorf(fleet.Invalid, "a cluster has no API %q", api).WithHint("choose %s or %s", fleet.TalosAPI, fleet.KubernetesAPI)
+		return fleet.Errorf(fleet.Invalid, "unknown API %q", api).WithHint("choose %s or %s", fleet.TalosAPI, fleet.KubernetesAPI)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func checkAPI(api fleet.API) error {
 // files that the user got before.
 func (m *Manager) newBoundKubeconfig(ctx context.Context, c *fleet.Cluster, req GrantRequest) ([]byte, error) {
 	if req.API != fleet.KubernetesAPI {
-		return nil, fleet.Errorf(fleet.Invalid, "rights and namespace are only for a kubeconfig").WithHint("give a talosconfig roles, such as os:reader")
+		return nil, fleet.Errorf(fleet.Invalid, "a Kubernetes role and namespace apply only to a kubeconfig").WithHint("for a talosconfig, use Talos roles such as os:reader")
 	}
 	if err := req.Rights.Check(); err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func (m *Manager) recordGrant(ctx context.Context, actor string, c fleet.Cluster
 	if len(req.Roles) != 1 || req.Roles[0] != "os:admin" && req.Roles[0] != "system:masters" {
 		what = fmt.Sprintf("%s (%s)", file, cmp.Or(strings.Join(req.Roles, ", "), "no group"))
 	}
-	text := fmt.Sprintf("%s of %s handed out", what, c.Name)
+	text := fmt.Sprintf("%s of %s issued", what, c.Name)
 	if req.Holder != "" {
 		text += " for " + req.Holder
 	}

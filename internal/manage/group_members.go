@@ -217,13 +217,13 @@ func DescribeLeavingGroup(ctx context.Context, st *store.Store, s fleet.Server) 
 		return "", err
 	}
 	c, err := st.Cluster(ctx, g.ClusterID)
-	when := "in its place"
+	when := "to replace it"
 	if g.Hold.Paused {
 		when = "once it is resumed"
 	} else if o.ID != "" {
-		when = "in its place once this one is deleted, or an administrator agrees to pay for both"
+		when = "once this one is deleted, or an administrator agrees to pay for both"
 	}
-	return fmt.Sprintf("Its group %s is kept at %d, and orders another server %s. For one worker less: `%s`.",
+	return fmt.Sprintf("Its node pool %s has a count of %d, and orders another server %s. To scale down: `%s`.",
 		g.Name, g.Count, when, g.Command("scale", c.Name, "--remove", s.Ref())), err
 }
 

@@ -137,11 +137,11 @@ func (p *groupPlan) planSettings() (err error) {
 
 	switch {
 	case g.Type == "" || len(g.Locations) == 0 || p.old.ID == "" && r.Count == nil && len(p.added) == 0:
-		return fleet.Errorf(fleet.Invalid, "cluster %s has no group %q, and a new one needs a type, locations and a count", p.cluster.Name, g.Name)
+		return fleet.Errorf(fleet.Invalid, "cluster %s has no node pool %q, and a new one requires a type, locations and a count", p.cluster.Name, g.Name)
 	case g.Count < 0 || g.Count > maxGroupSize:
-		return atField("count", fleet.Errorf(fleet.Invalid, "a group has 0 to %d workers, not %d", maxGroupSize, g.Count))
+		return atField("count", fleet.Errorf(fleet.Invalid, "a node pool must have 0 to %d workers, not %d", maxGroupSize, g.Count))
 	}
-	if err := fleet.CheckName("group", g.Name); err != nil {
+	if err := fleet.CheckName("node pool", g.Name); err != nil {
 		return err
 	}
 	return fleet.CheckName("server", p.cluster.Name+"-"+g.Name+"-1000")
@@ -153,7 +153,7 @@ func parseReplaceAfter(text string) (time.Duration, error) {
 	}
 	d, err := fleet.ParseDuration(text)
 	if err == nil && d < minReplaceAfter {
-		err = fleet.Errorf(fleet.Invalid, "a node that is silent for %s may just be rebooting", text).WithHint("replace it after %s or more, or never", fleet.DurationText(minReplaceAfter))
+		err = fleet.Errorf(fleet.Invalid, "a node that is unreachable for %s may just be rebooting", text).WithHint("set auto-repair to %s or more, or never", fleet.DurationText(minReplaceAfter))
 	}
 	return d, err
 }
@@ -167,14 +167,14 @@ func (m *Manager) planAdditions(ctx context.Context, p *groupPlan) error {
 			return err
 		}
 		if s.Provider != fleet.HetznerCloud || s.AccountID != p.group.AccountID || s.Assignment.Role != fleet.Worker || !s.IsNode() {
-			return fleet.Errorf(fleet.Refused, "%s cannot join %s: it takes only running workers of its own Cloud project", s.Name, p.title())
+			return fleet.Errorf(fleet.Refused, "%s cannot join %s: it accepts only running workers in its own Cloud project", s.Name, p.title())
 		}
 		other, order, err := GroupOf(ctx, m.Store, s)
 		if err != nil {
 			return err
 		}
 		if other.ID != "" {
-			return fleet.Errorf(fleet.Conflict, "%s is in group %s already", s.Name, other.Name)
+			return fleet.Errorf(fleet.Conflict, "%s is already in node pool %s", s.Name, other.Name)
 		}
 		if order.ID != "" && order.State != fleet.OrderJoined {
 			return fleet.Errorf(fleet.Conflict, "%s is still joining or leaving its cluster", s.Name)
@@ -219,7 +219,7 @@ func (m *Manager) planRemovals(ctx context.Context, p *groupPlan) error {
 			i = slices.IndexFunc(p.staying, func(m GroupMember) bool { return m.Server.ID == s.ID })
 		}
 		if i < 0 {
-			return fleet.Errorf(fleet.Conflict, "%s is no member of %s, or is leaving already", ref, p.title())
+			return fleet.Errorf(fleet.Conflict, "%s is not a member of %s, or is already leaving", ref, p.title())
 		}
 		p.remove(p.staying[i])
 	}
@@ -291,7 +291,7 @@ func (m *Manager) planPrice(ctx context.Context, p *groupPlan, account fleet.Acc
 func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) (most fleet.Price, err error) {
 	cloud, ok := driver.(provider.CloudDriver)
 	if !ok {
-		return most, fleet.Errorf(fleet.Invalid, "only a project of Hetzner Cloud can have a group of workers")
+		return most, fleet.Errorf(fleet.Invalid, "a node pool requires a Hetzner Cloud project")
 	}
 	catalog, err := cloud.Catalog(ctx)
 	if err != nil {
@@ -316,11 +316,11 @@ func GroupPrice(ctx context.Context, driver provider.Driver, g fleet.GroupSpec) 
 func (p *groupPlan) describe() client.WorkerGroupPlan {
 	out := client.WorkerGroupPlan{Cluster: p.cluster.Name, Name: p.group.Name, Change: p.request}
 	if p.request.End {
-		out.Does = []string{fmt.Sprintf("The %s ends. Its servers stay, as ordinary workers, and go on costing money.", p.title())}
+		out.Does = []string{fmt.Sprintf("The %s is deleted. Its servers remain as standalone workers and are still billed.", p.title())}
 		if len(p.old.Removals) > 0 {
-			out.Does = append(out.Does, "Pending removals are cancelled, unless they have begun.")
+			out.Does = append(out.Does, "Pending removals are cancelled, unless they have started.")
 		} else if len(p.staying) == 0 {
-			out.Does = []string{fmt.Sprintf("The %s ends. It has no servers.", p.title())}
+			out.Does = []string{fmt.Sprintf("The %s is deleted. It has no servers.", p.title())}
 		}
 		return out
 	}
@@ -356,16 +356,16 @@ func (p *groupPlan) describeSettings() []string {
 		return []string{fmt.Sprintf("The %s is deleted once it has no servers.", p.title())}
 	}
 	g, old := p.group, p.old
-	all := []string{fmt.Sprintf("The %s is kept at %s.", p.title(), describeGroupSpec(g.GroupSpec))}
+	all := []string{fmt.Sprintf("The %s is set to %s.", p.title(), describeGroupSpec(g.GroupSpec))}
 	if old.ID != "" && len(p.staying) > 0 && (g.Type != old.Type || !slices.Equal(g.Locations, old.Locations)) {
-		all = append(all, "Type and locations apply to new servers only: the servers that it has stay as they are.")
+		all = append(all, "Type and locations apply to new servers only: existing servers are unchanged.")
 	}
 	switch {
 	case old.ID != "" && g.ReplaceAfter == old.ReplaceAfter && !p.resumes():
 	case g.ReplaceAfter == 0:
-		all = append(all, "A dead node is never replaced.")
+		all = append(all, "Auto-repair is disabled.")
 	default:
-		all = append(all, "A node that is dead for "+fleet.FormatDuration(g.ReplaceAfter)+" is replaced, and its server deleted.")
+		all = append(all, "Auto-repair: a node that is down for "+fleet.FormatDuration(g.ReplaceAfter)+" is replaced, and its server deleted.")
 	}
 	return all
 }
@@ -380,42 +380,42 @@ func (p *groupPlan) describeMembers() (all []string) {
 		case p.readopts(m):
 			all = append(all, m.Name+" is re-adopted: this manager now owns it, and may delete it to scale down or repair the pool.")
 		case m.Order.ID == "":
-			all = append(all, m.Name+" joins the group. The manager has not created it, and never deletes it.")
+			all = append(all, m.Name+" joins the pool. The manager did not create it and never deletes it.")
 		default:
-			all = append(all, m.Name+" joins the group.")
+			all = append(all, m.Name+" joins the pool.")
 		}
 	}
 	for _, m := range p.removed {
 		switch {
 		case m.Order.ID == "":
-			all = append(all, m.Name+" is wiped, and leaves the cluster. The manager has not created it: it stays at Hetzner, and you go on paying for it.")
+			all = append(all, m.Name+" is wiped and detached from the cluster. The manager did not create it, so it remains at Hetzner and is still billed.")
 		case m.Order.State == fleet.OrderWanted:
-			all = append(all, "The order of "+m.Name+" is withdrawn.")
+			all = append(all, "The order for "+m.Name+" is cancelled.")
 		default:
 			all = append(all, fmt.Sprintf("%s (%s) is deleted, with all data on its disk.", m.Name, m.State))
 		}
 		if volumes := p.volumes[m.Server.Hostname()]; len(volumes) > 0 {
-			all = append(all, "These volumes of pods are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")
+			all = append(all, "These local volumes are lost with "+m.Name+": "+fleet.JoinTruncated(volumes, 5)+".")
 		}
 	}
 	for _, m := range p.refused {
-		all = append(all, "The unfilled order of "+m.Name+" ("+m.Order.Type+") is dropped.")
+		all = append(all, "The unfilled order for "+m.Name+" ("+m.Order.Type+") is cancelled.")
 	}
 	if p.volumesErr != nil {
-		all = append(all, "Kubernetes has not said whether volumes of pods lie on these disks.")
+		all = append(all, "Could not check Kubernetes for local volumes on these disks.")
 	}
 	return all
 }
 
 func (p *groupPlan) describeCost() (all []string) {
 	if n := p.toOrder(); n > 0 {
-		all = append(all, fmt.Sprintf("It orders %d now, for up to %s a month more.", n, p.group.Agreed.Times(n)))
+		all = append(all, fmt.Sprintf("It orders %d now, adding up to %s per month.", n, p.group.Agreed.Times(n)))
 	}
 	if p.monthly != (fleet.Price{}) {
-		all = append(all, fmt.Sprintf("At today's prices, the whole group costs up to %s a month.", p.monthly))
-		all = append(all, fmt.Sprintf("During a replacement, it runs one extra server, for up to %s a month.", p.group.Agreed))
+		all = append(all, fmt.Sprintf("At current prices, the whole pool costs up to %s per month.", p.monthly))
+		all = append(all, fmt.Sprintf("During auto-repair, it runs one extra server, for up to %s per month.", p.group.Agreed))
 		for _, d := range p.detached {
-			all = append(all, d.Name+" has left the pool, and is billed in addition until you delete it.")
+			all = append(all, d.Name+" has left the pool, and is billed separately until you delete it.")
 		}
 	}
 	return all

@@ -215,7 +215,7 @@ func (p *groupPlan) describePause() (all []string) {
 		all = append(all, m.Name+" no longer exists at Hetzner, so its record is removed.")
 	}
 	for _, name := range p.resume.leftOut {
-		all = append(all, name+" is named like a member, but stays outside the pool and is billed in addition.")
+		all = append(all, name+" is named like a member, but stays outside the pool and is billed separately.")
 	}
 	return all
 }

@@ -41,8 +41,8 @@ func (m *Manager) setWorkerGroup(ctx context.Context, actor, clusterRef, name st
 		return client.WorkerGroupPlan{}, err
 	}
 	if chosen := p.consent().Remove[len(r.Remove):]; len(chosen) > 0 {
-		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s would have too many workers, and the request does not name all that go", p.title()).
-			WithHint("name them; these would be missed least: %s", strings.Join(chosen, ", "))
+		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s would have too many workers, and the request does not list all those to remove", p.title()).
+			WithHint("specify them; best candidates: %s", strings.Join(chosen, ", "))
 	}
 	if names := p.resume.proposed; len(names) > 0 {
 		return client.WorkerGroupPlan{}, fleet.Errorf(fleet.Refused, "%s has existing members that the request does not re-adopt", p.title()).
@@ -133,7 +133,7 @@ func checkSameAccount(g fleet.WorkerGroup, account fleet.Account) error {
 	if g.ID == "" || g.AccountID == account.ID {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "group %s cannot move to account %s", g.Name, account.Name).WithHint("make another group there")
+	return fleet.Errorf(fleet.Refused, "node pool %s cannot move to account %s", g.Name, account.Name).WithHint("create another node pool in that account")
 }
 
 // groupAccount returns the account with this name. For "" it is the only Cloud project of the cluster's servers, or else of all.
@@ -160,9 +160,9 @@ func (m *Manager) groupAccount(ctx context.Context, c fleet.Cluster, name string
 	case len(projects) == 1:
 		return projects[0], nil
 	case len(projects) == 0:
-		return fleet.Account{}, fleet.Errorf(fleet.Refused, "a group of workers needs a project of Hetzner Cloud, and no account is one")
+		return fleet.Account{}, fleet.Errorf(fleet.Refused, "a node pool requires a Hetzner Cloud account, and none exists")
 	}
-	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are %d Cloud projects", len(projects)).WithHint("name the account that pays for the group")
+	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are %d Cloud projects", len(projects)).WithHint("specify the account to bill for the node pool")
 }
 
 // checkAgreedSum refuses a sum that is higher than the net sum that a person has seen.
@@ -171,9 +171,9 @@ func checkAgreedSum(what string, monthly fleet.Price, agreed string) error {
 	case monthly == fleet.Price{}:
 		return nil
 	case agreed == "":
-		return fleet.Errorf(fleet.Refused, "%s would cost up to %s a month at today's prices, and the request has no yes to that sum", what, monthly)
+		return fleet.Errorf(fleet.Refused, "%s would cost up to %s per month at current prices, but the request does not confirm that cost", what, monthly)
 	case monthly.Exceeds(fleet.Price{Net: agreed, Currency: monthly.Currency}):
-		return fleet.Errorf(fleet.Refused, "%s would cost up to %s a month at today's prices, and the yes is to %s", what, monthly, agreed)
+		return fleet.Errorf(fleet.Refused, "%s would cost up to %s per month at current prices, but the confirmed cost is %s", what, monthly, agreed)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (p *groupPlan) removesServers() bool {
 }
 
 func (p *groupPlan) describeRemovals() string {
-	return "removing " + strings.Join(p.consent().Remove, ", ") + " from " + p.title()
+	return "removing " + strings.Join(p.consent().Remove, ", ") + " from group " + p.group.Name + " of " + p.cluster.Name // pending approvals match by this text
 }
 
 // write saves the plan. The error is store.ErrStale if the group has changed since.
@@ -215,7 +215,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 		}
 	}
 
-	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", replaced after " + replaceAfterText(g.ReplaceAfter)
+	text := p.title() + ": " + describeGroupSpec(g.GroupSpec) + ", auto-repair after " + replaceAfterText(g.ReplaceAfter)
 	switch {
 	case p.request.Delete:
 		text += "; deleting"
@@ -242,7 +242,7 @@ func (p *groupPlan) write(ctx context.Context, e *store.Edit, actor string, now 
 		return err
 	}
 	if p.monthly != (fleet.Price{}) {
-		text += fmt.Sprintf("; agreed to %s a month", p.monthly)
+		text += fmt.Sprintf("; confirmed %s per month", p.monthly)
 	}
 	if err := e.UpdateWorkerGroup(ctx, g); err != nil {
 		return err
@@ -257,7 +257,7 @@ func (p *groupPlan) writeEnd(ctx context.Context, e *store.Edit, actor string, n
 	if err := e.RemoveWorkerGroup(ctx, p.group.ID); err != nil {
 		return err
 	}
-	return e.Audit(ctx, actor, "group.end", "cluster", p.cluster.ID, "ended the "+p.title()+"; its servers stay")
+	return e.Audit(ctx, actor, "group.end", "cluster", p.cluster.ID, "deleted "+p.title()+"; its servers are kept")
 }
 
 func withdrawOrders(ctx context.Context, e *store.Edit, members []GroupMember, now time.Time) error {

@@ -27,7 +27,7 @@ type Import struct {
 func RanElsewhereKey(c fleet.Cluster) string { return "ran-elsewhere." + c.ID }
 
 // ErrMachineConfig is the refusal of an imported server whose machine config does not render. A draft would be accepted.
-var ErrMachineConfig = errors.New("its machine config is refused")
+var ErrMachineConfig = errors.New("its machine config is rejected")
 
 // Import is like ApplyFiles, but files do not own the records afterwards. Each refusal is at the document that causes it.
 func (m *Manager) Import(ctx context.Context, actor string, imp Import) (FilesPlan, error) {

@@ -130,7 +130,7 @@ func serverLeftover(a fleet.Account, s provider.Server, o fleet.Order, price fle
 	l.Next = fmt.Sprintf("install it in a cluster, or delete it: %s", fleet.Command("account leftovers", a.Name, "--delete", s.Name))
 	if o.ID == "" {
 		l.Kind = client.UnknownServer
-		l.Next = fmt.Sprintf("it may be a running node. Keep it: %s. Or use --delete", fleet.Command("account leftovers", a.Name, "--take-over", s.Name))
+		l.Next = fmt.Sprintf("it may be a running node. Adopt it: %s. Or use orphan delete", fleet.Command("account leftovers", a.Name, "--take-over", s.Name))
 	}
 	return l
 }
@@ -139,15 +139,15 @@ func resourceLeftover(a fleet.Account, r provider.Resource) client.Leftover {
 	l := client.Leftover{
 		Account: client.Ref{ID: a.ID, Name: a.Name}, Kind: string(r.Kind), ID: r.ID, Name: r.Name, Detail: r.Detail, Location: r.Location,
 		Net: r.Monthly.Net, Gross: r.Monthly.Gross, Currency: r.Monthly.Currency,
-		Next: fmt.Sprintf("if nobody needs it: hcloud %s delete %s", r.Kind, r.ID),
+		Next: fmt.Sprintf("if unused: hcloud %s delete %s", r.Kind, r.ID),
 	}
 	switch r.Kind {
 	case provider.Snapshot:
-		l.Next = "if nobody needs it: hcloud image delete " + r.ID
+		l.Next = "if unused: hcloud image delete " + r.ID
 	case provider.WholeServer:
-		l.Next = "it was a node, and the manager has not created it; " + l.Next
+		l.Next = "it was a node, and the manager did not create it; " + l.Next
 	case provider.Volume:
-		l.Next = "a pod that does not run now may still claim it; " + l.Next
+		l.Next = "a pod that is not running may still claim it; " + l.Next
 	}
 	return l
 }
@@ -164,11 +164,11 @@ func (m *Manager) TakeOverLeftover(ctx context.Context, actor, accountRef, id st
 	case err != nil:
 		return fleet.Server{}, err
 	case listed.Manager != p.Manager || listed.Order == "":
-		return fleet.Server{}, fleet.Errorf(fleet.Refused, "server %s lacks the labels of this manager, which takes over and deletes only what it has created", listed.Name).
-			WithHint("delete it at https://console.hetzner.cloud if nobody needs it")
+		return fleet.Server{}, fleet.Errorf(fleet.Refused, "server %s lacks this manager's labels: the manager adopts and deletes only servers that it created", listed.Name).
+			WithHint("delete it at https://console.hetzner.cloud if it is unused")
 	case yes.Name != listed.Name:
-		return fleet.Server{}, fleet.Errorf(fleet.Invalid, "server %s of account %s is named %s, not %q: nothing was done", id, p.Account.Name, listed.Name, yes.Name).
-			WithHint("confirm with the name that the list of leftovers shows")
+		return fleet.Server{}, fleet.Errorf(fleet.Invalid, "server %s of account %s is named %s, not %q: nothing was changed", id, p.Account.Name, listed.Name, yes.Name).
+			WithHint("confirm with the name from the list of orphaned resources")
 	}
 
 	s, err := m.recordOfListed(ctx, p.Account, listed)
@@ -191,7 +191,7 @@ func (m *Manager) ReclaimLeftover(ctx context.Context, actor, accountRef, id str
 	if err != nil || !s.Assignment.Assigned() {
 		return s, err
 	}
-	return s, fleet.Errorf(fleet.Refused, "server %s is taken over, but not deleted: it belongs to a cluster", s.Name).WithHint("destroy it as a node, which moves its pods first")
+	return s, fleet.Errorf(fleet.Refused, "server %s was adopted, but not deleted: it belongs to a cluster", s.Name).WithHint("destroy it as a node, which drains it first")
 }
 
 // recordOfListed returns the record of a server, and syncs its account if there is none yet.
@@ -234,7 +234,7 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 		OrderProgress: fleet.OrderProgress{Location: listed.Location, ServerCreatedAt: listed.CreatedAt},
 	}
 
-	return m.Store.Edit(ctx, "take over server "+s.Name, nil, func(e *store.Edit) error {
+	return m.Store.Edit(ctx, "adopt server "+s.Name, nil, func(e *store.Edit) error {
 		open, err := e.Orders(ctx, store.OrderFilter{ID: order.ID, Open: true})
 		if err != nil {
 			return err
@@ -251,10 +251,10 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 		case p.Matches(old, listed):
 			return nil
 		case old.ProviderID != "" && old.ProviderID != listed.ProviderID:
-			return fleet.Errorf(fleet.Refused, "server %s has the labels of server %s: somebody has copied them", s.Name, old.Name).
+			return fleet.Errorf(fleet.Refused, "server %s has the labels of server %s: they were copied", s.Name, old.Name).
 				WithHint("remove its labels %s and %s at https://console.hetzner.cloud", provider.OrderLabel, provider.ManagerLabel)
 		case busy >= 0:
-			return fleet.Errorf(fleet.Conflict, "server %s is busy with %s (operation %s)", s.Name, active[busy].Kind, active[busy].ID).WithHint("wait for its end")
+			return fleet.Errorf(fleet.Conflict, "server %s is busy with %s (operation %s)", s.Name, active[busy].Kind, active[busy].ID).WithHint("wait for it to finish")
 		}
 		if order.GroupID, err = keepMembership(ctx, e, group.ID, order); err != nil {
 			return err
@@ -262,7 +262,7 @@ func (m *Manager) ensureOrder(ctx context.Context, actor string, p *Project, lis
 		if err := e.ReplaceOrder(ctx, order); err != nil {
 			return err
 		}
-		return e.Audit(ctx, actor, "server.take-over", "server", s.ID, "took over "+s.Name+", which this manager has created")
+		return e.Audit(ctx, actor, "server.take-over", "server", s.ID, "adopted "+s.Name+", which this manager created")
 	})
 }
 
@@ -281,7 +281,7 @@ func keepMembership(ctx context.Context, e *store.Edit, groupID string, o fleet.
 		return "", err
 	}
 	if g.IsRemoving(o.ServerID) {
-		return "", fleet.Errorf(fleet.Conflict, "server %s is leaving group %s, and was not to be deleted", o.Name, g.Name).WithHint("wait until it has left")
+		return "", fleet.Errorf(fleet.Conflict, "server %s is leaving node pool %s, and is not marked for deletion", o.Name, g.Name).WithHint("wait until it has left")
 	}
 	g.Revision++
 	g.Added = slices.DeleteFunc(g.Added, func(id string) bool { return id == o.ServerID })

@@ -86,7 +86,7 @@ func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *pa
 
 	out.Layer, err = m.SavePrepared(ctx, actor, p, save)
 	if err != nil && out.Schematic != nil {
-		err = fmt.Errorf("schematic %s was changed already, but not the patches: %w", out.Schematic.Name, err)
+		err = fmt.Errorf("schematic %s was already changed, but not the patches: %w", out.Schematic.Name, err)
 	}
 	out.Saved = err == nil
 	return out, err

@@ -41,7 +41,7 @@ func OpenProject(ctx context.Context, s *store.Store, drivers DriverSource, acco
 	}
 	cloud, ok := driver.(provider.ResourceDriver)
 	if !ok {
-		return nil, fleet.Errorf(fleet.Invalid, "account %s is no Cloud project", a.Name).WithHint("the manager creates and deletes only Cloud servers")
+		return nil, fleet.Errorf(fleet.Invalid, "account %s is not a Cloud project", a.Name).WithHint("the manager creates and deletes only Cloud servers")
 	}
 	manager, err := s.ManagerID(ctx)
 	return &Project{Account: a, Driver: cloud, Manager: manager, store: s}, err
@@ -60,8 +60,8 @@ func (p *Project) CheckAllKnown(ctx context.Context, now time.Time) error {
 	if err != nil || len(c.unknown) == 0 {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "account %s has servers that this manager has created and does not know: %s", p.Account.Name, fleet.JoinTruncated(namesOfListed(c.unknown), 5)).
-		WithHint("take them over or delete them: %s", fleet.Command("account leftovers", p.Account.Name))
+	return fleet.Errorf(fleet.Refused, "account %s has servers that this manager created but has no record of: %s", p.Account.Name, fleet.JoinTruncated(namesOfListed(c.unknown), 5)).
+		WithHint("adopt or delete them: %s", fleet.Command("account leftovers", p.Account.Name))
 }
 
 // Reconcile notes the unknown servers, closes the orders whose server is gone, and deletes empty placement groups. It changes
@@ -89,7 +89,7 @@ func (p *Project) closeVanished(ctx context.Context, o fleet.Order, now time.Tim
 	if err != nil || o.State != fleet.OrderJoined { // in other states an operation may need the record
 		return err
 	}
-	return p.store.Edit(ctx, "forget server "+o.Name, nil, func(e *store.Edit) error {
+	return p.store.Edit(ctx, "remove server "+o.Name, nil, func(e *store.Edit) error {
 		_, err := e.ForgetDeletedServer(ctx, o.ServerID)
 		return err
 	})

@@ -113,7 +113,7 @@ func (m *Manager) formerDedicatedNodes(ctx context.Context, a fleet.Account) (it
 	for _, s := range servers {
 		if s.WasNode() && !s.Assignment.Assigned() && !s.Cancelled {
 			item := resourceLeftover(a, ServerResource(provider.Catalog{}, s))
-			item.Next = "it was a node; install it again, or cancel it at https://robot.hetzner.com/server"
+			item.Next = "it was a node; reinstall it, or cancel it at https://robot.hetzner.com/server"
 			items = append(items, item)
 		}
 	}
@@ -141,7 +141,7 @@ func (m *Manager) markRunningNodes(ctx context.Context, a fleet.Account, items [
 			if !m.RunsConfiguredTalos(ctx, servers[j]) {
 				return
 			}
-			item.Next = "it still runs as a node, perhaps with pods. Assign it to its cluster again, or power it off"
+			item.Next = "it is still a running node, possibly with pods. Reassign it to its cluster, or power it off"
 			if item.Kind == client.IdleServer {
 				item.Kind = client.DetachedNode
 			}

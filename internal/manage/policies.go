@@ -63,7 +63,7 @@ func newPolicy(settings client.Policy) (p fleet.Policy, err error) {
 }
 
 func ownCanaryError(c fleet.Cluster) error {
-	return fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("name another cluster, or nodes that go first")
+	return fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("specify another cluster, or canary nodes")
 }
 
 // PolicySettings converts p back to the settings that SetPolicy takes.

@@ -37,7 +37,7 @@ type Purchase struct {
 func (m *Manager) PoolPurchase(ctx context.Context, driver provider.Driver, c fleet.Cluster, g fleet.WorkerGroup) (Purchase, error) {
 	cloud, ok := driver.(provider.CloudDriver)
 	if !ok {
-		return Purchase{}, fleet.Errorf(fleet.Invalid, "a node pool needs a Hetzner Cloud project")
+		return Purchase{}, fleet.Errorf(fleet.Invalid, "a node pool requires a Hetzner Cloud project")
 	}
 	prefix := c.Name + "-" + g.Name
 	highest, err := m.Store.HighestNumber(ctx, prefix)

@@ -25,10 +25,10 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, serverID 
 		loss, reason := fleet.LostRecord{}, ""
 		if !lostAt.IsZero() {
 			loss = s.NewLostRecord(lostAt)
-			reason = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
+			reason = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you reinstall it"
 		}
 		previous := t.Records().Layer(fleet.ScopeServer, s.ID)
-		return &patches.PendingWrite{Action: "free server " + s.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "unassign server " + s.Name, Write: func(e *store.Edit) error {
 			if err := writeServerLayer(ctx, e, actor, previous, fleet.Contents{}, true); err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, serverID 
 			if err := e.SetLost(ctx, s.ID, loss); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, "server.assign", "server", s.ID, s.Name+" has left its cluster, and is free")
+			return e.Audit(ctx, actor, "server.assign", "server", s.ID, s.Name+" has left its cluster and is unassigned")
 		}}, nil
 	})
 }

@@ -79,8 +79,8 @@ func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, serve
 			return nil, err
 		}
 		if s.IsNode() && s.Assignment != plan.Assignment {
-			return nil, fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("see what it is: %s", fleet.Command("server show", s.Ref()))
+			return nil, fleet.Errorf(fleet.Refused, "server %s is a running node of its cluster", s.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("inspect it: %s", fleet.Command("server show", s.Ref()))
 		}
 		pending := &patches.PendingWrite{Action: "assign server " + s.Name, Write: func(*store.Edit) error { return nil }}
 		if s.IsNode() { // already assigned and installed
@@ -129,28 +129,28 @@ func checkReplacement(oldServer, replacement fleet.Server, c fleet.Cluster, req 
 	a, chooseAnother := replacement.Assignment, fleet.Advicef("choose another server: %s", fleet.Command("server list", "", "--unassigned"))
 	switch {
 	case oldServer.ID == replacement.ID:
-		return fleet.Errorf(fleet.Invalid, "server %s cannot take its own place", replacement.Name).WithHint("%s", chooseAnother)
+		return fleet.Errorf(fleet.Invalid, "server %s cannot replace itself", replacement.Name).WithHint("%s", chooseAnother)
 	case replacement.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of a cluster", replacement.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", chooseAnother)
+		return fleet.Errorf(fleet.Refused, "server %s is a running node of a cluster", replacement.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", chooseAnother)
 	case replacement.IsUnadopted() && !replacement.WasNode():
-		return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node that was not installed here", replacement.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it over: %s. Or %s", fleet.Command("server adopt", replacement.Ref()), chooseAnother)
+		return fleet.Errorf(fleet.Refused, "server %s already runs Talos, as a node that this manager did not install", replacement.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("adopt it: %s. Or %s", fleet.Command("server adopt", replacement.Ref()), chooseAnother)
 	case !replacement.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", replacement.Name).WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("%s", chooseAnother)
 	case a.Assigned() && a.ClusterID != c.ID:
 		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster", replacement.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("take it out of that first: %s. Or %s", fleet.UnassignCommand(replacement.Ref()), chooseAnother)
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("detach it first: %s. Or %s", fleet.UnassignCommand(replacement.Ref()), chooseAnother)
 	case a.Assigned() && a.Role != oldServer.Assignment.Role:
-		return fleet.Errorf(fleet.Refused, "server %s is assigned as a %s, and %s is a %s", replacement.Name, a.Role, oldServer.Name, oldServer.Assignment.Role).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("assign it again: %s", fleet.Command("server assign", replacement.Ref(), "--role", string(oldServer.Assignment.Role)))
+		return fleet.Errorf(fleet.Refused, "server %s is assigned as a %s, but %s is a %s", replacement.Name, a.Role, oldServer.Name, oldServer.Assignment.Role).
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("reassign it: %s", fleet.Command("server assign", replacement.Ref(), "--role", string(oldServer.Assignment.Role)))
 	case replacement.Architecture != oldServer.Architecture:
-		return fleet.Errorf(fleet.Refused, "server %s has %s processors, and %s has %s: pods may not run there", replacement.Name, replacement.Architecture, oldServer.Name, oldServer.Architecture).
-			WithHint("%s. If they run on both, add it to the cluster as one more node: %s", chooseAnother, fleet.Command("server assign", replacement.Ref(), "--cluster", c.Name, "--role", string(oldServer.Assignment.Role)))
+		return fleet.Errorf(fleet.Refused, "server %s has %s CPUs, but %s has %s: pods may not run there", replacement.Name, replacement.Architecture, oldServer.Name, oldServer.Architecture).
+			WithHint("%s. If they run on both, add it to the cluster as an additional node: %s", chooseAnother, fleet.Command("server assign", replacement.Ref(), "--cluster", c.Name, "--role", string(oldServer.Assignment.Role)))
 	case c.VSwitchID != "" && replacement.Provider == fleet.HetznerRobot && replacement.VSwitchID != c.VSwitchID && oldServer.VSwitchID == c.VSwitchID:
 		return fleet.Errorf(fleet.Refused, "server %s is not in the vSwitch of cluster %s", replacement.Name, c.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("move it there first: %s", fleet.Command("server vswitch", replacement.Ref(), c.VSwitchID))
 	case req.KeepAddress && oldServer.Assignment.PrivateIP == "":
-		return fleet.Errorf(fleet.Invalid, "server %s has no private address that could be kept", oldServer.Name).WithHint("leave that out")
+		return fleet.Errorf(fleet.Invalid, "server %s has no private address to keep", oldServer.Name).WithHint("omit that option")
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (r *Replacement) inheritAssignment(oldServer, replacement fleet.Server, c f
 		a.InstallDisk = old.InstallDisk
 	}
 	if a.EphemeralDisk == "" && old.EphemeralDisk != "" {
-		r.warnf("%s keeps the data of its pods on a disk of its own. %s keeps it on the disk of Talos, unless you choose another one first: %s",
+		r.warnf("%s stores pod data on a separate disk. %s will use the system disk, unless you select another first: %s",
 			oldServer.Name, replacement.Name, fleet.Command("server assign", replacement.Ref(), "--cluster", c.Name, "--role", string(old.Role), "--ephemeral-disk", "wwid:ID"))
 	}
 	r.Assignment = a
@@ -213,7 +213,7 @@ func (r *Replacement) inheritLayer(records *store.Records, oldServer, replacemen
 		if i < 0 {
 			return false
 		}
-		r.warnf("%s of %s names %s, which is true of %s alone: write one for %s if it needs that", what, oldServer.Name, identifiers[i], oldServer.Name, replacement.Name)
+		r.warnf("%s of %s refers to %s, which is specific to %s: create one for %s if needed", what, oldServer.Name, identifiers[i], oldServer.Name, replacement.Name)
 		return true
 	}
 

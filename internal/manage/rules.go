@@ -118,9 +118,9 @@ func ruleEventText(r, old fleet.Rule) string {
 	case r.Off == old.Off:
 		return text
 	case r.Off:
-		return text + ": switched off"
+		return text + ": disabled"
 	}
-	return text + ": switched on"
+	return text + ": enabled"
 }
 
 // normalizeRule validates r, resolves its cluster reference to an ID, and scopes its name.

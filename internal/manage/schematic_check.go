@@ -135,7 +135,7 @@ func (m *Manager) checkSchematicBuildable(ctx context.Context, subject string, s
 	subject += " with schematic " + s.Name
 
 	if parts.Overlay.Name != "" && arch == fleet.AMD64 {
-		return fleet.Errorf(fleet.Invalid, "%s: its overlay %s is for boards with arm64, and this is %s", subject, parts.Overlay.Name, arch).
+		return fleet.Errorf(fleet.Invalid, "%s: its overlay %s is for arm64 boards, but this is %s", subject, parts.Overlay.Name, arch).
 			WithHint("use a schematic without an overlay")
 	}
 	r, err := m.Factory.CheckSupport(ctx, parts, version)

@@ -91,8 +91,8 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 // checkSchematicChange fails if the schematic has changed since its editor read it, or if an install is using it.
 func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schematic, readYAML, baseID, newYAML string) error {
 	if id := m.FactoryID(current.YAML); current.YAML != readYAML || baseID != "" && baseID != id {
-		return fleet.Errorf(fleet.Conflict, "schematic %s was changed meanwhile; now it is %.12s", current.Name, id).
-			WithHint("look at it again: %s", fleet.Command("schematic show", current.Name))
+		return fleet.Errorf(fleet.Conflict, "schematic %s was modified concurrently; it is now %.12s", current.Name, id).
+			WithHint("review it again: %s", fleet.Command("schematic show", current.Name))
 	}
 	if m.FactoryID(newYAML) == m.FactoryID(current.YAML) {
 		return nil
@@ -108,7 +108,7 @@ func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schema
 	for _, o := range busy {
 		if i := slices.IndexFunc(users, func(u schematicUser) bool { return slices.Contains(u.servers, o.ServerID) }); i >= 0 {
 			return fleet.Errorf(fleet.Conflict, "schematic %s: a server of %s is being installed with it", current.Name, users[i].name).
-				WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", o.ID))
+				WithHint("wait for it, or cancel it first: %s", fleet.Command("operation cancel", o.ID))
 		}
 	}
 	return nil

@@ -55,8 +55,8 @@ func (m *Manager) checkRename(ctx context.Context, s fleet.Server, name string) 
 		return nil
 	}
 	if s.Hostname() == s.Name && s.State != fleet.Known && s.State != fleet.Broken {
-		return fleet.Errorf(fleet.Refused, "server %s is a node of that name", s.Name).
-			WithHint("to change the name of a node, install it again")
+		return fleet.Errorf(fleet.Refused, "server %s is a running node with that name", s.Name).
+			WithHint("to rename a node, reinstall it")
 	}
 	renamed := s
 	renamed.Name = name
@@ -66,7 +66,7 @@ func (m *Manager) checkRename(ctx context.Context, s fleet.Server, name string) 
 	}
 	for _, other := range others {
 		if other.ID != s.ID && other.Hostname() == renamed.Hostname() {
-			return fleet.Errorf(fleet.Conflict, "server %s: the node name %q is that of server %s (%s) in the same cluster", s.Name, renamed.Hostname(), other.Name, other.ID).
+			return fleet.Errorf(fleet.Conflict, "server %s: the node name %q is used by server %s (%s) in the same cluster", s.Name, renamed.Hostname(), other.Name, other.ID).
 				WithHint("choose another name")
 		}
 	}

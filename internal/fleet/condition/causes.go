@@ -230,7 +230,7 @@ func (d *diagnosis) newCause(kind Kind, group string, began time.Time, serverIDs
 func describeFault(f fleet.Fault) string {
 	switch {
 	case f.Check == fleet.FaultEndpoint: // its reason ends with a command line
-		return "The endpoint does not answer"
+		return "The endpoint is unreachable"
 	case f.Node != "":
 		return f.Node + ": " + f.Reason
 	}
@@ -258,7 +258,7 @@ func (d *diagnosis) withRunningRemedy(c Cause) Cause {
 // withOperation returns c as it is shown while op applies a remedy.
 func (c Cause) withOperation(op fleet.Operation) Cause {
 	c.Level, c.OperationID, c.Remedies = Working, op.ID, []Remedy{showOperation(op.ID, "Watch")}
-	c.Meaning = fmt.Sprintf("The %s that %s started is running.", verb.ByKind(op.Kind).Noun, op.Actor)
+	c.Meaning = fmt.Sprintf("The %s started by %s is in progress.", verb.ByKind(op.Kind).Noun, op.Actor)
 	return c
 }
 

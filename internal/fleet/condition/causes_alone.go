@@ -19,8 +19,8 @@ type AloneRun struct {
 func (s *Snapshot) aloneCause(run AloneRun) Cause {
 	c := Cause{
 		ID: aloneIDPrefix + run.ID, Kind: KindAlone, Level: Attention, OperationID: run.TargetID, Began: run.At,
-		Impact: "was changed without a second person", Fact: run.Text, Meaning: "The audit log has marked it. This note goes away after a day.",
-		Remedies: []Remedy{showOperation(run.TargetID, "See what was done")},
+		Impact: "had a break-glass override", Fact: run.Text, Meaning: "It is flagged in the audit log. This notice expires after a day.",
+		Remedies: []Remedy{showOperation(run.TargetID, "View operation")},
 	}
 	for _, cluster := range s.Clusters {
 		if cluster.ID == run.ClusterID {

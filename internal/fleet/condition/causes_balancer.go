@@ -25,17 +25,17 @@ func (d *diagnosis) balancerCauses() []Cause {
 	c.Since = status.Health.Since
 	c.raise(c.ID, status.Gone && isEndpoint)
 	c.Remedies = []Remedy{
-		newRemedy("Use another load balancer", "", fleet.Command("cluster update", cluster.Name, "--load-balancer", fleet.NamePlaceholder)),
+		newRemedy("Change load balancer", "", fleet.Command("cluster update", cluster.Name, "--load-balancer", fleet.NamePlaceholder)),
 	}
 	if !status.Gone {
 		c.Fact, c.Meaning = "Load balancer "+cluster.LoadBalancer+" has had a problem", fleet.AsSentence(status.Health.Reason)
 		return []Cause{c}
 	}
 
-	c.Code, c.Fact, c.Meaning = Degraded, "Load balancer "+cluster.LoadBalancer+" has been gone", "Hetzner does not list it any more."
+	c.Code, c.Fact, c.Meaning = Degraded, "Load balancer "+cluster.LoadBalancer+" has been missing", "Hetzner no longer lists it."
 	if isEndpoint {
 		c.Impact, c.Meaning = impactNoEndpoint, c.Meaning+" Its address is the cluster's endpoint, so the endpoint must change too."
-		c.Remedies = append(c.Remedies, newRemedy("Change the endpoint", "No node reboots.", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443")))
+		c.Remedies = append(c.Remedies, newRemedy("Change endpoint", "No node reboots.", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443")))
 	}
 	return []Cause{c}
 }

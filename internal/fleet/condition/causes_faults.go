@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	impactNoEndpoint = "runs, but kubectl cannot connect"
-	impactForNow     = "works, for now"
+	impactNoEndpoint = "is up, but kubectl cannot connect"
+	impactForNow     = "is at risk"
 	dateLayout       = "2 January 2006"
 )
 
@@ -69,15 +69,15 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 
 	switch detail := first.Detail; {
 	case first.Check == fleet.FaultEndpoint:
-		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has not answered", first.Since
-		c.Meaning = "The control planes answer, so the address does not lead to them. Check its DNS record or load balancer."
-		c.Remedies = []Remedy{newRemedy("Change the endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
+		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has been unreachable", first.Since
+		c.Meaning = "The control planes are reachable, so the address does not route to them. Check its DNS record or load balancer."
+		c.Remedies = []Remedy{newRemedy("Change endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
 	case strings.HasPrefix(first.Check, fleet.FaultGroup+" "):
 		c.isPoolHold, c.Fact, c.Remedies = true, describeFault(first), d.remediesOfHint(first)
 	case first.Check == fleet.FaultTaint:
 		d.describeUninitialized(&c, first, nodes)
 	case first.Check == fleet.FaultManifest:
-		c.Kind, c.Code, c.Impact, c.Fact = KindManifest, Degraded, "works, but lacks objects", describeFault(first)
+		c.Kind, c.Code, c.Impact, c.Fact = KindManifest, Degraded, "is missing objects", describeFault(first)
 		c.Meaning = "Talos keeps retrying, and may not create the objects that follow. Fix or remove the patch, then apply."
 		c.Remedies = d.remediesOfHint(first)
 	case first.Check == fleet.FaultCordon:
@@ -87,25 +87,25 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 	case detail.Code == fleet.DiskFilling:
 		d.describeDisks(&c, faults, nodes)
 	case detail.Code == fleet.DatabaseLarge:
-		c.Kind, c.Impact, c.Fact, c.Meaning = KindDatabase, impactForNow, "The database of etcd is almost full", describeDatabaseSize(detail)
+		c.Kind, c.Impact, c.Fact, c.Meaning = KindDatabase, impactForNow, "The etcd database is almost full", describeDatabaseSize(detail)
 		c.Remedies = []Remedy{defragment(d.cluster.Name)}
 	case detail.Code == fleet.CAExpiring:
 		d.describeCA(&c, first)
 	case detail.Code == fleet.CertExpiring:
 		c.Kind, c.Impact = KindCertificate, impactForNow
 		c.Fact = "The certificate of " + detail.Name + " on " + listNames(nodes) + " " + d.describeExpiry(detail.At)
-		c.Meaning, c.Remedies = "It was not renewed in time. Clients refuse an expired certificate.", d.remediesOfHint(first)
+		c.Meaning, c.Remedies = "It was not renewed in time. Clients reject expired certificates.", d.remediesOfHint(first)
 	case detail.Code == fleet.BackupOverdue:
 		d.describeOverdueBackup(&c, detail.At)
 	case detail.Code == fleet.RestoreTestFailed || detail.Code == fleet.RestoreTestOverdue:
 		d.describeRestoreTest(&c, first)
 	case detail.Code == fleet.LostServerRuns:
-		c.Kind, c.Impact, c.Fact, c.Since = KindLostRuns, "is at risk", detail.Name+" was given up as lost, and has been running again", first.Since
-		c.Meaning, c.Remedies = joinSentences(fleet.AsSentence(detail.Text), "Keep it off until its disks are wiped."), d.remediesOfHint(first)
+		c.Kind, c.Impact, c.Fact, c.Since = KindLostRuns, "is at risk", detail.Name+" was declared lost, but has been running again", first.Since
+		c.Meaning, c.Remedies = joinSentences(fleet.AsSentence(detail.Text), "Keep it powered off until its disks are wiped."), d.remediesOfHint(first)
 	default:
 		c.Fact, c.Remedies = describeFault(first), d.remediesOfHint(first)
 		if len(nodes) > 1 {
-			c.Meaning = listNames(nodes) + " have this problem."
+			c.Meaning = listNames(nodes) + " are affected."
 		}
 	}
 	return c
@@ -127,10 +127,10 @@ func (d *diagnosis) remediesOfHint(f fleet.Fault) []Remedy {
 func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []string) {
 	count := len(nodes)
 	c.Kind, c.Fact, c.Since = KindCordoned, namesHave(nodes)+" been cordoned", faults[0].Since
-	c.Impact = "works, but " + fleet.Plural(count, "one node is", fmt.Sprint(count, " nodes are")) + " idle"
-	c.Meaning = fleet.Plural(count, "It takes", "They take") + " no new pods."
+	c.Impact = "is up, but " + fleet.Plural(count, "one node is", fmt.Sprint(count, " nodes are")) + " cordoned"
+	c.Meaning = fleet.Plural(count, "It accepts", "They accept") + " no new pods."
 	if op := d.Latest[faults[0].ServerID]; op != nil && count == 1 && c.Since.After(op.CreatedAt) && !c.Since.After(op.FinishedAt) {
-		c.Meaning = op.Actor + " cordoned it, and it has taken no new pods since."
+		c.Meaning = op.Actor + " cordoned it, so it accepts no new pods."
 	}
 	if len(c.ServerIDs) == 0 {
 		c.Remedies = d.remediesOfHint(faults[0])
@@ -145,8 +145,8 @@ func (d *diagnosis) describeFirewall(c *Cause, faults []fleet.Fault, nodes []str
 	if len(nodes) < len(faults) {
 		subject, c.Code = "its control planes", Degraded
 	}
-	c.Kind, c.Fact, c.Since = KindFirewall, "Talos Manager has not reached "+subject, faults[0].Since
-	c.Meaning = "Kubernetes sees nothing wrong, so a firewall probably blocks Talos Manager. Open port 50000 for it."
+	c.Kind, c.Fact, c.Since = KindFirewall, "Talos Manager has been unable to reach "+subject, faults[0].Since
+	c.Meaning = "Kubernetes reports no problem, so a firewall probably blocks Talos Manager. Open port 50000 for it."
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	d.nameFirewall(c)
 }
@@ -157,13 +157,13 @@ func (d *diagnosis) nameFirewall(c *Cause) {
 	if !isOn {
 		return
 	}
-	show := newRemedy("Look at the firewall", "", fleet.Command("cluster firewall", d.cluster.Name))
+	show := newRemedy("View firewall", "", fleet.Command("cluster firewall", d.cluster.Name))
 	if address == "" {
 		c.Remedies = append(c.Remedies, show)
 		return
 	}
-	c.Meaning = "The cluster's firewall does not let in " + address + ", a new address of Talos Manager. The cluster may be healthy. " +
-		"Run Talos Manager at an address that is let in: it then adds the new one."
+	c.Meaning = "The cluster's firewall does not allow " + address + ", a new address of Talos Manager. The cluster may be healthy. " +
+		"Run Talos Manager from an allowed address, and it will add the new one."
 	c.Remedies = append([]Remedy{show}, c.Remedies...)
 }
 
@@ -171,29 +171,29 @@ func (d *diagnosis) describeDisks(c *Cause, faults []fleet.Fault, nodes []string
 	fullest := slices.MaxFunc(faults, func(a, b fleet.Fault) int { return a.Detail.Percent - b.Detail.Percent })
 	c.Kind, c.Impact = KindDisk, impactForNow
 	c.Fact = fmt.Sprintf(fleet.Plural(len(nodes), "The disk of %s is %d %% full", "The disks of %s are up to %d %% full"), listNames(nodes), fullest.Detail.Percent)
-	c.Meaning = "That is its file system " + fullest.Detail.Name + "."
+	c.Meaning = "The affected file system is " + fullest.Detail.Name + "."
 	if fullest.Detail.Name == "/var" {
-		c.Meaning = "At 90 %, Kubernetes begins to stop pods there."
+		c.Meaning = "At 90 %, Kubernetes starts evicting pods."
 	}
 	s := d.Servers[fullest.ServerID]
-	c.Remedies = []Remedy{showServer(s.Ref()), newRemedy("Move the pods of "+s.Name+" away", "The node stays, but takes no new pods.", fleet.Command("server drain", s.Ref()))}
+	c.Remedies = []Remedy{showServer(s.Ref()), newRemedy("Drain "+s.Name, "Evicts its pods and cordons the node.", fleet.Command("server drain", s.Ref()))}
 }
 
 func (d *diagnosis) describeCA(c *Cause, f fleet.Fault) {
-	c.Kind, c.Impact, c.Fact = KindCertificate, impactForNow, "The certificate authority of "+f.Detail.Name+" "+d.describeExpiry(f.Detail.At)
-	c.Meaning, c.Remedies = "From then on, nothing that it has signed is accepted.", d.remediesOfHint(f)
+	c.Kind, c.Impact, c.Fact = KindCertificate, impactForNow, "The CA of "+f.Detail.Name+" "+d.describeExpiry(f.Detail.At)
+	c.Meaning, c.Remedies = "After that, every certificate it signed is rejected.", d.remediesOfHint(f)
 	if len(c.Remedies) == 0 {
-		c.Meaning += " Talos cannot rotate this one: move to a new cluster."
+		c.Meaning += " Talos cannot rotate this CA: migrate to a new cluster."
 		return
 	}
-	c.Remedies[0].Label, c.Remedies[0].Note = "Rotate it", "No node reboots."
+	c.Remedies[0].Label, c.Remedies[0].Note = "Rotate CA", "No node reboots."
 }
 
 func (d *diagnosis) describeExpiry(at time.Time) string {
 	if at.Before(d.Now) {
-		return "ended on " + at.UTC().Format(dateLayout)
+		return "expired on " + at.UTC().Format(dateLayout)
 	}
-	return "ends on " + at.UTC().Format(dateLayout)
+	return "expires on " + at.UTC().Format(dateLayout)
 }
 
 // describeOverdueBackup describes a missing backup. It absorbs the failed backup operation, whose error is the reason.
@@ -204,7 +204,7 @@ func (d *diagnosis) describeOverdueBackup(c *Cause, last time.Time) {
 	}
 	c.Remedies = []Remedy{
 		newRemedy("Back up now", "", fleet.Command("cluster backup now", d.cluster.Name)),
-		newRemedy("Change where backups go", "", fleet.Command("cluster backup plan", d.cluster.Name)),
+		newRemedy("Change backup destination", "", fleet.Command("cluster backup plan", d.cluster.Name)),
 	}
 	for _, op := range d.Stopped {
 		if op.ClusterID == d.cluster.ID && c.Remedies[0].starts(op) && op.State == fleet.Failed {
@@ -214,7 +214,7 @@ func (d *diagnosis) describeOverdueBackup(c *Cause, last time.Time) {
 }
 
 func (d *diagnosis) describeRestoreTest(c *Cause, f fleet.Fault) {
-	c.Kind, c.Meaning = KindBackup, "Only a restore test shows that a backup can bring the cluster back."
+	c.Kind, c.Meaning = KindBackup, "Only a restore test proves that a backup is usable."
 	switch {
 	case f.Detail.Code == fleet.RestoreTestFailed:
 		c.Fact, c.Meaning = "The last restore test failed", fleet.AsSentence(f.Detail.Text)
@@ -226,6 +226,6 @@ func (d *diagnosis) describeRestoreTest(c *Cause, f fleet.Fault) {
 	}
 	c.Remedies = d.remediesOfHint(f)
 	for i := range c.Remedies {
-		c.Remedies[i].Label = "Run a restore test"
+		c.Remedies[i].Label = "Run restore test"
 	}
 }

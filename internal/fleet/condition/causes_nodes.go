@@ -184,7 +184,7 @@ func (d *diagnosis) nodeCauses() (all []Cause) {
 			continue
 		}
 		c := d.describeNodes(nodes, effects)
-		c.Code, c.Impact = Degraded, "works, with "+fleet.Plural(len(nodes), "one node", fmt.Sprint(len(nodes), " nodes"))+" fewer"
+		c.Code, c.Impact = Degraded, "is running with "+fleet.Plural(len(nodes), "one node", fmt.Sprint(len(nodes), " nodes"))+" fewer"
 		endpointFails := d.cluster.Health.Endpoint.Failing() || slices.ContainsFunc(effects, hasCheck(fleet.FaultEndpoint))
 		mayServeAPI := (c.Kind == KindNotReady || c.Kind == KindLate) && !nodes[0].silent
 		switch {
@@ -236,23 +236,23 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	names, count := hostnames(nodes), len(nodes)
 	switch c.Kind {
 	case KindOff:
-		c.Fact, c.Remedies = namesHave(names)+" been off", []Remedy{switchOn(nodes)}
+		c.Fact, c.Remedies = namesHave(names)+" been powered off", []Remedy{switchOn(nodes)}
 		if first.shutDown {
-			c.Meaning = first.op.Actor + " switched " + fleet.Plural(count, "it", "them") + " off."
+			c.Meaning = first.op.Actor + " powered " + fleet.Plural(count, "it", "them") + " off."
 		}
 	case KindSilent:
-		c.Fact, c.Meaning, c.Remedies = namesHave(names)+" not answered", explainSilence(nodes), silentRemedies(nodes)
+		c.Fact, c.Meaning, c.Remedies = namesHave(names)+" been unreachable", explainSilence(nodes), silentRemedies(nodes)
 	case KindGone:
-		c.Fact, c.Since = namesHave(names)+" been gone", first.MissingAt
-		c.Meaning = "Hetzner does not list " + fleet.Plural(count, "it", "them") + " any more."
+		c.Fact, c.Since = namesHave(names)+" been missing", first.MissingAt
+		c.Meaning = "Hetzner no longer lists " + fleet.Plural(count, "it", "them") + "."
 		c.Remedies = append([]Remedy{syncAccounts()}, giveUpRemedies(first.Server)...)
 	case KindLost:
-		c.Fact, c.Since = listNames(names)+fleet.Plural(count, " was", " were")+" given up as lost", time.Time{}
-		c.Meaning = fleet.Plural(count, "It must not start from its disks again.", "They must not start from their disks again.")
+		c.Fact, c.Since = listNames(names)+fleet.Plural(count, " was", " were")+" declared lost", time.Time{}
+		c.Meaning = fleet.Plural(count, "It must not boot from its disks again.", "They must not boot from their disks again.")
 		c.Remedies = append(rescueRemedies(first), giveUpRemedies(first.Server)...)
 	case KindInRescue:
 		c.Fact, c.Meaning = namesHave(names)+" been in the rescue system", first.op.Actor+" started it."
-		c.Remedies = []Remedy{newRemedy("Start Talos on "+first.Name, "", fleet.Command("server boot", first.Ref()))}
+		c.Remedies = []Remedy{newRemedy("Boot Talos on "+first.Name, "", fleet.Command("server boot", first.Ref()))}
 	case KindService:
 		describeService(&c, nodes)
 	case KindNotReady:
@@ -275,13 +275,13 @@ func explainSilence(nodes []downNode) string {
 	count := len(nodes)
 	switch {
 	case slices.ContainsFunc(nodes[0].symptoms, hasCode(fleet.OtherCluster)):
-		return "A node of another cluster answers at the address of " + nodes[0].Hostname() + "."
+		return "A node of another cluster responds at the address of " + nodes[0].Hostname() + "."
 	case slices.ContainsFunc(nodes, func(n downNode) bool {
 		return n.Power != fleet.PowerOn || n.State != fleet.Unhealthy || n.Provider == fleet.Manual
 	}):
-		return fleet.Plural(count, "It is off or hangs, or its network is cut.", "They are off or hang, or their network is cut.")
+		return fleet.Plural(count, "It is powered off, hung or disconnected.", "They are powered off, hung or disconnected.")
 	}
-	return "Hetzner says that " + fleet.Plural(count, "it is on. So it hangs, or its network is cut.", "they are on. So they hang, or their network is cut.")
+	return "Hetzner reports that " + fleet.Plural(count, "it is powered on, so it is hung or disconnected.", "they are powered on, so they are hung or disconnected.")
 }
 
 // describeRecentChange names who applied settings to a node just before it failed, or returns "".
@@ -289,7 +289,7 @@ func describeRecentChange(n downNode) string {
 	if !verb.ByKind(n.op.Kind).AppliesSettings || n.since.Sub(n.op.FinishedAt).Abs() > maxDetectionDelay {
 		return ""
 	}
-	return n.op.Actor + " changed the settings of " + n.Hostname() + " just before."
+	return n.op.Actor + " changed the machine config of " + n.Hostname() + " shortly before."
 }
 
 func describeService(c *Cause, nodes []downNode) {
@@ -306,7 +306,7 @@ func describeNotReady(c *Cause, nodes []downNode) {
 	c.Remedies = []Remedy{showLogs(first.Ref(), "kubelet"), reboot(nodes)}
 	if slices.ContainsFunc(first.symptoms, hasCode(fleet.NotRegistered)) {
 		c.Meaning = "Kubernetes has no node named " + first.Hostname() + ". A kubelet registers only when it starts."
-		c.Remedies[0] = newRemedy("Restart its kubelet", "Pods keep running.", fleet.Command("node service", first.Ref(), "restart", "kubelet"))
+		c.Remedies[0] = newRemedy("Restart kubelet", "Pods keep running.", fleet.Command("node service", first.Ref(), "restart", "kubelet"))
 	}
 }
 
@@ -327,8 +327,8 @@ func describeLate(c *Cause, first downNode, names []string) {
 	op, planned := first.op, plannedDuration(first.op)
 	c.Fact, c.OperationID = namesHave(names)+" been down", op.ID
 	c.Meaning = joinSentences(
-		fmt.Sprintf("The %s takes longer than the %s of its plan.", verb.ByKind(op.Kind).Noun, fleet.FormatDuration(planned)), fleet.AsSentence(DescribeProgress(op)))
-	c.Remedies = []Remedy{showOperation(op.ID, "See what it waits for")}
+		fmt.Sprintf("The %s is taking longer than the estimated %s.", verb.ByKind(op.Kind).Noun, fleet.FormatDuration(planned)), fleet.AsSentence(DescribeProgress(op)))
+	c.Remedies = []Remedy{showOperation(op.ID, "View progress")}
 }
 
 func describeRecovery(c Cause, first downNode, names []string, switchesOff bool) Cause {

@@ -35,7 +35,7 @@ func (s *Snapshot) stopKey(op fleet.Operation) string {
 func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	first := ops[0]
 	c := Cause{
-		ID: fmt.Sprintf("operation/%08x", crc32.ChecksumIEEE([]byte(s.stopKey(first)))), Level: Attention, OperationID: first.ID, Impact: "waits for you",
+		ID: fmt.Sprintf("operation/%08x", crc32.ChecksumIEEE([]byte(s.stopKey(first)))), Level: Attention, OperationID: first.ID, Impact: "needs attention",
 	}
 	if i := slices.IndexFunc(s.Clusters, func(c fleet.Cluster) bool { return c.ID == first.ClusterID }); i >= 0 {
 		c.ClusterID, c.Cluster = first.ClusterID, s.Clusters[i].Name
@@ -59,18 +59,18 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 		subject += " of " + listNames(names)
 	}
 	if first.State == fleet.Asking {
-		c.Kind, c.Code, c.Fact, c.Since, c.Meaning = KindQuestion, Asks, subject+" has been waiting for an answer", c.Began, first.Question.Title
-		c.Remedies = []Remedy{showOperation(first.ID, fleet.Plural(len(ops), "Answer", "Answer "+pronoun(len(ops))))}
+		c.Kind, c.Code, c.Fact, c.Since, c.Meaning = KindQuestion, Asks, subject+" has been waiting for input", c.Began, first.Question.Title
+		c.Remedies = []Remedy{showOperation(first.ID, fleet.Plural(len(ops), "Respond", "Respond to "+pronoun(len(ops))))}
 		if verb.AwaitsApproval(first) {
-			c.Impact, c.Fact = "waits for a second person", subject+" has been waiting for a yes"
-			c.Remedies = []Remedy{showOperation(first.ID, "See what is asked")}
+			c.Impact, c.Fact = "is awaiting approval", subject+" has been awaiting approval"
+			c.Remedies = []Remedy{showOperation(first.ID, "Review request")}
 		}
 		return c
 	}
 
-	c.Kind, c.Code, c.Fact = KindStopped, Stopped, subject+" stopped"
+	c.Kind, c.Code, c.Fact = KindStopped, Stopped, subject+" failed"
 	if first.Step != "" {
-		c.Fact += " at “" + first.Step + "”"
+		c.Fact += " at “" + verb.StepTitle(first.Step) + "”"
 	}
 	c.Meaning = fleet.AsSentence(strings.TrimPrefix(first.Error, "server "+s.Servers[first.ServerID].Name+": "))
 	if len(ops) > 1 {
@@ -78,7 +78,7 @@ func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	}
 	c.Remedies = s.stopRemedies(ops)
 	if parent, stopped := s.stoppedOperation(first.ParentID); stopped && parent.State == fleet.Asking {
-		c.Code, c.Remedies = Asks, slices.Insert(c.Remedies, 0, showOperation(parent.ID, "Decide how to continue"))
+		c.Code, c.Remedies = Asks, slices.Insert(c.Remedies, 0, showOperation(parent.ID, "Choose next step"))
 	}
 	return c
 }
@@ -96,13 +96,13 @@ func (s *Snapshot) stoppedOperation(id string) (fleet.Operation, bool) {
 func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 	first := ops[0]
 	if len(ops) > 1 && retryWipes(first) {
-		return []Remedy{showOperation(first.ID, "See where they stopped")}
+		return []Remedy{showOperation(first.ID, "View failures")}
 	}
 	if len(ops) > 1 {
 		ids := lists.Map(ops, func(op fleet.Operation) string { return op.ID })
 		return []Remedy{
 			newRemedy("Retry "+pronoun(len(ops)), "", fleet.Command("operation retry", first.ID)).forServers(ids),
-			showOperation(first.ID, "See where they stopped"),
+			showOperation(first.ID, "View failures"),
 		}
 	}
 	var repairs, others []Remedy
@@ -118,7 +118,7 @@ func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 	}
 	retry := newRemedy("Retry", "", fleet.Command("operation retry", first.ID))
 	if retryWipes(first) {
-		retry = showOperation(first.ID, "See where it stopped")
+		retry = showOperation(first.ID, "View failure")
 	} else if len(repairs) > 0 {
 		retry.Label = "Then retry"
 	}
@@ -147,19 +147,19 @@ func (s *Snapshot) wouldStartLostServer(v verb.Verb, r Remedy) bool {
 func accountCause(a fleet.Account) Cause {
 	c := Cause{
 		ID: "account/" + a.ID, Kind: KindAccount, Level: Attention, Since: a.ProblemSince, Began: a.ProblemSince,
-		Fact: "Listing the servers of account " + a.Name + " has failed", Meaning: fleet.AsSentence(a.Problem),
-		Remedies: []Remedy{newRemedy("Check the account", "", fleet.Command("account check", a.Name))},
+		Fact: "Listing the servers of account " + a.Name + " has been failing", Meaning: fleet.AsSentence(a.Problem),
+		Remedies: []Remedy{newRemedy("Check account", "", fleet.Command("account check", a.Name))},
 	}
 	if a.CheckedAt.After(a.ProblemSince) { // providers fail briefly now and then
 		c.raise(c.ID, false)
 	}
 	switch a.ProblemKind {
 	case fleet.Unavailable:
-		c.Kind, c.Fact, c.Effects = KindProviderAway, "Hetzner has not answered for account "+a.Name, []Note{{c.Meaning, a.ProblemSince}}
-		c.Meaning = "Clusters keep running. Servers cannot be switched or installed until it answers."
+		c.Kind, c.Fact, c.Effects = KindProviderAway, "Hetzner has been unreachable for account "+a.Name, []Note{{c.Meaning, a.ProblemSince}}
+		c.Meaning = "Clusters keep running. Power actions and installs are unavailable until it responds."
 	case fleet.Unauthorized, fleet.Forbidden:
-		c.Fact = "Hetzner has refused the login of account " + a.Name
-		c.Remedies = []Remedy{newRemedy("Enter a new login", "", fleet.Command("account rotate", a.Name))}
+		c.Fact = "Hetzner has rejected the credentials of account " + a.Name
+		c.Remedies = []Remedy{newRemedy("Update credentials", "", fleet.Command("account rotate", a.Name))}
 	}
 	if c.Since.IsZero() {
 		c.Fact = "The servers of account " + a.Name + " cannot be listed"

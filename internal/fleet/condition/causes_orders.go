@@ -18,8 +18,8 @@ func unknownServersCause(u UnknownServers) Cause {
 	c := Cause{
 		ID: "unknown-servers/" + u.AccountID, Kind: KindAccount, Level: Attention, Since: u.Since, Began: u.Since,
 		Fact:     "The manager has had no order for " + listNames(u.Names) + " of account " + u.Account,
-		Meaning:  "It has created such servers, and they cost money. Its database may have been restored. Groups order nothing in this account until each is taken over or deleted.",
-		Remedies: []Remedy{newRemedy("See what is left over", "", fleet.Command("account leftovers", u.Account))},
+		Meaning:  "The manager created these servers, and they are billed. Its database may have been restored. Node pools order nothing in this account until each is adopted or deleted.",
+		Remedies: []Remedy{newRemedy("View orphaned resources", "", fleet.Command("account leftovers", u.Account))},
 	}
 	c.raise(c.ID, false)
 	return c

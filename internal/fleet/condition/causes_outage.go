@@ -13,7 +13,7 @@ import (
 const (
 	outageGroup   = "outage" // a cluster has one outage at a time, whatever its reason
 	impactDown    = "is down"
-	outageMeaning = "Running pods keep running, but nothing new starts, moves or heals."
+	outageMeaning = "Existing pods keep running, but no pods are scheduled or replaced."
 )
 
 // outageCause returns why the cluster is down, and whether it is. A cluster that is down as planned has no cause.
@@ -40,7 +40,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 		c = d.fullDatabaseCause()
 	case h.Etcd.Failing():
 		c = d.newCause(KindDatabase, outageGroup, h.Etcd.Since, nil, d.takeFaults(hasCheck(fleet.FaultDatabase)))
-		c.Code, c.Impact, c.Fact, c.Meaning = NoQuorum, "takes no changes", h.Etcd.Reason, outageMeaning
+		c.Code, c.Impact, c.Fact, c.Meaning = NoQuorum, "rejects writes", h.Etcd.Reason, outageMeaning
 		c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	}
 	if c.Kind == "" {
@@ -139,7 +139,7 @@ func (d *diagnosis) unreachableCause(roots []downNode, effects []fleet.Fault) Ca
 		roots[i].kind = KindUnreachable
 	}
 	c := d.describeNodes(roots, effects)
-	c.Impact, c.Fact = "does not answer", "Talos Manager has not reached any of its nodes"
+	c.Impact, c.Fact = "is unreachable", "Talos Manager has been unable to reach any of its nodes"
 	c.Meaning = "The cluster may be healthy. Check the network and the firewall between it and Talos Manager before you restart a server."
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	d.nameFirewall(&c)
@@ -209,11 +209,11 @@ func describeNeed(missing, down int) string {
 func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int) []Remedy {
 	all := lists.Filter(c.Remedies, func(r Remedy) bool { return !r.LosesData })
 	if c.Kind == KindOff && len(lead) == 1 && len(roots) > 1 { // the text names other servers too
-		all[0].Label = "Switch on " + lead[0].Name
+		all[0].Label = "Power on " + lead[0].Name
 	}
 	if c.Kind == KindOff && missing == 1 && len(lead) > 1 {
 		one := switchOn(lead[:1])
-		one.Label, one.Note = "Switch on "+lead[0].Name+" only", "That is enough for etcd."
+		one.Label, one.Note = "Power on "+lead[0].Name+" only", "That restores etcd quorum."
 		all = append(all, one)
 	}
 	return append(all, d.restoreEtcd(roots))
@@ -221,12 +221,12 @@ func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int)
 
 func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 	r := newRemedy("Restore etcd", "", fleet.Command("cluster recover", d.cluster.Name))
-	r.Note = "Only if etcd cannot be repaired. It deletes the data of etcd on the control planes, and starts from a snapshot."
+	r.Note = "Only if etcd cannot be repaired. Deletes the etcd data on the control planes and restores a snapshot."
 	if len(lost) == 0 {
 		return r
 	}
 	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverRefs(lost), ","))
-	r.Note = fmt.Sprintf("Only if %s %s gone for good. You see first what is lost.", listNames(hostnames(lost)), fleet.Plural(len(lost), "is", "are"))
+	r.Note = fmt.Sprintf("Only if %s %s permanently lost. You can review the data loss first.", listNames(hostnames(lost)), fleet.Plural(len(lost), "is", "are"))
 	survivors := lists.Filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
 	if len(survivors) == 1 {
 		r.Label += " from " + survivors[0].Name
@@ -248,7 +248,7 @@ func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault)
 	}
 
 	c := d.newCause(KindNoAPI, outageGroup, since, nil, effects)
-	c.Fact, c.Since, c.Meaning = "The Kubernetes API has not answered", since, outageMeaning
+	c.Fact, c.Since, c.Meaning = "The Kubernetes API has been unreachable", since, outageMeaning
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	if i := slices.IndexFunc(effects, func(f fleet.Fault) bool { return f.Detail.Code == fleet.ServiceDown && f.Detail.Name == "etcd" }); i >= 0 {
 		c.Remedies = []Remedy{showLogs(d.Servers[effects[i].ServerID].Ref(), "etcd")}
@@ -266,12 +266,12 @@ func (d *diagnosis) fullDatabaseCause() Cause {
 	faults := d.takeFaults(hasCode(fleet.DatabaseFull, fleet.DatabaseLarge))
 	since := faults[slices.IndexFunc(faults, hasCode(fleet.DatabaseFull))].Since
 	c := d.newCause(KindDatabase, outageGroup, since, nil, faults)
-	c.Code, c.Impact, c.Fact, c.Since = NoQuorum, "takes no changes", "The database of etcd has been full", since
-	disarm := newRemedy("Clear the alarm", "etcd then takes changes again, if it has room.", fleet.Command("etcd alarms", d.cluster.Name, "--disarm"))
+	c.Code, c.Impact, c.Fact, c.Since = NoQuorum, "rejects writes", "The etcd database has been full", since
+	disarm := newRemedy("Disarm alarm", "etcd accepts writes again if it has space.", fleet.Command("etcd alarms", d.cluster.Name, "--disarm"))
 
 	i := slices.IndexFunc(faults, hasCode(fleet.DatabaseLarge))
 	if i < 0 { // defragmented, or its quota is smaller than the default
-		c.Meaning, c.Remedies = "etcd takes no changes until its alarm is cleared.", []Remedy{disarm, defragment(d.cluster.Name)}
+		c.Meaning, c.Remedies = "etcd rejects writes until its alarm is disarmed.", []Remedy{disarm, defragment(d.cluster.Name)}
 		return c
 	}
 	c.Meaning, c.Remedies = describeDatabaseSize(faults[i].Detail), []Remedy{defragment(d.cluster.Name), disarm}
@@ -279,7 +279,7 @@ func (d *diagnosis) fullDatabaseCause() Cause {
 }
 
 func describeDatabaseSize(db fleet.FaultDetail) string {
-	return fmt.Sprintf("It has %.1f GB, and defragmenting gives back %.1f GB.", float64(db.Size)/1e9, float64(db.Size-db.InUse)/1e9)
+	return fmt.Sprintf("It uses %.1f GB; defragmenting frees %.1f GB.", float64(db.Size)/1e9, float64(db.Size-db.InUse)/1e9)
 }
 
 // IsEndpointDown reports whether the cluster runs, but its endpoint does not answer.

@@ -19,7 +19,7 @@ func panicCause(p Panic) Cause {
 		ID: "panic", Kind: KindPanic, Level: Attention, Began: p.At,
 		Fact: fmt.Sprintf("The manager recovered from a panic in %q", p.Component),
 		Meaning: `This is a bug, and that task may not be working. Search the manager's log for "recovered a panic" ` +
-			"and report the stack trace. The alert ends an hour after the last panic.",
+			"and report the stack trace. The alert resolves an hour after the last panic.",
 	}
 	c.raise(c.ID, true)
 	return c

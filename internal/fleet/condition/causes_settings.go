@@ -70,8 +70,8 @@ func (d *diagnosis) newServersCause(kind Kind, servers []fleet.Server, since fun
 
 func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindSettings, servers, func(s fleet.Server) time.Time { return s.DriftedSince })
-	c.Fact = namesHave(names) + " run other settings than the saved ones"
-	c.Meaning = "A change was saved and not applied, or was made on the " + fleet.Plural(len(names), "node", "nodes") + " directly."
+	c.Fact = namesHave(names) + " had config drift"
+	c.Meaning = "A change was saved but not applied, or was made on the " + fleet.Plural(len(names), "node", "nodes") + " directly."
 	hasOldKubelet := func(s fleet.Server) bool {
 		return s.KubernetesVersion != "" && s.KubernetesVersion != d.cluster.KubernetesVersion
 	}
@@ -83,7 +83,7 @@ func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 	if len(servers) == 1 {
 		command = fleet.Command("server apply", servers[0].Ref())
 	}
-	c.Remedies = []Remedy{newRemedy("Apply the settings", "You see first what changes.", command)}
+	c.Remedies = []Remedy{newRemedy("Apply machine config", "You can review the diff first.", command)}
 	return c
 }
 
@@ -101,16 +101,16 @@ func (d *diagnosis) nodesWithImageDrift(down map[string]bool) []fleet.Server {
 func (d *diagnosis) imageCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindImage, servers, func(fleet.Server) time.Time { return time.Time{} })
 	upgrade := fleet.PendingUpgrade{Cluster: d.cluster.Name, Nodes: servers}
-	c.Fact, c.Meaning = upgrade.Text(), "Only an upgrade changes the image of a node."
-	c.Remedies = []Remedy{newRemedy("Upgrade "+fleet.Plural(len(names), "it", "them"), "The Talos version stays. "+fleet.Plural(len(names), "The node reboots.", "The nodes reboot one by one."), upgrade.Command())}
+	c.Fact, c.Meaning = upgrade.Text(), "Only an upgrade changes a node's image."
+	c.Remedies = []Remedy{newRemedy("Upgrade "+fleet.Plural(len(names), "it", "them"), "The Talos version is unchanged. "+fleet.Plural(len(names), "The node reboots.", "The nodes reboot one by one."), upgrade.Command())}
 	return c
 }
 
 func (d *diagnosis) pendingRebootCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindReboot, servers, func(s fleet.Server) time.Time { return s.PendingReboot.Since })
 	c.Fact = namesHave(names) + " been waiting for a reboot"
-	c.Meaning = "Some settings take effect only then: " + servers[0].PendingReboot.Summary() + "."
-	c.Remedies = []Remedy{newRemedy("Reboot them", "One after the other.", fleet.Command("cluster reboot", d.cluster.Name, "--waiting"))}
+	c.Meaning = "These changes require a reboot: " + servers[0].PendingReboot.Summary() + "."
+	c.Remedies = []Remedy{newRemedy("Reboot them", "One at a time.", fleet.Command("cluster reboot", d.cluster.Name, "--waiting"))}
 	if len(servers) == 1 {
 		c.Remedies = []Remedy{reboot([]downNode{{Server: servers[0]}})}
 	}
@@ -120,7 +120,7 @@ func (d *diagnosis) pendingRebootCause(servers []fleet.Server) Cause {
 func (d *diagnosis) cancelledCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindCancelled, servers, func(fleet.Server) time.Time { return time.Time{} })
 	c.Impact, c.Fact = impactForNow, listNames(names)+fleet.Plural(len(names), " was", " were")+" cancelled at Hetzner"
-	c.Meaning = "Hetzner switches a server off at the end of its contract."
+	c.Meaning = "Hetzner powers off a server when its contract ends."
 	first := servers[0]
 	c.Remedies = []Remedy{showServer(first.Ref())}
 	if first.IsNode() {
@@ -134,7 +134,7 @@ func (d *diagnosis) unlistedCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
 	c.ID += "/running"
 	c.Code, c.Impact, c.Fact = Degraded, impactForNow, "Hetzner has not listed "+listNames(names)
-	c.Meaning = fleet.Plural(len(names), "It still works", "They still work") + ", but cannot be switched or rescued from here."
+	c.Meaning = fleet.Plural(len(names), "It is still running", "They are still running") + ", but power and rescue actions are unavailable."
 	c.Remedies = []Remedy{syncAccounts()}
 	return c
 }
@@ -142,8 +142,8 @@ func (d *diagnosis) unlistedCause(servers []fleet.Server) Cause {
 // missingCause describes servers that are assigned to the cluster, never became nodes, and are no longer listed.
 func (d *diagnosis) missingCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
-	c.Code, c.Fact = Degraded, namesHave(names)+" been gone"
-	c.Meaning = "Hetzner does not list " + fleet.Plural(len(names), "it", "them") + " any more."
-	c.Remedies = []Remedy{newRemedy("Take "+servers[0].Name+" out of the cluster", "", fleet.UnassignCommand(servers[0].Ref()))}
+	c.Code, c.Fact = Degraded, namesHave(names)+" been missing"
+	c.Meaning = "Hetzner no longer lists " + fleet.Plural(len(names), "it", "them") + "."
+	c.Remedies = []Remedy{newRemedy("Detach "+servers[0].Name+" from the cluster", "", fleet.UnassignCommand(servers[0].Ref()))}
 	return c
 }

@@ -45,7 +45,7 @@ func backupKeyItem(cluster string, p fleet.Precautions) ChecklistItem {
 	if !p.Plan.HasUnsavedKey() {
 		return ChecklistItem{}
 	}
-	return ChecklistItem{Precaution: fleet.PrecautionSavedKey, Title: "The backup key of " + cluster + " was never saved", Meaning: "Its backups open only with that key."}
+	return ChecklistItem{Precaution: fleet.PrecautionSavedKey, Title: "The backup key of " + cluster + " was never saved", Meaning: "Its backups cannot be decrypted without it."}
 }
 
 func backupItem(cluster string, p fleet.Precautions) ChecklistItem {
@@ -56,11 +56,11 @@ func backupItem(cluster string, p fleet.Precautions) ChecklistItem {
 	case p.Plan.Destination == "":
 		item.Title = cluster + " is no longer backed up"
 	case !hasBackup(p):
-		item.Title, item.Meaning = cluster+" has no backup for its new key", "Its backups open only with an earlier key."
+		item.Title, item.Meaning = cluster+" has no backup for its new key", "Its backups require an earlier key."
 	case p.Plan.Interval == 0:
-		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "The next one is made on request."
+		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run on demand."
 	default:
-		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "One is made every "+fleet.FormatDuration(p.Plan.Interval)+"."
+		item.Done, item.Title, item.Meaning = true, cluster+" has a backup", "Backups run every "+fleet.FormatDuration(p.Plan.Interval)+"."
 	}
 	return item
 }
@@ -70,18 +70,18 @@ func secondPlaceItem(cluster string, p fleet.Precautions) ChecklistItem {
 	switch {
 	case p.LastBackup.ID == "" || p.Plan.Destination == "":
 	case fleet.IsBucket(p.LastBackup.Destination):
-		item.Done, item.Title, item.Meaning = true, "Backups of "+cluster+" are saved in a bucket", "They survive the loss of this manager."
+		item.Done, item.Title, item.Meaning = true, "Backups of "+cluster+" are stored in a bucket", "They survive the loss of this manager."
 	default:
-		item.Title, item.Meaning = "Backups of "+cluster+" are saved on the manager’s own disk only", "They are lost together with that machine. A bucket is a second place."
+		item.Title, item.Meaning = "Backups of "+cluster+" are stored only on the manager’s disk", "They would be lost with that machine. Use a bucket for off-site storage."
 	}
 	return item
 }
 
 func alertChannelItem(p fleet.Precautions) ChecklistItem {
 	item := ChecklistItem{Precaution: fleet.PrecautionAlertChannel, Done: p.HasAlertChannel}
-	item.Title, item.Meaning = "There is no alert channel", "Slack, ntfy or e-mail can tell you what is wrong, with a link to the button that helps."
+	item.Title, item.Meaning = "No alert channel is configured", "Get alerts by Slack, ntfy or email, with a link to the fix."
 	if item.Done {
-		item.Title, item.Meaning = "There is an alert channel", "It tells you when a cluster needs you."
+		item.Title, item.Meaning = "An alert channel is configured", "You are notified when a cluster needs attention."
 	}
 	return item
 }
@@ -89,7 +89,7 @@ func alertChannelItem(p fleet.Precautions) ChecklistItem {
 func restoreTestItem(cluster string, p fleet.Precautions) ChecklistItem {
 	item := ChecklistItem{
 		Precaution: fleet.PrecautionRestoreTest, Title: "No restore test of " + cluster + " has passed",
-		Meaning: "A copy of the cluster starts from the backup, and is deleted again.",
+		Meaning: "The test starts a temporary copy of the cluster from the backup.",
 	}
 	switch {
 	case !hasBackup(p) && slices.Contains(p.Dismissed, fleet.PrecautionBackup):
@@ -112,9 +112,9 @@ func controlPlanesItem(cluster string, n int) ChecklistItem {
 	case 1:
 		item.Title, item.Meaning = cluster+" has one control plane", "While that server is down, so is Kubernetes."
 	case 2:
-		item.Meaning = "etcd needs both. With three, it survives the loss of one."
+		item.Meaning = "etcd needs both. High availability requires three."
 	default:
-		item.Done, item.Meaning = true, fmt.Sprintf("etcd survives the loss of %d.", (n-1)/2)
+		item.Done, item.Meaning = true, fmt.Sprintf("etcd tolerates the loss of %d.", (n-1)/2)
 	}
 	return item
 }
@@ -151,11 +151,11 @@ func dataCentresItem(cluster string, planes []fleet.Server) ChecklistItem {
 		if len(together) == len(planes) {
 			count = fmt.Sprintf("All %d", len(planes))
 		}
-		item.Title = fmt.Sprintf("%s control planes of %s are in one data centre, %s", count, cluster, fullest)
-		item.Meaning, item.ServerID = "A power cut there takes "+cluster+" down.", together[len(together)-1].ID
+		item.Title = fmt.Sprintf("%s control planes of %s are in one data center, %s", count, cluster, fullest)
+		item.Meaning, item.ServerID = "A power outage there takes "+cluster+" down.", together[len(together)-1].ID
 	case len(byLocation[""]) == 0: // servers that were added by address have no location
-		item.Done, item.Title = true, fmt.Sprintf("The control planes of %s are in %d data centres", cluster, len(byLocation))
-		item.Meaning = "It survives a power cut in one."
+		item.Done, item.Title = true, fmt.Sprintf("The control planes of %s are in %d data centers", cluster, len(byLocation))
+		item.Meaning = "It survives a power outage in one."
 	}
 	return item
 }

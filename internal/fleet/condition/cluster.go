@@ -109,7 +109,7 @@ func ofWork(counts Cluster, groups nodeGroups) Condition {
 			cond.Word += fmt.Sprintf(", %d of %d nodes", op.Done, op.Total)
 		}
 		if busy.count > 0 {
-			cond.Reason = "Now on " + busy.subject()
+			cond.Reason = "In progress on " + busy.subject()
 		}
 		return cond
 	}
@@ -142,7 +142,7 @@ func ofNewCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) Condition 
 		return groups.unadopted.condition(Attention, Unadopted, "")
 	case groups.imported > 0:
 		adopt := fleet.Command("cluster adopt", c.Name, "--leave-settings")
-		return Condition{Attention, NotBootstrapped, importedWord, "Its nodes may be running. Open their port 50000, then: " + adopt.Command, c.CreatedAt}
+		return Condition{Attention, NotBootstrapped, importedWord, "Its nodes may be running. Open port 50000 on them, then run: " + adopt.Command, c.CreatedAt}
 	}
 	return Condition{Attention, NotBootstrapped, "Not installed", "Install its control planes", c.CreatedAt}
 }
@@ -176,7 +176,7 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	case counts.work.Code != "":
 		return counts.work
 	case counts.ReadyControlPlanes == 0:
-		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is a node that is known to run"}
+		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is known to be running"}
 	}
 
 	reason, unadopted := "", groups.unadopted.count+groups.imported
@@ -184,7 +184,7 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 		reason = fmt.Sprintf("Not installed yet: %d of its servers", rest)
 	}
 	if unadopted > 0 {
-		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", reason, unadopted), ". ")
+		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not adopted yet: %d of its nodes", reason, unadopted), ". ")
 	}
 	if h.SchedulingWarning != "" {
 		reason = strings.TrimPrefix(reason+". Warning: "+h.SchedulingWarning, ". ")
@@ -196,7 +196,7 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 func describeQuorum(h fleet.ClusterHealth) string {
 	running, voters := h.CountVoters()
 	if needed := voters/2 + 1; voters > 0 && running < needed {
-		return fmt.Sprintf("%d of %d members of etcd run, %d are needed", running, voters, needed)
+		return fmt.Sprintf("%d of %d etcd members are running, quorum requires %d", running, voters, needed)
 	}
 	return fleet.Capitalize(h.Etcd.Reason)
 }
@@ -251,7 +251,7 @@ const maxNamesShown = 3
 func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
 	subject := g.subject()
 	if word != "" {
-		subject += ": " + g.word
+		subject += ": " + Label(g.word)
 	}
 	if g.count == 1 && g.reason != "" {
 		subject += ". " + g.reason

@@ -61,17 +61,17 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	case active && (!unhealthy || verb.ByKind(op.Kind).StopsNode):
 		return Condition{Working, Busy, verb.ByKind(op.Kind).ProgressTitle, DescribeProgress(op), op.CreatedAt}
 	case !s.MissingAt.IsZero():
-		return Condition{levelOfAbsentServer(unhealthy), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
+		return Condition{levelOfAbsentServer(unhealthy), Missing, "Missing", "Its account no longer lists it", s.MissingAt}
 	case isLeftInRescue(s, op):
-		return Condition{levelOfAbsentServer(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
+		return Condition{levelOfAbsentServer(unhealthy), InRescue, "In rescue", "It is booted into the rescue system", op.FinishedAt}
 	case unhealthy && s.Power == fleet.PowerOff:
-		return Condition{Broken, NotReady, "Not Ready", "It is switched off", s.StateSince}
+		return Condition{Broken, NotReady, "Not Ready", "It is powered off", s.StateSince}
 	case s.AwaitsCNI():
 		return Condition{Attention, NotReady, "Not Ready", fleet.Capitalize(s.StateReason), s.StateSince}
 	case unhealthy:
-		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node was Ready and is not any more"), s.StateSince}
+		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node is no longer Ready"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:
-		return Condition{Attention, Ready, "Ready", stoppedWord(op.Kind) + " " + describeFailure(op), op.FinishedAt}
+		return Condition{Attention, Ready, "Ready", Label(stoppedWord(op.Kind)) + " " + describeFailure(op), op.FinishedAt}
 	case op.State == fleet.Failed && (s.State != fleet.Broken || verb.ByKind(op.Kind).StopsNode):
 		return Condition{Broken, Stopped, stoppedWord(op.Kind), fleet.Capitalize(describeFailure(op)), op.FinishedAt}
 	}
@@ -84,7 +84,7 @@ func (c Condition) WithCordon(since time.Time) Condition {
 	if c.Code != Ready {
 		return c
 	}
-	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Reason, "It takes no new pods"), since}
+	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Reason, "It accepts no new pods"), since}
 }
 
 const importedWord = "Imported, not reached"
@@ -103,7 +103,7 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	case fleet.Configured:
 		return Condition{Working, Joining, "Joining", "It runs Talos; its node is not Ready yet", s.StateSince}
 	case fleet.Broken:
-		reason := cmp.Or(cancelled, "Its disk was written, but it is no node yet")
+		reason := cmp.Or(cancelled, "Its disk was written, but it is not a node yet")
 		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), reason, fleet.Latest(op.FinishedAt, s.StateSince)}
 	}
 
@@ -158,7 +158,7 @@ func isLeftInRescue(s fleet.Server, op fleet.Operation) bool {
 func describeFailure(op fleet.Operation) string {
 	text := ""
 	if op.Step != "" {
-		text = "at “" + op.Step + "”"
+		text = "at “" + verb.StepTitle(op.Step) + "”"
 	}
 	if op.Error != "" {
 		text = strings.TrimPrefix(text+": "+op.Error, ": ")

@@ -21,7 +21,7 @@ func OfOperation(op fleet.Operation) Condition {
 	case fleet.Pending:
 		return Condition{Level: Working, Word: "Queued", Since: op.CreatedAt}
 	case fleet.Running:
-		return Condition{Level: Working, Word: "Running", Reason: op.Step, Since: op.CreatedAt}
+		return Condition{Level: Working, Word: "Running", Reason: verb.StepTitle(op.Step), Since: op.CreatedAt}
 	case fleet.Waiting:
 		return Condition{Level: Working, Word: "Waiting", Reason: DescribeWait(op), Since: op.CreatedAt}
 	case fleet.Asking:
@@ -32,7 +32,7 @@ func OfOperation(op fleet.Operation) Condition {
 		}
 		return Condition{Level: OK, Word: "Done", Reason: DescribeSkippedSteps(op), Since: op.FinishedAt}
 	case fleet.Cancelled:
-		return Condition{Level: Attention, Word: "Cancelled", Reason: "at “" + op.Step + "”", Since: op.FinishedAt}
+		return Condition{Level: Attention, Word: "Cancelled", Reason: "at “" + verb.StepTitle(op.Step) + "”", Since: op.FinishedAt}
 	case fleet.Failed:
 		return Condition{Level: Broken, Word: "Failed", Reason: op.Error, Since: op.FinishedAt}
 	}
@@ -43,13 +43,13 @@ func OfOperation(op fleet.Operation) Condition {
 func DescribeProgress(op fleet.Operation) string {
 	switch {
 	case op.State == fleet.Asking:
-		return "Asks a question at “" + op.Step + "”"
+		return "Needs input at “" + verb.StepTitle(op.Step) + "”"
 	case op.State == fleet.Waiting && op.WaitingFor != "":
-		return fleet.Capitalize(op.Step) + ": " + DescribeWait(op)
+		return fleet.Capitalize(verb.StepTitle(op.Step)) + ": " + DescribeWait(op)
 	case op.Step == "":
 		return "Queued"
 	}
-	return fleet.Capitalize(op.Step)
+	return fleet.Capitalize(verb.StepTitle(op.Step))
 }
 
 // DescribeWait returns what an operation waits for, as "waiting for …".
@@ -65,7 +65,7 @@ func DescribeSkippedSteps(op fleet.Operation) string {
 	var names []string
 	for _, s := range op.Steps {
 		if s.State == fleet.Skipped {
-			names = append(names, "“"+s.Name+"”")
+			names = append(names, "“"+verb.StepTitle(s.Name)+"”")
 		}
 	}
 	if len(names) == 0 {

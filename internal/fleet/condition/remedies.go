@@ -20,12 +20,12 @@ func (r Remedy) starts(op fleet.Operation) bool { return verb.ByKind(op.Kind).Co
 // labelRemedy returns the remedy for a command from a hint.
 func labelRemedy(command fleet.Remedy) Remedy {
 	if command.Action == "operation retry" { // it may be one that wipes
-		return showOperation(command.Target, "See where it stopped")
+		return showOperation(command.Target, "View failure")
 	}
-	label := "See the details"
+	label := "View details"
 	switch v, isOperation := verb.ByCommand(command.Action); {
 	case command.Action == "server power" && len(command.Args) > 0 && command.Args[0] != "cycle":
-		label = "Switch " + command.Target + " " + command.Args[0]
+		label = "Power " + command.Args[0] + " " + command.Target
 	case isOperation && v.HandWritten: // its title has no place for a name
 		label = v.Title
 	case isOperation && command.Target != "":
@@ -35,9 +35,9 @@ func labelRemedy(command fleet.Remedy) Remedy {
 	case command.Action == "cluster workers":
 		label = "Review the node pool"
 	case command.Action == "server show":
-		label = "Look at " + command.Target
+		label = "View " + command.Target
 	case command.Action != "":
-		label = fleet.Capitalize(command.Action)
+		label = fleet.Capitalize(fleet.CommandLine(command.Action, ""))
 	}
 	return newRemedy(label, "", command)
 }
@@ -67,7 +67,7 @@ func describeDuration(command fleet.Remedy) string {
 
 func switchOn(nodes []downNode) Remedy {
 	command := fleet.Command("server power", nodes[0].Ref(), "on")
-	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(command)+" Nothing is lost.", command).forServers(serverRefs(nodes))
+	return newRemedy("Power "+pronoun(len(nodes))+" on", describeDuration(command)+" No data is lost.", command).forServers(serverRefs(nodes))
 }
 
 func reboot(nodes []downNode) Remedy {
@@ -84,10 +84,10 @@ func silentRemedies(nodes []downNode) []Remedy {
 	}) {
 		return []Remedy{showServer(first.Ref())}
 	}
-	restart := newRemedy("Restart "+pronoun(len(nodes)), "Pods that still run there stop.", fleet.Command("server reboot", first.Ref(), "--hard"))
+	restart := newRemedy("Restart "+pronoun(len(nodes)), "Any pods still running there are stopped.", fleet.Command("server reboot", first.Ref(), "--hard"))
 	restarts := []Remedy{restart.forServers(serverRefs(nodes))}
 	if len(nodes) > maxNamesShown {
-		restart.Label, restart.Note = "Restart "+first.Name, "Try one first: servers that fall silent together often share a broken network."
+		restart.Label, restart.Note = "Restart "+first.Name, "Try one first: simultaneous failures often indicate a network problem."
 		restarts = slices.Insert(restarts, 0, restart)
 	}
 	return slices.Concat(restarts, rescueRemedies(first), giveUpRemedies(first.Server))
@@ -98,12 +98,12 @@ func rescueRemedies(n downNode) []Remedy {
 	if n.Provider == fleet.Manual || !n.MissingAt.IsZero() || isLeftInRescue(n.Server, n.op) {
 		return []Remedy{showServer(n.Ref())}
 	}
-	return []Remedy{newRemedy("Start the rescue system of "+n.Name, "To look at its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Ref()))}
+	return []Remedy{newRemedy("Boot rescue on "+n.Name, "Lets you inspect its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Ref()))}
 }
 
 // giveUpRemedies returns the remedies for a node that never comes back.
 func giveUpRemedies(s fleet.Server) []Remedy {
-	const note = "Only if it is gone for good. The cluster loses what was on its disks."
+	const note = "Only if it is permanently lost. The cluster loses the data on its disks."
 	return []Remedy{
 		newRemedy("Replace "+s.Name, note, fleet.Command("server replace", s.Ref(), "--with="+fleet.NamePlaceholder, "--lost")),
 		newRemedy("Continue without "+s.Name, note, fleet.Command("server leave", s.Ref(), "--lost")),
@@ -115,7 +115,7 @@ func showServer(name string) Remedy { return labelRemedy(fleet.Command("server s
 func checkAgain(cluster string) Remedy { return labelRemedy(fleet.Command("cluster health", cluster)) }
 
 func showLogs(server, service string) Remedy {
-	return newRemedy("See the log of "+service, "", fleet.Command("node logs", server, service))
+	return newRemedy("View logs of "+service, "", fleet.Command("node logs", server, service))
 }
 
 func showOperation(id, label string) Remedy {
@@ -123,9 +123,9 @@ func showOperation(id, label string) Remedy {
 }
 
 func syncAccounts() Remedy {
-	return newRemedy("Read the accounts again", "In case the server has moved to another account.", fleet.Command("server sync", ""))
+	return newRemedy("Sync accounts", "In case the server has moved to another account.", fleet.Command("server sync", ""))
 }
 
 func defragment(cluster string) Remedy {
-	return newRemedy("Defragment etcd", "Nothing is lost.", fleet.Command("etcd defragment", cluster))
+	return newRemedy("Defragment etcd", "No data is lost.", fleet.Command("etcd defragment", cluster))
 }

@@ -14,7 +14,7 @@ func (c Condition) AsStale(reason string, checkedAt time.Time) Condition {
 		return Condition{Attention, Stale, "Stale", "Healthy at the last check, but " + reason, checkedAt}
 	}
 	if c.Level == OK {
-		c.Level, c.Reason, c.Since = Attention, "This is the last known state: "+reason, checkedAt
+		c.Level, c.Reason, c.Since = Attention, "Last known state: "+reason, checkedAt
 	}
 	c.Word += " (stale)"
 	return c

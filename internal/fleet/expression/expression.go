@@ -41,7 +41,7 @@ type Expression struct {
 // Compile parses and type-checks an expression. Its errors are fleet.Invalid and include the line and column.
 func Compile(text string) (*Expression, error) {
 	if len(text) > maxLength {
-		return nil, fleet.Errorf(fleet.Invalid, "the expression has %d characters, %d are the end", len(text), maxLength)
+		return nil, fleet.Errorf(fleet.Invalid, "the expression has %d characters; the limit is %d", len(text), maxLength)
 	}
 	env, err := celEnv()
 	if err != nil {
@@ -51,11 +51,11 @@ func Compile(text string) (*Expression, error) {
 	if errs := issues.Errors(); len(errs) > 0 {
 		first := errs[0]
 		message, _, _ := strings.Cut(first.Message, " (in container")
-		return nil, fleet.Errorf(fleet.Invalid, "the expression is wrong at line %d, column %d: %s", first.Location.Line(), first.Location.Column()+1, message).
-			WithHint("write it as Kubernetes has them: object.status.readyReplicas == object.spec.replicas")
+		return nil, fleet.Errorf(fleet.Invalid, "invalid expression at line %d, column %d: %s", first.Location.Line(), first.Location.Column()+1, message).
+			WithHint("use CEL, as in Kubernetes: object.status.readyReplicas == object.spec.replicas")
 	}
 	if kind := tree.OutputType(); !kind.IsExactType(cel.BoolType) && !kind.IsExactType(cel.DynType) {
-		return nil, fleet.Errorf(fleet.Invalid, "the expression gives a value of type %s, not yes or no", kind).WithHint("compare it with something: == 3")
+		return nil, fleet.Errorf(fleet.Invalid, "the expression returns type %s, not a boolean", kind).WithHint("add a comparison, such as == 3")
 	}
 	program, err := env.Program(tree, cel.CostLimit(maxCost), cel.InterruptCheckFrequency(interruptCheckSteps))
 	if err != nil {
@@ -73,7 +73,7 @@ func (e *Expression) Eval(ctx context.Context, object map[string]any) (result bo
 	}
 	result, isBool := value.Value().(bool)
 	if !isBool {
-		return false, "it gives a value of type " + value.Type().TypeName() + ", not yes or no"
+		return false, "it returns type " + value.Type().TypeName() + ", not a boolean"
 	}
 	return result, ""
 }

@@ -150,7 +150,7 @@ func (f Field) SetText(text string) error {
 	case reflect.Int:
 		n, err := strconv.Atoi(cmp.Or(text, "0"))
 		if err != nil {
-			return fleet.Errorf(fleet.Invalid, "%s: %q is no number", cmp.Or(f.Label, f.Name), text).WithHint("%s", f.Help())
+			return fleet.Errorf(fleet.Invalid, "%s: %q is not a number", cmp.Or(f.Label, f.Name), text).WithHint("%s", f.Help())
 		}
 		f.Set(n)
 	case reflect.Slice:

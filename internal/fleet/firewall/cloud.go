@@ -31,7 +31,7 @@ func (p Plan) forCloud(s Situation) (ProviderRules, error) {
 		}
 	}
 	if room := cloudMaxEffectiveRules/len(Everywhere()) - 1; len(rules) > room { // one is kept for SSH
-		return ProviderRules{}, tooManyPortsError(s.Role, "a Cloud firewall: it would have %d ports and ranges, and holds %d", len(rules), room)
+		return ProviderRules{}, tooManyPortsError(s.Role, "a Cloud firewall: it would have %d ports and ranges; the limit is %d", len(rules), room)
 	}
 	rules = addCloudRule(rules, sshRule(p.sshSources(s.Phase)...))
 
@@ -51,7 +51,7 @@ func (p Plan) forCloud(s Situation) (ProviderRules, error) {
 
 	result := ProviderRules{Rules: rules}
 	if len(opened) > 0 {
-		result.Notes = []string{fmt.Sprintf("A Cloud firewall holds %d networks a rule, and %d in all. It opens %s to all, and only Talos keeps strangers out.",
+		result.Notes = []string{fmt.Sprintf("A Cloud firewall allows %d CIDRs per rule and %d in total. It opens %s to any source; only Talos restricts access.",
 			cloudMaxSources, cloudMaxEffectiveRules, listPorts(opened))}
 	}
 	return result, nil

@@ -37,7 +37,7 @@ func (p *planner) cnis() []fleet.CNI {
 	add(p.settings.CNI, 0)
 
 	if len(all) == 0 {
-		p.note("No known CNI runs, so the ports of Flannel, Cilium and Calico are open between nodes. Another CNI needs its ports as own ports.")
+		p.note("No known CNI was found, so the ports of Flannel, Cilium and Calico are open between nodes. Other CNIs need custom rules.")
 		for _, name := range CNIs {
 			add(name, 0)
 		}
@@ -54,10 +54,10 @@ func (p *planner) addCNIs() {
 			}
 		}
 		if cni.ReplacesProxy {
-			p.note("%s serves NodePorts before Talos' rules see them. Only a provider's firewall closes them.", known.title)
+			p.note("%s serves NodePorts before the Talos rules apply. Only a provider firewall closes them.", known.title)
 		}
 		if p.facts.KubeSpan && cni.WireGuard && slices.ContainsFunc(known.wireGuard, func(r fleet.PortRange) bool { return r.Contains(KubeSpanPort) }) {
-			p.note("%s's WireGuard and KubeSpan both want UDP port %d, so one of them fails. Give %[1]s another port, or switch its WireGuard off.", known.title, KubeSpanPort)
+			p.note("%s's WireGuard and KubeSpan both use UDP port %d, so one of them fails. Change the port of %[1]s, or disable its WireGuard.", known.title, KubeSpanPort)
 		}
 		if p.Tunneled {
 			add(Service{Name: cni.Name + "-pods", Protocol: fleet.TCP, Ports: known.fromPods, Who: "pods", Pods: p.pods})
@@ -88,7 +88,7 @@ func (p *planner) hasService(s Service) bool {
 func checkCNIs(f Facts) error {
 	for _, cni := range f.Network.CNIs {
 		if cni.Unsupported != "" && !f.Tunneled {
-			return fleet.Errorf(fleet.Refused, "%s in cluster %s uses %s, and Talos' firewall can let in only TCP and UDP: pods on different nodes would lose each other", knownCNIs[cni.Name].title, f.Cluster, cni.Unsupported).
+			return fleet.Errorf(fleet.Refused, "%s in cluster %s uses %s, but the Talos firewall allows only TCP and UDP: pods on different nodes would lose connectivity", knownCNIs[cni.Name].title, f.Cluster, cni.Unsupported).
 				WithHint("switch it to VXLAN or WireGuard first")
 		}
 	}

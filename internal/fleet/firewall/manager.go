@@ -30,7 +30,7 @@ type Manager struct {
 func LocateManager(s fleet.FirewallSettings, addresses []fleet.ManagerAddress, now time.Time) Manager {
 	addresses = slices.DeleteFunc(slices.Clone(addresses), func(a fleet.ManagerAddress) bool { return now.Sub(a.LastAt) > AddressHistory })
 	if slices.Contains(s.Manager, WordEverywhere) {
-		return Manager{Everywhere(), "the settings say that its address changes"}
+		return Manager{Everywhere(), "its address is configured as dynamic"}
 	}
 	if len(s.Manager) > 0 {
 		return Manager{Networks: Merge(parseNetworks(s.Manager))}
@@ -44,7 +44,7 @@ func LocateManager(s fleet.FirewallSettings, addresses []fleet.ManagerAddress, n
 		networks = append(networks, Single(a.Local))
 	}
 	if !slices.ContainsFunc(addresses, func(a fleet.ManagerAddress) bool { return a.Seen.IsValid() }) {
-		return Manager{Everywhere(), "no node has told it its address yet"}
+		return Manager{Everywhere(), "no node has reported its address yet"}
 	}
 	return Manager{Networks: Merge(networks)}
 }
@@ -59,7 +59,7 @@ func doubt(a fleet.ManagerAddress, all []fleet.ManagerAddress, now time.Time) st
 			continue
 		}
 		if other.Local != a.Local || a.Seen.IsValid() && other.Seen.IsValid() && other.Seen != a.Seen {
-			return fmt.Sprintf("its address differs between nodes or days: %s, and %s", bestAddress(a), bestAddress(other))
+			return fmt.Sprintf("its address varies by node or over time: %s, and %s", bestAddress(a), bestAddress(other))
 		}
 		isProven = isProven || other.Seen.IsValid()
 	}

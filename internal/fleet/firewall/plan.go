@@ -124,9 +124,9 @@ func (p *planner) addAPIs() {
 	switch {
 	case manager.Unknown == "":
 	case len(s.Kubernetes) > 0:
-		p.note("Talos' API and the Kubernetes API stay open to all, protected by certificates. The manager could shut itself out, because %s.", manager.Unknown)
+		p.note("The Talos and Kubernetes APIs stay open to all, protected by certificates. The manager could lock itself out, because %s.", manager.Unknown)
 	case !slices.Contains(s.Talos, WordEverywhere):
-		p.note("Talos' API (port %d) stays open to all, protected by certificates. The manager could shut itself out, because %s.", TalosPort, manager.Unknown)
+		p.note("The Talos API (port %d) stays open to all, protected by certificates. The manager could lock itself out, because %s.", TalosPort, manager.Unknown)
 	}
 }
 
@@ -187,6 +187,6 @@ func CheckBalancer(s fleet.FirewallSettings, f Facts) error {
 	if f.Balancer != "" {
 		reason = "load balancer " + f.Balancer
 	}
-	return fleet.Errorf(fleet.Refused, "the Kubernetes API of %s cannot be limited to some networks: %s hides who connects", f.Cluster, reason).
+	return fleet.Errorf(fleet.Refused, "the Kubernetes API of %s cannot be restricted by CIDR: %s hides client addresses", f.Cluster, reason).
 		WithHint("leave it open, protected by certificates: %s", fleet.Command("cluster firewall", f.Cluster, "on", "--kubernetes-cidr", WordEverywhere))
 }

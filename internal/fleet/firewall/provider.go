@@ -135,8 +135,8 @@ func tooManyPortsError(role fleet.Role, format string, args ...any) *fleet.Error
 	if role == fleet.ControlPlane {
 		nodes = "control planes"
 	}
-	return fleet.Errorf(fleet.Refused, "the own ports of %s do not fit into %s", nodes, fmt.Sprintf(format, args...)).
-		WithHint("open fewer ports, or one range for several; or leave the provider's firewall alone, with --talos-only")
+	return fleet.Errorf(fleet.Refused, "the custom rules for %s do not fit into %s", nodes, fmt.Sprintf(format, args...)).
+		WithHint("open fewer ports, merge them into ranges, or skip the provider firewall with --talos-only")
 }
 
 // listPorts returns the ports of rules for a sentence.

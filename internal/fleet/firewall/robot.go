@@ -63,7 +63,7 @@ func (p Plan) forRobot(s Situation) (ProviderRules, error) {
 	}
 
 	if c.makeRoom(s.Phase); c.count(true) > robotRoom {
-		return ProviderRules{}, tooManyPortsError(s.Role, "Robot's firewall: of its %d rules the cluster takes %d and SSH one, and they need %d",
+		return ProviderRules{}, tooManyPortsError(s.Role, "the Robot firewall: of its %d rules, the cluster uses %d and SSH one, but they need %d",
 			robotMaxRules, c.count(false), c.count(true)-c.count(false))
 	}
 	slices.SortStableFunc(c.openings, func(a, b opening) int {
@@ -225,20 +225,20 @@ func (c *robotCompiler) notes(openIPv6 bool) (notes []string) {
 		}
 	}
 
-	note("Robot's ten rules cannot name all sources. It opens %s to all, and only Talos keeps strangers out.", func(o opening) bool { return o.widerFrom })
+	note("Robot's ten rules cannot list all sources. It opens %s to any source; only Talos restricts access.", func(o opening) bool { return o.widerFrom })
 	note("To fit into ten rules, Robot opens all of %s. Talos closes the ports in between.", func(o opening) bool { return o.widerPorts })
 	if slices.ContainsFunc(c.openings, func(o opening) bool { return !o.own && o.Protocol == fleet.UDP && o.widerFrom }) {
-		notes = append(notes, "A packet with a node's forged address can enter the pods' tunnel. KubeSpan or a vSwitch prevents that.")
+		notes = append(notes, "A packet with a spoofed node address can enter the pod tunnel. KubeSpan or a vSwitch prevents that.")
 	}
 	if openIPv6 {
 		notes = append(notes, "Robot's ten rules have no room for IPv6, so only Talos filters it.")
 	} else {
-		note("Robot cannot name IPv6 sources. It opens %s to all of IPv6, and only Talos keeps strangers out.", func(o opening) bool {
+		note("Robot cannot filter IPv6 sources. It opens %s to all of IPv6; only Talos restricts access.", func(o opening) bool {
 			return !IsEverywhere(o.From) && len(onlyIPv4(o.From)) < len(o.From)
 		})
 	}
-	return append(notes, fmt.Sprintf("Robot lets UDP answers in only at ports from %d on. "+
-		"DNS and time of nodes work; pods that use QUIC or ask an outside DNS server themselves may fail.", c.firstLocalPort))
+	return append(notes, fmt.Sprintf("Robot allows UDP replies only on ports %d and above. "+
+		"Node DNS and NTP work; pods that use QUIC or query external DNS servers directly may fail.", c.firstLocalPort))
 }
 
 func onlyIPv4(networks []netip.Prefix) []netip.Prefix {

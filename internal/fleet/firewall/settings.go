@@ -35,13 +35,13 @@ var presets = map[string]string{"http": "tcp 80", "https": "tcp 443", "web": "tc
 // Normalize validates settings and returns them as they are stored and shown.
 func Normalize(s fleet.FirewallSettings) (_ fleet.FirewallSettings, err error) {
 	if s.CNI != "" && !slices.Contains(CNIs, s.CNI) {
-		return s, fleet.Errorf(fleet.Invalid, "the firewall does not know the CNI %.40q", s.CNI).
+		return s, fleet.Errorf(fleet.Invalid, "the firewall does not support the CNI %.40q", s.CNI).
 			WithHint("use %s; or open its ports yourself, as in \"weave: udp 6783-6784 from cluster on all\"", strings.Join(CNIs, ", "))
 	}
 	if s.Kubernetes, err = normalizeNetworks("the Kubernetes API", s.Kubernetes, WordEverywhere, WordNobody); err != nil {
 		return s, err
 	}
-	if s.Talos, err = normalizeNetworks("Talos' API", s.Talos, WordNobody, WordEverywhere); err != nil {
+	if s.Talos, err = normalizeNetworks("the Talos API", s.Talos, WordNobody, WordEverywhere); err != nil {
 		return s, err
 	}
 	if s.Manager, err = normalizeNetworks("the manager", s.Manager, "measured", WordEverywhere); err != nil {
@@ -79,16 +79,16 @@ func CheckFields(s fleet.FirewallSettings) (name string, err error) {
 func normalizeNetworks(of string, list []string, empty string, words ...string) (out []string, err error) {
 	items := splitList(strings.Join(list, ","))
 	if len(items) > MaxNetworks {
-		return nil, fleet.Errorf(fleet.Invalid, "%d networks for %s, and the limit is %d", len(items), of, MaxNetworks).WithHint("use larger networks")
+		return nil, fleet.Errorf(fleet.Invalid, "%d CIDRs for %s; the limit is %d", len(items), of, MaxNetworks).WithHint("use wider CIDRs")
 	}
 	for _, item := range items {
 		if item != empty && !slices.Contains(words, item) {
 			if item, err = normalizeNetwork(item); err != nil {
-				return nil, fleet.Errorf(fleet.Invalid, "networks for %s: %w", of, err).
-					WithHint("%s", cmp.Or(fleet.AdviceOf(err).String(), "write 203.0.113.0/24, 2001:db8::9, "+strings.Join(append(words, empty), " or ")))
+				return nil, fleet.Errorf(fleet.Invalid, "CIDRs for %s: %w", of, err).
+					WithHint("%s", cmp.Or(fleet.AdviceOf(err).String(), "use 203.0.113.0/24, 2001:db8::9, "+strings.Join(append(words, empty), " or ")))
 			}
 		} else if len(items) > 1 && item != WordCluster {
-			return nil, fleet.Errorf(fleet.Invalid, "networks for %s: %q cannot stand beside others", of, item).WithHint("leave out one of them")
+			return nil, fleet.Errorf(fleet.Invalid, "CIDRs for %s: %q cannot be combined with other values", of, item).WithHint("remove one of them")
 		}
 		if item != empty && !slices.Contains(out, item) {
 			out = append(out, item)
@@ -109,9 +109,9 @@ func normalizeNetwork(text string) (string, error) {
 	p, err := netip.ParsePrefix(text)
 	switch {
 	case err != nil || p.Addr().Is4In6():
-		return "", fleet.Errorf(fleet.Invalid, "%.60q is no address or network", text)
+		return "", fleet.Errorf(fleet.Invalid, "%.60q is not an IP address or CIDR", text)
 	case p != p.Masked():
-		return "", fleet.Errorf(fleet.Invalid, "%s may mean one address or a whole network", text).WithHint("write %s or %s", p.Addr(), p.Masked())
+		return "", fleet.Errorf(fleet.Invalid, "%s may mean one address or a whole network", text).WithHint("use %s or %s", p.Addr(), p.Masked())
 	}
 	return FormatNetwork(p), nil
 }
@@ -150,7 +150,7 @@ type ownPort struct {
 
 var ownPortPattern = regexp.MustCompile(`^([^\s:]+)(?:\s*:\s*(tcp\+udp|tcp|udp)[ /]*([-0-9, ]+?))?(?:\s+from\s+(.+?))?(?:\s+on\s+(workers|controlplanes|all))?$`)
 
-const ownPortHint = `write 443, 53/udp or "NAME: tcp 80,443", with "from NETWORK,…" or "from cluster", ` +
+const ownPortHint = `use 443, 53/udp or "NAME: tcp 80,443", with "from CIDR,…" or "from cluster", ` +
 	`and "on controlplanes" or "on all", if needed; or just http, https, web or nodeports`
 
 // shortPortPattern matches "80", "tcp 443", "53/udp" and "dns: 53/udp", each with optional sources and nodes.
@@ -185,14 +185,14 @@ func parseOwnPorts(lines []string) (all []ownPort, err error) {
 			continue
 		}
 		if len(all) == MaxOwnPorts {
-			return nil, fleet.Errorf(fleet.Invalid, "more than %d own ports", MaxOwnPorts).WithHint(`give several ports one name, as in "web: tcp 80,443"`)
+			return nil, fleet.Errorf(fleet.Invalid, "more than %d custom rules", MaxOwnPorts).WithHint(`combine ports in one rule, as in "web: tcp 80,443"`)
 		}
 		p, err := parseOwnPort(line)
 		if err != nil {
 			return nil, err
 		}
 		if slices.ContainsFunc(all, func(other ownPort) bool { return other.name == p.name }) {
-			return nil, fleet.Errorf(fleet.Invalid, "two own ports have the name %s", p.name).WithHint("rename one of them")
+			return nil, fleet.Errorf(fleet.Invalid, "two custom rules are named %s", p.name).WithHint("rename one of them")
 		}
 		all = append(all, p)
 	}
@@ -201,14 +201,14 @@ func parseOwnPorts(lines []string) (all []ownPort, err error) {
 
 func parseOwnPort(line string) (p ownPort, err error) {
 	if len(line) > maxLineSize {
-		return p, fleet.Errorf(fleet.Invalid, "own port %.40q… is longer than %d bytes", line, maxLineSize).WithHint("use larger networks")
+		return p, fleet.Errorf(fleet.Invalid, "custom rule %.40q… is longer than %d bytes", line, maxLineSize).WithHint("use wider CIDRs")
 	}
 	m := ownPortPattern.FindStringSubmatch(expandShortPort(line))
 	if m != nil && m[2] == "" {
 		m[2], m[3], _ = strings.Cut(presets[m[1]], " ")
 	}
 	if m == nil || m[2] == "" {
-		return p, fleet.Errorf(fleet.Invalid, "own port %.80q is not understood", line).WithHint("%s", ownPortHint)
+		return p, fleet.Errorf(fleet.Invalid, "invalid custom rule %.80q", line).WithHint("%s", ownPortHint)
 	}
 
 	p = ownPort{name: m[1], protocol: m[2], on: strings.TrimSuffix(m[5], "workers")}
@@ -231,12 +231,12 @@ func parsePortRanges(name, text string) (all []fleet.PortRange, err error) {
 		first, err1 := strconv.ParseUint(firstText, 10, 16)
 		last, err2 := strconv.ParseUint(lastText, 10, 16)
 		if err1 != nil || err2 != nil || first == 0 || first > last {
-			return nil, fleet.Errorf(fleet.Invalid, "port %s: %.20q is no port or range", name, item).WithHint("use 1 to 65535, as in 80,443,30000-32767")
+			return nil, fleet.Errorf(fleet.Invalid, "port %s: %.20q is not a port or range", name, item).WithHint("use 1 to 65535, as in 80,443,30000-32767")
 		}
 		all = append(all, fleet.PortRange{First: uint16(first), Last: uint16(last)})
 	}
 	if all = MergePorts(all); len(all) == 0 || len(all) > maxRanges {
-		return nil, fleet.Errorf(fleet.Invalid, "port %s has %d ports or ranges, and needs 1 to %d", name, len(all), maxRanges).WithHint("%s", ownPortHint)
+		return nil, fleet.Errorf(fleet.Invalid, "port %s has %d ports or ranges; it must have 1 to %d", name, len(all), maxRanges).WithHint("%s", ownPortHint)
 	}
 	return all, nil
 }
@@ -257,6 +257,6 @@ func Summary(s fleet.FirewallSettings) string {
 	if !s.On {
 		return "off"
 	}
-	parts := []string{"on", "Kubernetes API from " + cmp.Or(strings.Join(s.Kubernetes, ","), WordEverywhere), "Talos' API from " + strings.Join(append([]string{"the manager"}, s.Talos...), ",")}
+	parts := []string{"on", "Kubernetes API from " + cmp.Or(strings.Join(s.Kubernetes, ","), WordEverywhere), "Talos API from " + strings.Join(append([]string{"the manager"}, s.Talos...), ",")}
 	return strings.Join(append(parts, s.Ports...), "; ")
 }

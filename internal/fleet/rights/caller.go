@@ -89,7 +89,7 @@ func Check(ctx context.Context, need Level, clusterIDs ...string) error {
 		if c := CallerOf(ctx); c.Refuse != nil {
 			return c.Refuse(ctx, need, id)
 		}
-		return fleet.Errorf(fleet.Forbidden, "this needs the role %s", need)
+		return fleet.Errorf(fleet.Forbidden, "this requires the role %s", need)
 	}
 	return nil
 }

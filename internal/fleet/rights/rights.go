@@ -33,7 +33,7 @@ func ParseRole(name string) (Role, error) {
 		role = Administrator
 	}
 	if role.rank() == 0 {
-		return "", fleet.Errorf(fleet.Invalid, "there is no role %q", name).WithHint("choose reader, operator or administrator")
+		return "", fleet.Errorf(fleet.Invalid, "unknown role %q", name).WithHint("choose reader, operator or administrator")
 	}
 	return role, nil
 }
@@ -151,7 +151,7 @@ func (s Set) Describe(names map[string]string) string {
 	for _, b := range s {
 		switch name := names[b.ClusterID]; {
 		case b.ClusterID == Everywhere:
-			parts = append(parts, b.Level.String()+" everywhere")
+			parts = append(parts, b.Level.String()+" globally")
 		case name != "":
 			parts = append(parts, b.Level.String()+" in "+name)
 		}

@@ -5,26 +5,26 @@ import "time"
 // Apply gives a running node the machine config generated from the settings.
 var Apply = Verb{
 	Kind: "server.apply", Title: "Configure", ProgressTitle: "Configuring", Noun: "config change", Routine: true, StopsNode: true, KeepsState: true, NodesOnly: true, AppliesSettings: true,
-	Short:   "Apply the saved settings to running nodes",
+	Short:   "Apply the saved machine config to nodes to fix config drift",
 	Options: ApplyOptions{},
 	Does: []string{
-		"The node gets the machine config from the saved settings. What can change while it runs takes effect at once; Talos restarts the services that need it.",
-		"If a change needs a reboot, its pods move to other nodes first, and it reboots with the new config.",
+		"Applies the saved machine config. Changes that need no reboot take effect immediately; Talos restarts the affected services.",
+		"If a change requires a reboot, the node is drained first and reboots with the new config.",
 	},
-	Loses: "nothing on its disks. If it reboots, pods that move lose what they keep outside of volumes.",
+	Loses: "nothing on its disks. If it reboots, evicted pods lose any data outside volumes.",
 	Guards: append([]string{
 		"Disk encryption is not changed: the node would not boot again.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: its config is unchanged."},
-		{[]string{"give it the config"}, "the node may have the new config. What needs a reboot takes effect with the next one."},
+		{[]string{"give it the config"}, "the node may have the new config. Changes that need a reboot take effect at the next one."},
 	},
-	RetryHelp: "It compares the configs again, and does what is left.",
+	RetryHelp: "Compares the configs again and runs the remaining steps.",
 	Duration:  4 * time.Minute,
 	Page: Page{
-		Several: true, Label: "Apply the settings", Heading: "Apply the settings to %s", Keywords: "configure config patch drift",
-		Button:  "Apply the settings to %s",
-		Summary: "The node gets the saved settings. It reboots only if a change needs it, and its pods move to other nodes first.",
+		Several: true, Label: "Apply machine config", Heading: "Apply machine config to %s", Keywords: "configure config patch drift the settings",
+		Button:  "Apply machine config to %s",
+		Summary: "Applies the saved machine config. The node is drained and rebooted only if a change requires it.",
 	},
 }
 
@@ -42,11 +42,11 @@ const (
 
 type ApplyOptions struct {
 	Confirmation
-	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"when it takes effect: auto reboots the node only if a change needs it, no-reboot never does, reboot does in any case, staged leaves it to the next reboot, try takes it back after a minute" label:"When" page:"main"`
+	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"apply mode: auto reboots the node only if required, no-reboot never reboots, reboot always does, staged waits for the next reboot, try reverts after a minute" label:"Mode" page:"main"`
 	DowntimeOptions
-	Patch     string `json:"patch,omitempty" needs:"administrator" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
-	PatchName string `json:"as,omitempty" for:"commands" default:"tried" doc:"name of that patch: an existing patch with this name gets the new text"`
-	Layer     string `json:"layer,omitempty" for:"commands" doc:"layer of that patch: config/NAME, cluster/NAME, role/CLUSTER/worker; by default the server's own"`
+	Patch     string `json:"patch,omitempty" needs:"administrator" arg:"file" doc:"in try mode, an unsaved patch to include, as YAML or @FILE. It is saved if you keep the config"`
+	PatchName string `json:"as,omitempty" for:"commands" default:"tried" doc:"name for that patch; replaces an existing patch of the same name"`
+	Layer     string `json:"layer,omitempty" for:"commands" doc:"layer for that patch: config/NAME, cluster/NAME, role/CLUSTER/worker; defaults to the server layer"`
 }
 
 func (o ApplyOptions) MayReboot() bool {

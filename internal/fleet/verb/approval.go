@@ -12,9 +12,9 @@ const ApprovalStep = "ask a second person"
 
 // Request asks a second person about a change that is no operation, such as the deletion of a cluster. It changes nothing itself.
 var Request = Verb{
-	Kind: "cluster.request", Title: "Request for approval", ProgressTitle: "Asking for approval", Noun: "request for approval",
+	Kind: "cluster.request", Title: "Approval request", ProgressTitle: "Asking for approval", Noun: "approval request", ReleasedNoun: "request for approval",
 	Routine: true, HandWritten: true, ReadOnly: true, KeepsState: true,
-	RetryHelp: "It asks again.",
+	RetryHelp: "Requests approval again.",
 }
 
 // AwaitsApproval reports whether op asks for a second person's yes.

@@ -5,17 +5,17 @@ import "time"
 // Backup takes a backup of a cluster.
 var Backup = Verb{
 	Kind: "cluster.backup", Title: "Back up", ProgressTitle: "Backing up", Noun: "backup", Routine: true, NowSubcommand: true, ReadOnly: true,
-	Short:   "Back up clusters now, to the destination of their backup plan",
+	Short:   "Back up etcd now, to the destination in the backup schedule",
 	Options: BackupOptions{},
 	Does: []string{
-		"A member of etcd writes a snapshot, which is checked for integrity, age and cluster.",
-		"The snapshot, the secrets of the cluster and the machine configs of its control planes become one file, which only its recipient can read.",
-		"The file goes to the plan's destination. Then backups beyond the plan's age or count limit are deleted.",
+		"Takes an etcd snapshot and verifies its integrity, age and cluster.",
+		"Packs the snapshot, cluster secrets and control plane machine configs into one file, encrypted to the recipient.",
+		"Stores the file at the backup destination, then deletes backups beyond the retention age or count.",
 	},
 	Loses:         "nothing.",
-	Guards:        []string{"The snapshot is read with a certificate that can do nothing else.", "The newest backup is never deleted."},
-	CancelEffects: []CancelEffect{{nil, "nothing. Backups that were made stay."}},
-	RetryHelp:     "The backup is taken again, unless it was stored already.",
+	Guards:        []string{"The snapshot is read with a backup-only certificate.", "The newest backup is never deleted."},
+	CancelEffects: []CancelEffect{{nil, "nothing. Completed backups are kept."}},
+	RetryHelp:     "Takes the backup again, unless it is already stored.",
 	Duration:      time.Minute,
 	Page: Page{
 		Label: "Back up now", Heading: "Back up %s", Keywords: "backup snapshot etcd save",

@@ -6,6 +6,6 @@ import "time"
 var Bootstrap = Verb{
 	Kind: "cluster.bootstrap", Title: "Bootstrap etcd", ProgressTitle: "Bootstrapping", Noun: "bootstrap", HandWritten: true, Part: "etcd",
 	RetryStep: "choose the control plane", // the chosen one may be gone
-	RetryHelp: "The control plane is chosen again; what etcd has already stays.",
+	RetryHelp: "Selects a control plane again. Existing etcd data is kept.",
 	Duration:  3 * time.Minute,
 }

@@ -12,21 +12,21 @@ type Choice struct{ Value, Name, Meaning string }
 // enumChoices describes the values of enums, by option name. Options with the same name mean the same in all operations.
 var enumChoices = map[string][]Choice{
 	"mode": {
-		{ApplyAuto, "Now", "A node reboots only if a change needs it"},
-		{ApplyNoReboot, "Now, without a reboot", "Changes that need one wait for it"},
-		{ApplyReboot, "Now, with a reboot", "Also if no change needs one"},
-		{ApplyStaged, "With the next reboot", "Nothing changes until then"},
-		{ApplyTry, "For one minute", "The node then goes back, unless you keep the config"},
+		{ApplyAuto, "Now", "Reboots a node only if required"},
+		{ApplyNoReboot, "Now, without a reboot", "Changes that require one stay pending"},
+		{ApplyReboot, "Now, with a reboot", "Even if no change requires one"},
+		{ApplyStaged, "At next reboot", "Nothing changes until then"},
+		{ApplyTry, "Try for one minute", "Reverts unless you keep the config"},
 	},
 	"pods": {
 		{"ask", "Ask me", ""},
 		{"leave", "Leave them on the node", ""},
-		{"stop", "Move no pod at all", ""},
+		{"stop", "Skip the drain", ""},
 	},
 	"state": {
-		{"on", "Switch on", "Nothing is lost"},
-		{"off", "Switch off", "It stays off until you switch it on"},
-		{"cycle", "Switch off and on again", "For a server that hangs"},
+		{"on", "Power on", "No data is lost"},
+		{"off", "Power off", "It stays off until you power it on"},
+		{"cycle", "Power cycle", "For an unresponsive server"},
 	},
 	"api": {
 		{"both", "Talos and Kubernetes", "All talosconfigs and kubeconfigs stop working"},
@@ -34,7 +34,7 @@ var enumChoices = map[string][]Choice{
 		{"kubernetes", "Kubernetes only", "Talosconfigs keep working"},
 	},
 	"restart": {
-		{"system", "The pods of kube-system", ""},
+		{"system", "Pods in kube-system", ""},
 		{"all", "All pods", ""},
 		{"none", "None", ""},
 	},

@@ -8,14 +8,14 @@ var Defragment = Verb{
 	Short:   "Free unused space in the etcd databases",
 	Options: DefragmentOptions{},
 	Does: []string{
-		"One member of etcd after the other frees the space that its database does not use. The leader is last.",
-		"A member does not respond while it works: about a second for each 100 MB. The next one begins when etcd is healthy again.",
-		"Members with more than half of their database in use are left out.",
+		"Frees unused database space on one etcd member at a time, the leader last.",
+		"A member is unresponsive for about a second per 100 MB. The next one starts when etcd is healthy again.",
+		"Members with more than half of their database in use are skipped.",
 	},
 	Loses: "nothing.",
 	Guards: []string{
-		"Only one member works at a time, and only while all others run.",
-		"No control plane is taken down meanwhile.",
+		"Only one member is defragmented at a time, and only while all others are running.",
+		"No control plane is taken down during the operation.",
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing. Defragmented members stay defragmented."}},
 	RetryHelp:     "Defragmented members are skipped.",
@@ -28,6 +28,6 @@ var Defragment = Verb{
 
 // DefragmentOptions selects the members to defragment.
 type DefragmentOptions struct {
-	Member string `json:"member,omitempty" arg:"last" doc:"only this member of etcd: its hostname or ID" label:"Only this member" of:"etcd member"`
-	Always bool   `json:"always,omitempty" doc:"also members with more than half of their database in use: this frees little" label:"Also members that would free little"`
+	Member string `json:"member,omitempty" arg:"last" doc:"defragment only this etcd member (hostname or ID)" label:"Member" of:"etcd member"`
+	Always bool   `json:"always,omitempty" doc:"include members with more than half of their database in use, which frees little" label:"Include members with little to free"`
 }

@@ -2,15 +2,15 @@ package verb
 
 // downtimeGuards are the safeguards of every operation that takes a node down.
 var downtimeGuards = []string{
-	"No pod is deleted against its disruption budget: where one cannot leave, you are asked.",
-	"Only one control plane of a cluster is down at a time, and only while etcd is healthy.",
-	"A control plane that etcd needs for its quorum is not taken down, unless you accept that.",
+	"PodDisruptionBudgets are respected: you are prompted if a pod cannot be evicted.",
+	"Only one control plane per cluster is down at a time, and only while etcd is healthy.",
+	"A control plane that etcd needs for quorum is not taken down unless you allow it.",
 }
 
 // DowntimeOptions is embedded in the options of operations that take a node down temporarily.
 type DowntimeOptions struct {
-	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
-	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile" label:"Accept that etcd loses its quorum" loses:"The Kubernetes API does not answer until the node is back."`
+	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), leave them until the node stops (leave), or skip the drain (stop)" label:"Unevictable pods"`
+	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"allow etcd to lose quorum: the Kubernetes API is unavailable until the node is back" label:"Allow quorum loss" loses:"The Kubernetes API is unavailable until the node is back."`
 }
 
 // MovesPods reports whether pods are evicted first.

@@ -5,27 +5,27 @@ import "time"
 // Drain evicts the pods of a node.
 var Drain = Verb{
 	Kind: "server.drain", Title: "Drain", ProgressTitle: "Draining", Noun: "drain", Routine: true, KeepsState: true, NodesOnly: true,
-	Short:   "Move the pods of nodes to others, and keep new ones away",
+	Short:   "Cordon nodes and evict their pods",
 	Options: DrainOptions{},
 	Does: []string{
-		"The node takes no new pods, and its pods move to other nodes where possible. The server runs on.",
-		"The node takes pods again when you uncordon it.",
+		"Cordons the node and evicts its pods where possible. The server keeps running.",
+		"The node is unschedulable until you uncordon it.",
 	},
-	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes.",
+	Loses:         "nothing on its disks. Evicted pods lose any data outside volumes.",
 	Guards:        downtimeGuards[:1],
-	CancelEffects: []CancelEffect{{nil, "nothing: the node takes pods again. Pods that have moved stay where they are."}},
-	RetryHelp:     "It starts over.",
+	CancelEffects: []CancelEffect{{nil, "nothing: the node is uncordoned. Evicted pods do not move back."}},
+	RetryHelp:     "Starts over.",
 	Duration:      2 * time.Minute,
 	Page: Page{
 		Common: true, Keywords: "evict maintenance pods",
-		Summary: "Its pods move to other nodes, and it takes no new ones until you uncordon it. The server keeps running.",
+		Summary: "Evicts the node's pods and marks it unschedulable until you uncordon it. The server keeps running.",
 	},
-	FollowUp: FollowUp{Command: "server uncordon", Title: "Uncordon when your work is done", Meaning: "A drained node takes no new pods until then.", CordonedOnly: true},
+	FollowUp: FollowUp{Command: "server uncordon", Title: "Uncordon after maintenance", Meaning: "A drained node accepts no new pods until then.", CordonedOnly: true},
 }
 
 type DrainOptions struct {
 	Confirmation
-	Pods string `json:"pods,omitempty" enum:"ask,leave" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), or leave them where they are (leave)" label:"Pods that cannot leave"`
+	Pods string `json:"pods,omitempty" enum:"ask,leave" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), or leave them running (leave)" label:"Unevictable pods"`
 }
 
 // MovesPods always returns true.

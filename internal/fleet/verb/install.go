@@ -10,15 +10,15 @@ var Install = Verb{
 	Kind: "server.install", Title: "Install Talos", ProgressTitle: "Installing", Noun: "install", Routine: true, HandWritten: true, StopsNode: true, Wipes: true,
 	Phases: []Phase{
 		{"to rescue", "until the rescue system has reported the hardware", installSteps(PhasePrepare, PhaseRescue)},
-		{"image", "the disk is chosen and written", installSteps(PhaseWrite)},
+		{"image", "the disk is selected and written", installSteps(PhaseWrite)},
 		{"boot", "until Talos has its config", installSteps(PhaseBoot)},
 		{"Kubernetes", "until the node is Ready", installSteps(PhaseNode, PhaseJoin)},
 	},
 	CancelEffects: []CancelEffect{
-		{nil, "nothing on the disks. The server stays where it is: in the rescue system, once that was booted."},
-		{[]string{"write the image", "load Talos' kernel"}, "the disk is being overwritten or was: the old system on it is gone, and the server does not run before the install is done."},
+		{nil, "nothing on the disks. If the rescue system was booted, the server stays in it."},
+		{[]string{"write the image", "load Talos' kernel"}, "the old system on the disk, which is partly or fully overwritten. The server is unusable until the install completes."},
 	},
-	RetryHelp:   "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
+	RetryHelp:   "A node that is already running is only verified. Otherwise the prechecks run again and the rescue system is rebooted; the confirmed disk stays the same.",
 	RescueSteps: []string{"read the facts", "choose the disk", ApprovalStep, "release the disk", "write the image", "write the boot data"},
 	Duration:    10 * time.Minute,
 }

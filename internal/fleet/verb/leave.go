@@ -4,41 +4,41 @@ import "time"
 
 // Leave wipes a node and removes it from its cluster, which frees the server.
 var Leave = Verb{
-	Kind: "server.leave", Title: "Wipe and take out", ProgressTitle: "Wiping and taking out", Noun: "removal", StopsNode: true, Wipes: true, NodesOnly: true,
-	Short:   "Take nodes out of their cluster, and delete what is on them",
+	Kind: "server.leave", Title: "Wipe and detach", ProgressTitle: "Wiping and taking out", Noun: "removal", StopsNode: true, Wipes: true, NodesOnly: true,
+	Short:   "Wipe nodes and detach them from their cluster; you keep the servers",
 	Options: LeaveOptions{},
 	Does: []string{
-		"The pods of the node move to other nodes. A control plane leaves etcd. Then Talos deletes the machine config and all data of the node, and reboots.",
-		"When that is proven, the node is deleted from Kubernetes, and the server belongs to no cluster any more. You can install it in another one.",
-		"If the endpoint of the cluster is an address of the node, the cluster gets the address of another control plane.",
-		"A server that is lost for good is not contacted: it is only removed from etcd, from Kubernetes and from the records here.",
+		"Drains the node. A control plane leaves etcd. Talos then deletes the machine config and all node data, and reboots.",
+		"Once the wipe is verified, the node is deleted from Kubernetes and the server is unassigned. You can install it in another cluster.",
+		"If the cluster endpoint points to this node, it moves to another control plane.",
+		"A permanently lost server is not contacted: it is only removed from etcd, Kubernetes and the cluster's records.",
 	},
-	Loses: "all data of the node: what pods keep on its disk, images, logs, and on a control plane its copy of etcd. Your own volumes, swap and the partitions of machine.disks stay.",
+	Loses: "all node data: local pod data, images, logs, and on a control plane its copy of etcd. User volumes, swap and machine.disks partitions are kept.",
 	Guards: []string{
 		downtimeGuards[0],
-		"The last control plane of a cluster cannot leave, nor can a control plane that etcd needs for its quorum.",
-		"A server that comes back with its data is not free: the operation fails and says so.",
-		"A server that still answers cannot be given up as lost.",
+		"You cannot remove the last control plane, or one that etcd needs for quorum.",
+		"If the server comes back with its data, it stays assigned and the operation fails.",
+		"A reachable server cannot be declared lost.",
 	},
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: it is a node as before, and takes pods again."},
-		{[]string{"move the endpoint"}, "a node as before, which takes pods again. If the endpoint has changed, the new one stays."},
-		{[]string{"reset the server"}, "a server that is still wiped, if the order was already sent. Try it again to take it out of the records."},
-		{[]string{"delete its node"}, "a server that is no node any more. Try it again to take it out of the records."},
+		{nil, "nothing: the node is unchanged, and is uncordoned."},
+		{[]string{"move the endpoint"}, "the node stays in the cluster and is uncordoned. An endpoint change is not reverted."},
+		{[]string{"reset the server"}, "the server is still wiped if the request was already sent. Retry to unassign it."},
+		{[]string{"delete its node"}, "the server is no longer a node. Retry to unassign it."},
 	},
-	RetryHelp: "If the server is wiped by now, it continues from there. Otherwise it starts over.",
+	RetryHelp: "Continues if the server is already wiped. Otherwise starts over.",
 	Duration:  5 * time.Minute,
 	Page: Page{
-		Label: "Wipe and remove", Common: true, WorksWhenOff: true, Keywords: "delete leave take out decommission lost",
-		Summary: "It leaves its cluster, and Talos deletes its data. You keep the server, free for another use.",
+		Label: "Wipe and detach", Common: true, WorksWhenOff: true, Keywords: "remove delete leave take out decommission lost",
+		Summary: "Detaches the node from its cluster and wipes its data. You keep the server, unassigned.",
 	},
-	FollowUp: FollowUp{Command: "server install", Title: "Use it in another cluster", Meaning: "The server is free, and stays yours."},
+	FollowUp: FollowUp{Command: "server install", Title: "Reuse the server", Meaning: "It is unassigned and can join another cluster."},
 }
 
 type LeaveOptions struct {
 	Confirmation
-	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
-	Lost bool   `json:"lost,omitempty" doc:"the server is lost for good and does not answer: take it out of the cluster without it. Its disk is not wiped" label:"The server is broken and never comes back" hint:"It only leaves the cluster. Its disk is not wiped." summary:"It is removed from etcd, from Kubernetes and from its cluster. The server is not contacted, and must never start again with its disk."`
+	Pods string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), leave them until the node stops (leave), or skip the drain (stop)" label:"Unevictable pods"`
+	Lost bool   `json:"lost,omitempty" doc:"remove a permanently lost server from the cluster without contacting it. Its disk is not wiped" label:"Server is permanently lost" hint:"It is only detached. Its disk is not wiped." summary:"It is removed from etcd, Kubernetes and its cluster. The server is not contacted, and must never boot from its disk again."`
 }
 
 // MovesPods reports whether pods are evicted first.

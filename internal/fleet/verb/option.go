@@ -62,7 +62,7 @@ const (
 
 // Confirmation is embedded in the options of operations that ask before they start.
 type Confirmation struct {
-	Yes bool `json:"yes,omitempty" short:"y" doc:"do not ask before it begins"`
+	Yes bool `json:"yes,omitempty" short:"y" doc:"skip the confirmation prompt"`
 }
 
 func (c Confirmation) isConfirmed() bool { return c.Yes }

@@ -4,22 +4,22 @@ import "time"
 
 // Power switches a server on or off at its provider.
 var Power = Verb{
-	Kind: "server.power", Title: "Switch on or off", ProgressTitle: "Switching", Noun: "switching", Routine: true, StopsNode: true, ProviderOnly: true, OnlyBoots: true,
-	Short:   "Switch servers on or off at their provider, whatever runs on them",
+	Kind: "server.power", Title: "Power on or off", ProgressTitle: "Switching", Noun: "power action", ReleasedNoun: "switching", Routine: true, StopsNode: true, ProviderOnly: true, OnlyBoots: true,
+	Short:   "Power servers on or off at the provider, without a graceful shutdown",
 	Options: PowerOptions{},
 	Does: []string{
-		"The provider switches the server on, off, or off and on again. Its operating system is not contacted: this is for a server that does not answer.",
-		"One that is switched on is done when its node is Ready.",
+		"The provider powers the server on or off, or power-cycles it, without contacting its operating system. Use this for an unresponsive server.",
+		"A power-on completes when the node is Ready.",
 	},
-	Loses:         "what its system has not written to disk, if it ran. Its pods stop without warning, and none is moved.",
-	Guards:        append([]string{"A control plane that was given up as lost is not switched on: it has the old etcd."}, downtimeGuards[1:]...),
-	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider still does it, if the order was already sent."}},
-	RetryHelp:     "It starts over, unless the node came back.",
+	Loses:         "data not yet written to disk, if the server is running. Its pods stop without warning or a drain.",
+	Guards:        append([]string{"A control plane declared lost is not powered on: it has stale etcd data."}, downtimeGuards[1:]...),
+	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider still acts if the request was already sent."}},
+	RetryHelp:     "Starts over, unless the node is back.",
 	Duration:      3 * time.Minute,
 	Page: Page{
-		Several: true,
-		Button:  "Switch on %s",
-		Summary: "The provider switches the power. If the server runs, its pods stop without warning, and what they have not written to disk is lost.",
+		Several: true, Keywords: "switch poweron poweroff cycle",
+		Button:  "Power on %s",
+		Summary: "Changes the power state at the provider. If the server is running, its pods stop without warning and unwritten data is lost.",
 	},
 }
 
@@ -28,8 +28,8 @@ func (v Verb) IsPower() bool { return v.Kind == Power.Kind }
 
 type PowerOptions struct {
 	Confirmation
-	State      string `json:"state,omitempty" arg:"last" enum:"on,off,cycle" doc:"what the provider does: on, off, or off and on again (cycle)" label:"Power" page:"main"`
-	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile" label:"Accept that etcd loses its quorum" loses:"The Kubernetes API does not answer until the node is back."`
+	State      string `json:"state,omitempty" arg:"last" enum:"on,off,cycle" doc:"power action: on, off or cycle" label:"Power" page:"main"`
+	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"allow etcd to lose quorum: the Kubernetes API is unavailable until the node is back" label:"Allow quorum loss" loses:"The Kubernetes API is unavailable until the node is back."`
 }
 
 // MovesPods always returns false.

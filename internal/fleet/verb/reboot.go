@@ -5,26 +5,26 @@ import "time"
 // Reboot reboots a server. A node comes back as the same node.
 var Reboot = Verb{
 	Kind: "server.reboot", Title: "Reboot", ProgressTitle: "Rebooting", Noun: "reboot", Routine: true, Alias: "restart", StopsNode: true, OnlyBoots: true,
-	Short:   "Reboot servers, and wait until their nodes are back",
+	Short:   "Reboot servers and wait until their nodes are back",
 	Options: RebootOptions{},
 	Does: []string{
-		"The node takes no new pods, and its pods move to other nodes where possible. Then Talos reboots the server. A hard reboot is done by its provider: no pod moves, and nothing shuts down cleanly.",
-		"The operation ends when the node answers after a new boot, Kubernetes says that it is Ready, and it takes pods again.",
+		"Cordons and drains the node, then reboots it through Talos. A hard reboot goes through the provider, with no drain or clean shutdown.",
+		"The operation completes when the node has rebooted, is Ready and is uncordoned.",
 	},
-	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
+	Loses:         "nothing on its disks. Evicted pods lose any data outside volumes. Remaining pods are stopped, and restart when the node is back.",
 	Guards:        downtimeGuards,
-	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and takes pods again."}, {[]string{"reboot the server"}, "nothing. The server still reboots, if the order was already sent."}},
-	RetryHelp:     "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
+	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and is uncordoned."}, {[]string{"reboot the server"}, "nothing. The server still reboots if the request was already sent."}},
+	RetryHelp:     "Waits for the node if it has already rebooted. Otherwise starts over.",
 	Duration:      4 * time.Minute,
 	Page: Page{
 		Common: true, Several: true, Keywords: "restart force",
-		Summary: "Its pods move to other nodes first. Nothing on its disks is lost.",
+		Summary: "Drains the node first. No data on its disks is lost.",
 	},
 }
 
 type RebootOptions struct {
 	Confirmation
-	Hard bool `json:"hard,omitempty" for:"rented" doc:"its provider reboots it by force: for a server that does not answer, or is no node. Robot allows 50 restarts an hour" label:"By force" hint:"For a server that does not answer: its provider resets it." summary:"Its provider resets it by force. What runs on it stops without warning, and no pod moves first."`
+	Hard bool `json:"hard,omitempty" for:"rented" doc:"force a reboot through the provider, for a server that is unresponsive or not a node. Robot allows 50 restarts per hour" label:"Hard reboot" hint:"Resets an unresponsive server through its provider." summary:"The provider resets the server. Its workloads stop without warning or a drain."`
 	DowntimeOptions
 }
 

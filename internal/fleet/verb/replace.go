@@ -8,38 +8,38 @@ var Replace = Verb{
 	Short:   "Replace a running or lost node with another server",
 	Options: ReplaceOptions{},
 	Does: []string{
-		"The new server gets the role, the config, the patches and the labels of the old one. It is installed, and joins the cluster under a name of its own.",
-		"When it is Ready, and votes in etcd if it is a control plane, the pods of the old node move to other nodes. The old node leaves the cluster, and its data is deleted.",
-		"If the new server keeps the old name or address, the old one goes first, once the install of the new one has nothing left to ask. A lost one goes at once.",
+		"The new server inherits the old one's role, config, patches and labels. It is installed and joins the cluster under its own name.",
+		"Once it is Ready (and a voting etcd member, for a control plane), the old node is drained, removed from the cluster and wiped.",
+		"If the new server keeps the old name or address, the old node is removed first, once the install needs no more input. A lost node is removed immediately.",
 	},
-	Loses: "all data of the old node: what pods keep on its disk, images, logs. And what is on the disk of the new server: its install asks before it deletes something.",
+	Loses: "all data on the old node (local pod data, images, logs), and the contents of the new server's disk: its install prompts before deleting data.",
 	Guards: []string{
 		downtimeGuards[0],
-		"A control plane is replaced only while all others are healthy, so that etcd keeps its quorum.",
-		"Settings specific to the old hardware, such as disks and network cards, are not copied. The plan lists them.",
-		"A server that still answers cannot be given up as lost.",
+		"A control plane is replaced only while all others are healthy, so that etcd keeps quorum.",
+		"Settings specific to the old hardware, such as disks and network interfaces, are not copied. The plan lists them.",
+		"A reachable server cannot be declared lost.",
 	},
 	CancelEffects: []CancelEffect{
-		{nil, "nothing: the old server is a node as before."},
-		{[]string{"assign the new server"}, "the new server in the cluster, as far as its install has come. The old one is a node as before."},
-		{[]string{"reset the server", "delete its node"}, "the old server is still wiped, if the order was already sent. Try it again: it continues where it stopped."},
+		{nil, "nothing: the old node is unchanged."},
+		{[]string{"assign the new server"}, "the new server stays in the cluster, possibly partly installed. The old node is unchanged."},
+		{[]string{"reset the server", "delete its node"}, "the old server is still wiped if the request was already sent. Retry to continue."},
 	},
-	RetryHelp: "It continues where it stopped, and so does the install of the new server.",
+	RetryHelp: "Resumes the replacement and the new server's install.",
 	Duration:  20 * time.Minute,
 	Page: Page{
-		Label: "Replace with another server", Heading: "Replace %s", Common: true, WorksWhenOff: true, Keywords: "swap hardware broken lost",
-		Summary: "Another server gets its role and settings, and is installed. The old node leaves the cluster, and its data is deleted.",
+		Label: "Replace server", Heading: "Replace %s", Common: true, WorksWhenOff: true, Keywords: "with another swap hardware broken lost",
+		Summary: "Installs another server with the same role and config. The old node is removed from the cluster and wiped.",
 	},
 }
 
 // ReplaceOptions names the new server and what it inherits.
 type ReplaceOptions struct {
 	Confirmation
-	With        string `json:"with,omitempty" of:"free server" doc:"the new server: it must be in no cluster, or assigned to this one" label:"New server" page:"main"`
-	KeepName    bool   `json:"keepName,omitempty" doc:"the new node gets the name of the old one: then the old one leaves first" label:"Keep the node name" hint:"The old node leaves first."`
-	KeepAddress bool   `json:"keepAddress,omitempty" doc:"the new node gets the private address of the old one: then the old one leaves first" label:"Keep the private address" hint:"The old node leaves first."`
-	Lost        bool   `json:"lost,omitempty" doc:"the old server is lost for good and does not answer: take it out of the cluster without it. Its disk is not wiped" label:"The server is broken and never comes back" hint:"It only leaves the cluster. Its disk is not wiped."`
-	Pods        string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the old node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
+	With        string `json:"with,omitempty" of:"free server" doc:"the new server; must be unassigned, or assigned to this cluster" label:"New server" page:"main"`
+	KeepName    bool   `json:"keepName,omitempty" doc:"reuse the old node's name; the old node is removed first" label:"Keep node name" hint:"The old node is removed first."`
+	KeepAddress bool   `json:"keepAddress,omitempty" doc:"reuse the old node's private address; the old node is removed first" label:"Keep private address" hint:"The old node is removed first."`
+	Lost        bool   `json:"lost,omitempty" doc:"the old server is permanently lost: remove it from the cluster without contacting it. Its disk is not wiped" label:"Server is permanently lost" hint:"It is only detached. Its disk is not wiped."`
+	Pods        string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"how to handle pods that cannot be evicted: prompt (ask), leave them until the old node stops (leave), or skip the drain (stop)" label:"Unevictable pods"`
 }
 
 // RemovesOldFirst reports whether the old server must leave before the new one joins. Two nodes cannot share a name or address,

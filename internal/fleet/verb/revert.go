@@ -2,13 +2,13 @@ package verb
 
 // Revert ends a node's config trial and restores the previous config.
 var Revert = Verb{
-	Kind: "server.revert", Title: "Take back the config", ProgressTitle: "Taking back the config", Noun: "taking back", Routine: true, Part: "config", KeepsState: true, TrialOnly: true,
-	Short:   "Revert the machine config that nodes are trying, now",
+	Kind: "server.revert", Title: "Revert config", ProgressTitle: "Taking back the config", Noun: "config revert", ReleasedNoun: "taking back", Routine: true, Part: "config", KeepsState: true, TrialOnly: true,
+	Short:   "Revert a machine config that was applied in try mode",
 	Options: RevertOptions{},
-	Does:    []string{"The node returns to the machine config that it ran before the trial. The settings stay as they are."},
+	Does:    []string{"Restores the machine config that the node ran before try mode. The saved config is unchanged."},
 	Loses:   "nothing.",
 	Page: Page{
-		Summary: "The node returns to the config that it ran before the trial. The settings do not change.",
+		Keywords: "take back undo", Summary: "Restores the config that the node ran before try mode. The saved config is unchanged.",
 	},
 }
 

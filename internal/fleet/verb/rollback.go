@@ -5,25 +5,25 @@ import "time"
 // Rollback returns a node to the Talos version it ran before its last upgrade.
 var Rollback = Verb{
 	Kind: "server.rollback", Title: "Roll back Talos", ProgressTitle: "Rolling back Talos", Noun: "rollback", Routine: true, StopsNode: true, NodesOnly: true, Part: "Talos",
-	Short:   "Roll nodes back to the Talos version before their last upgrade",
+	Short:   "Roll nodes back to their previous Talos version",
 	Options: RollbackOptions{},
 	Does: []string{
-		"The node takes no new pods, and its pods move to other nodes where possible. Then it reboots into the Talos that it ran before its last upgrade, which is still on its disk.",
-		"If a new Talos is installed and waits for the reboot, the node discards it and boots its current version.",
+		"Cordons and drains the node, then reboots it into its previous Talos version, which is still on its disk.",
+		"If a new Talos version is pending a reboot, the node discards it and boots its current version.",
 	},
-	Loses: "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
+	Loses: "nothing on its disks. Evicted pods lose any data outside volumes. Remaining pods are stopped, and restart when the node is back.",
 	Guards: append([]string{
-		"A control plane does not go back to a Talos whose etcd cannot read the current data.",
+		"A control plane is not rolled back to a version whose etcd cannot read the current data.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: its Talos version is unchanged."},
-		{[]string{"boot the Talos before"}, "nothing. The node still reboots, if the order was already sent."},
+		{[]string{"boot the Talos before"}, "nothing. The node still reboots if the request was already sent."},
 	},
-	RetryHelp: "If the node runs the previous Talos by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp: "Waits for the node if it already runs the previous version. Otherwise starts over.",
 	Duration:  4 * time.Minute,
 	Page: Page{
 		Keywords: "downgrade undo previous version",
-		Summary:  "Its pods move to other nodes, and it reboots into the Talos that it ran before. If a new Talos waits for a reboot, it gives up that one instead. Nothing on its disks is lost.",
+		Summary:  "Drains the node and reboots it into its previous Talos version. If a new version is pending a reboot, discards that instead. No data on its disks is lost.",
 	},
 }
 

@@ -8,17 +8,17 @@ var Shutdown = Verb{
 	Short:   "Shut servers down gracefully",
 	Options: ShutdownOptions{},
 	Does: []string{
-		"The node takes no new pods, and its pods move to other nodes where possible. Then Talos shuts the server down.",
-		"The server stays off until it is switched on. Then it is the same node, and takes pods again.",
+		"Cordons and drains the node, then shuts it down through Talos.",
+		"The server stays off until you power it on. It then rejoins as the same node and is uncordoned.",
 	},
-	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay do not run while the server is off.",
+	Loses:         "nothing on its disks. Evicted pods lose any data outside volumes. Remaining pods do not run while the server is off.",
 	Guards:        downtimeGuards,
-	CancelEffects: []CancelEffect{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server still shuts down, if the order was already sent."}},
-	RetryHelp:     "It starts over, unless the server is off.",
+	CancelEffects: []CancelEffect{{nil, "nothing: it keeps running, and is uncordoned."}, {[]string{"shut the server down"}, "nothing. The server still shuts down if the request was already sent."}},
+	RetryHelp:     "Starts over, unless the server is off.",
 	Duration:      2 * time.Minute,
 	Page: Page{
 		Keywords: "shutdown halt stop poweroff",
-		Summary:  "Its pods move to other nodes first. It stays off until you switch it on, and nothing on its disks is lost.",
+		Summary:  "Drains the node first. It stays off until you power it on, and no data on its disks is lost.",
 	},
 }
 

@@ -5,43 +5,43 @@ import "time"
 // Upgrade changes a node's Talos version.
 var Upgrade = Verb{
 	Kind: "server.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", Routine: true, StopsNode: true, NodesOnly: true, Part: "Talos",
-	Short:   "Upgrade Talos on nodes, and wait until they are back",
+	Short:   "Upgrade Talos on nodes and wait until they are back",
 	Options: UpgradeOptions{},
 	Does: []string{
-		"The node fetches the installer of the new Talos. Then it takes no new pods, and its pods move to other nodes where possible. Talos installs the new version beside the running one, and reboots into it.",
-		"The operation ends when the node runs the new version with the extensions of its schematic and your own, Kubernetes says that it is Ready, Talos has dropped its fallback, and the node takes pods again. Kubernetes keeps its version.",
-		"Patches that the new Talos refuses are brought up to date first, if you want that.",
+		"Pulls the new installer image, then cordons and drains the node. Talos installs the new version alongside the running one and reboots into it.",
+		"The operation completes when the node runs the new version with its schematic and custom extensions, is Ready, has dropped its fallback, and is uncordoned. The Kubernetes version is unchanged.",
+		"Optionally, patches that the new version rejects are migrated first.",
 	},
-	Loses: "nothing on its disks except the previous Talos version. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
+	Loses: "nothing on its disks except the previous Talos version. Evicted pods lose any data outside volumes. Remaining pods are stopped, and restart when the node is back.",
 	Guards: append([]string{
-		"The new version must support the Kubernetes of the cluster, and accept the machine config of the node.",
-		"Your own extensions must fit the new version. Their installer is built and on the node before any pod moves.",
-		"Nothing is installed before the pods have left, and never twice without a reboot between.",
-		"If the new Talos does not start, the node returns to the previous one by itself, and the operation fails.",
+		"The new version must support the cluster's Kubernetes version and accept the node's machine config.",
+		"Custom extensions must support the new version. Their installer is built and on the node before the drain.",
+		"Nothing is installed before the drain completes, and never twice without a reboot.",
+		"If the new version does not boot, the node rolls back automatically and the operation fails.",
 	}, downtimeGuards...),
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: its Talos version is unchanged."},
-		{[]string{"install Talos"}, "the new Talos may be installed. Then the node runs it from its next reboot on."},
-		{[]string{"reboot into it"}, "nothing. The node still reboots, if the order was already sent."},
+		{[]string{"install Talos"}, "if the new version is already installed, it takes effect at the next reboot."},
+		{[]string{"reboot into it"}, "nothing. The node still reboots if the request was already sent."},
 	},
-	RetryHelp: "If the node runs the new Talos by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp: "Waits for the node if it already runs the new version. Otherwise starts over.",
 	Duration:  6 * time.Minute,
 	Page: Page{
 		Common: true, Keywords: "update version os",
-		Summary: "Its pods move to other nodes, and it reboots into the new version. No data is lost.",
+		Summary: "Drains the node and reboots it into the new version. No data is lost.",
 	},
 	Upgrades: true, FollowUp: rollbackFollowUp,
 }
 
 type UpgradeOptions struct {
 	Confirmation
-	To        string `json:"to,omitempty" flag:"talos-version" doc:"Talos version to upgrade to: v1.14.1, or v1.14 for its newest release. By default the next step to the cluster's target version, or else the newest release of the next minor. With current, the node keeps its version, and gets the schematic and extensions of its settings" label:"To" page:"main" of:"Talos version"`
-	Image     string `json:"image,omitempty" needs:"administrator" doc:"installer image of your own: with its tag. By default the image factory's installer for the server's schematic. The server's own extensions are added to either" label:"Your own installer image" hint:"With its tag. It must contain the version that you chose."`
-	Modernise bool   `json:"modernise,omitempty" flag:"migrate" needs:"administrator" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
+	To        string `json:"to,omitempty" flag:"talos-version" doc:"target Talos version: v1.14.1, or v1.14 for its newest release. Defaults to the next step toward the cluster's target version, or else the newest release of the next minor. Use current to keep the version and apply the saved schematic and extensions" label:"Version" page:"main" of:"Talos version"`
+	Image     string `json:"image,omitempty" needs:"administrator" doc:"custom installer image, with tag. Defaults to the Image Factory installer for the server's schematic. Custom extensions are added to either" label:"Custom installer image" hint:"Include the tag. It must contain the selected version."`
+	Modernise bool   `json:"modernise,omitempty" flag:"migrate" needs:"administrator" doc:"migrate patches that the new Talos version rejects to a form that both versions accept" label:"Migrate incompatible patches" hint:"They are saved in a form that both versions accept."`
 	DowntimeOptions
 }
 
 // rollbackFollowUp leaves out control planes, whose etcd may have converted its data.
 var rollbackFollowUp = FollowUp{
-	Command: "server rollback", Title: "Something broke?", Meaning: "A worker can return to its previous Talos, which is still on its disk.", WorkersOnly: true,
+	Command: "server rollback", Title: "Roll back", Meaning: "A worker can return to its previous version, which is still on its disk.", WorkersOnly: true,
 }

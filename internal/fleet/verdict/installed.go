@@ -29,9 +29,9 @@ func (in *Input) decideInstalled(system fleet.Disk) (v Verdict) {
 	s, name := in.Server, DiskAnswerName(system)
 	s.Assignment.InstallDisk = cmp.Or(s.Assignment.InstallDisk, system.ID())
 	if assigned, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks); err != nil || assigned.Name != system.Name {
-		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and would stay there: it does not install itself on another one", s.Name, name).
+		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and cannot install itself on another disk", s.Name, name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
-			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Ref(), "--disk", system.ID()), in.retryAdvice())}
+			WithHint("use that disk: %s. Or boot the server's rescue system, which can install to any disk; then %s", fleet.Command("server assign", s.Ref(), "--disk", system.ID()), in.retryAdvice())}
 		return v
 	}
 	if _, err := InstallDisk(s); err != nil {
@@ -40,7 +40,7 @@ func (in *Input) decideInstalled(system fleet.Disk) (v Verdict) {
 	}
 
 	v.Disk, v.AlreadyInstalled = system, true
-	v.Summary = "Talos is installed on it already: nothing is deleted, and the node is upgraded if its version or schematic differs"
+	v.Summary = "Talos is already installed: nothing is deleted, and the node is upgraded if its version or schematic differs"
 	var keptData []string
 	for _, p := range system.Partitions {
 		if (p.Label == "EPHEMERAL" || p.Label == "ETCD") && p.FSType != "" {

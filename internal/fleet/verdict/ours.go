@@ -11,11 +11,11 @@ import (
 func IsOurInstall(f fleet.Facts, d fleet.Disk, install fleet.InstallRecord, clusterID string) (ours bool, reason string) {
 	switch {
 	case install.At.IsZero() && install.Disk == "", install.Disk != "" && !d.MatchesID(install.Disk), install.Serial != "" && d.Serial != install.Serial:
-		return false, "our install did not write it"
+		return false, "the manager did not install it"
 	case install.Disk == "" && !f.IsInstalledDisk(install, d):
-		return false, "our install did not write it"
+		return false, "the manager did not install it"
 	case install.Disk == "" && (d.Talos == nil || clusterID == "" || d.Talos.ClusterID != clusterID):
-		return false, "it has neither a WWID nor a serial number, and no Talos that is certainly of cluster " + install.Cluster
+		return false, "it has neither a WWID nor a serial number, and no Talos verified to belong to cluster " + install.Cluster
 	}
 	return HoldsOnlyTalos(f, d, install.Cluster, clusterID)
 }
@@ -24,17 +24,17 @@ func IsOurInstall(f fleet.Facts, d fleet.Disk, install fleet.InstallRecord, clus
 func HoldsOnlyTalos(f fleet.Facts, d fleet.Disk, cluster, clusterID string) (only bool, reason string) {
 	switch {
 	case d.Talos == nil:
-		return false, "there is no Talos on it any more"
+		return false, "it no longer contains Talos"
 	case d.Talos.Unreadable:
-		return false, "the STATE of its Talos cannot be read"
+		return false, "its Talos STATE is unreadable"
 	case d.Talos.NoClusterName:
-		return false, "its Talos has a config that names no cluster: its owner is not known"
+		return false, "its Talos config names no cluster, so its owner is unknown"
 	case d.Talos.Cluster != "" && d.Talos.Cluster != cluster:
-		return false, fmt.Sprintf("its Talos is of cluster %s, and we installed it for %s", d.Talos.Cluster, cluster)
+		return false, fmt.Sprintf("its Talos belongs to cluster %s, but was installed for %s", d.Talos.Cluster, cluster)
 	case d.Talos.Cluster == "" && d.Talos.ClusterID != clusterID && d.Talos.ClusterID != "": // older worker configs have no cluster name
-		return false, fmt.Sprintf("its Talos has a cluster, and not certainly %s", cluster)
+		return false, fmt.Sprintf("its Talos belongs to a cluster that cannot be verified as %s", cluster)
 	case d.Talos.ClusterID != "" && clusterID != "" && d.Talos.ClusterID != clusterID:
-		return false, fmt.Sprintf("its Talos is of another cluster that is called %s, too", cluster)
+		return false, fmt.Sprintf("its Talos belongs to another cluster that is also named %s", cluster)
 	}
 
 	for _, p := range d.Partitions {
@@ -45,7 +45,7 @@ func HoldsOnlyTalos(f fleet.Facts, d fleet.Disk, cluster, clusterID string) (onl
 
 	for _, a := range f.ArraysOn(d) {
 		if a.Kind != "luks" { // Talos encrypts its own partitions
-			return false, describeArray(a) + " stands on it"
+			return false, describeArray(a) + " uses it"
 		}
 	}
 	return true, ""

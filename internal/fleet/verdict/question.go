@@ -94,7 +94,7 @@ func explainNamelessDisks(s fleet.Server, err error) error {
 	if len(large) == 0 || slices.ContainsFunc(large, func(d fleet.Disk) bool { return d.ID() != "" }) {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%w, and no disk can be chosen: none has a WWID or a serial number", err).
+	return fleet.Errorf(fleet.Refused, "%w, and no disk can be selected: none has a WWID or a serial number", err).
 		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
-		WithHint("give a virtual disk a serial number in the settings of its machine, or attach a disk that has one")
+		WithHint("set a serial number on the virtual disk, or attach a disk that has one")
 }

@@ -27,7 +27,7 @@ func (in *Input) checkDiskResponds(d fleet.Disk) error {
 	if !d.Unresponsive {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", DiskAnswerName(d), in.Server.Name).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s is not responding", DiskAnswerName(d), in.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
 		WithHint("ask Hetzner to replace it, or install on another one: %s", fleet.Command("server assign", in.Server.Ref(), "--disk", "WWID"))
 }
@@ -63,9 +63,9 @@ func (in *Input) checkTools(d fleet.Disk) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", in.Server.Name, strings.Join(missing, ", "), in.omitInPreview(": nothing was done")).
+	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", in.Server.Name, strings.Join(missing, ", "), in.omitInPreview(": nothing was changed")).
 		WithCause(fleet.Cause{Code: fleet.CodeTools}).
-		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", in.Server.Ref()), strings.Join(debianPackages(missing), " "), in.retryAdvice())
+		WithHint("log in to it (%s) and install the missing tools: apt-get install %s; then %s", fleet.Command("server ssh", in.Server.Ref()), strings.Join(debianPackages(missing), " "), in.retryAdvice())
 }
 
 // omitInPreview returns text for a real install, and "" for a preview, where "nothing was done" goes without saying.
@@ -92,7 +92,7 @@ func (in *Input) checkSectorSize(d fleet.Disk) error {
 	if in.Image.SectorBytes == 0 || d.SectorBytes == 0 || d.SectorBytes == in.Image.SectorBytes {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), in.Server.Name, d.SectorBytes, in.Image.SectorBytes, in.omitInPreview(". Nothing was done")).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s has %d-byte sectors, but its image is for %d: it would not boot%s", d.ID(), in.Server.Name, d.SectorBytes, in.Image.SectorBytes, in.omitInPreview(". Nothing was changed")).
 		WithCause(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
 		WithHint("use a schematic for such disks (%s), or let Talos install itself: %s",
 			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", in.Server.Ref(), "--boot", "kexec"))

@@ -27,7 +27,7 @@ func stockSystemConfirmReason(f fleet.Facts, d fleet.Disk) string {
 	if s == nil {
 		return ""
 	}
-	return fmt.Sprintf("disk %s has %s, but %s", DiskAnswerName(d), s.Name, cmp.Or(s.SignOfUse, "its provider does not say that this is an image of its own"))
+	return fmt.Sprintf("disk %s has %s, but %s", DiskAnswerName(d), s.Name, cmp.Or(s.SignOfUse, "its provider does not report it as a stock image"))
 }
 
 // findSoleOS returns the operating system on a disk that is laid out like a stock image, or nil.

@@ -62,7 +62,7 @@ func Decide(in Input) (v Verdict) {
 	disk, err := InstallDisk(in.Server)
 	if err != nil {
 		if question, ok := diskChoiceQuestion(in.Server, err); ok {
-			v.Question, v.Summary = question, "no disk is chosen: it asks"
+			v.Question, v.Summary = question, "no disk is selected: needs input"
 			return v
 		}
 		v.Refusals = []error{explainNamelessDisks(in.Server, err)}
@@ -128,7 +128,7 @@ func (in *Input) mayOverwrite(d fleet.Disk) (ok bool, reason string) {
 	}
 	ours, reason := IsOurInstall(f, d, in.Server.Installed, in.LastClusterID)
 	if !ours && !d.IsBlank() {
-		return false, fmt.Sprintf("disk %s does not count as ours: %s", DiskAnswerName(d), reason)
+		return false, fmt.Sprintf("disk %s is not recognized as the manager's: %s", DiskAnswerName(d), reason)
 	}
 	return ours, ""
 }
@@ -140,11 +140,11 @@ func (v *Verdict) summarize(policy fleet.DiskPolicy) string {
 	text := "the disk is blank: nothing is lost"
 	switch {
 	case len(v.ToConfirm) > 0:
-		text = fmt.Sprintf("the policy %s does not allow this: it asks", policy)
+		text = fmt.Sprintf("the policy %s does not allow this: needs confirmation", policy)
 	case v.StockSystem != "" && policy != fleet.WipeAll:
-		text = fmt.Sprintf("only %s is on it, as its provider put it there: it is overwritten without a question", v.StockSystem)
+		text = fmt.Sprintf("it contains only the provider's stock %s: it is overwritten without confirmation", v.StockSystem)
 	case len(v.Losses) > 0:
-		text = fmt.Sprintf("the policy %s allows this: it is overwritten without a question", policy)
+		text = fmt.Sprintf("the policy %s allows this: it is overwritten without confirmation", policy)
 	case v.Disk.Stale:
 		text = "the disk was blank before the last install, which did not write to it: nothing is lost unless it was used since"
 	}

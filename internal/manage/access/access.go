@@ -100,7 +100,7 @@ func (a *Access) loadOrCreatePassword(ctx context.Context, file string) (string,
 	}
 	a.PasswordReplaced = stored != ""
 	if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
-		return "", fleet.Errorf(fleet.Invalid, "password: %w", err).WithHint("set BASIC_AUTH_PASSWORD, or let DATA_DIR be writable")
+		return "", fleet.Errorf(fleet.Invalid, "password: %w", err).WithHint("set BASIC_AUTH_PASSWORD, or make DATA_DIR writable")
 	}
 	return password, nil
 }
@@ -120,10 +120,10 @@ func (a *Access) checkPassword(r *http.Request, password string) (store.Generati
 	case guessCorrect:
 		return generation, nil
 	case guessWrong:
-		return "", fleet.Errorf(fleet.Unauthorized, "the password is wrong").
-			WithHint("it is the setting BASIC_AUTH_PASSWORD, or in the file \"password\" of the data folder")
+		return "", fleet.Errorf(fleet.Unauthorized, "incorrect password").
+			WithHint("it is set by BASIC_AUTH_PASSWORD, or stored in the file \"password\" in the data directory")
 	}
-	return "", fleet.Errorf(fleet.Exhausted, "too many wrong guesses from this address").WithHint("wait a minute")
+	return "", fleet.Errorf(fleet.Exhausted, "too many failed attempts from this address").WithHint("wait a minute")
 }
 
 // rateLimitKey returns the source that guesses count against: an IPv4 address, or an IPv6 /64, which one customer controls entirely.

@@ -45,9 +45,9 @@ func (t *auditThrottle) recordFailure(what, source string, now time.Time) string
 		clear(t.lastEvent)
 	}
 	t.lastEvent[source], t.tokens = now, t.tokens-1
-	text := "a wrong " + what + " came from " + source
+	text := "incorrect " + what + " from " + source
 	if t.suppressed > 0 {
-		text += fmt.Sprintf("; %d more since the last event like this", t.suppressed)
+		text += fmt.Sprintf("; %d more since the last such event", t.suppressed)
 	}
 	t.suppressed = 0
 	return text

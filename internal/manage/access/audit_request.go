@@ -107,7 +107,7 @@ func (a *Access) endAudit(ctx context.Context, q *auditedRequest, refused bool) 
 	result, remark := store.AuditDone, ""
 	switch {
 	case refused:
-		result, remark = store.AuditRefused, ": needs the role "+q.need.Level.String()
+		result, remark = store.AuditRefused, ": requires the role "+q.need.Level.String()
 	case q.status >= http.StatusBadRequest:
 		result, remark = store.AuditFailed, ": "+strings.ToLower(http.StatusText(q.status)) // the error may quote secrets of the request
 	case q.preview:
@@ -203,7 +203,7 @@ func (a *Access) auditInvalidToken(r *http.Request, reason error) {
 	}
 	err := a.store.AddAuditEntry(context.WithoutCancel(r.Context()), store.AuditEntry{
 		Login: rights.ByToken, Address: a.clientAddress(r), Way: wayOf(r), Program: r.UserAgent(),
-		Action: "login.refused", Result: store.AuditRefused, Kind: "login", Text: "the API token is unknown, or has ended" + skipped,
+		Action: "login.refused", Result: store.AuditRefused, Kind: "login", Text: "the API token is unknown or expired" + skipped,
 	})
 	if err != nil && a.Log != nil {
 		a.Log.Warn("a refused token is not in the audit log", "error", err)

@@ -127,9 +127,9 @@ func (a *Access) refuse(ctx context.Context, need rights.Level, clusterID string
 	where := "in cluster " + names[clusterID]
 	switch {
 	case clusterID == rights.Everywhere:
-		where = "everywhere"
+		where = "globally"
 	case !caller.Rights.Allows(rights.Level{Role: rights.Reader}, clusterID):
-		where = "in another cluster that it changes"
+		where = "in another affected cluster"
 	}
 	who := caller.Person
 	if caller.Token != "" {
@@ -139,6 +139,6 @@ func (a *Access) refuse(ctx context.Context, need rights.Level, clusterID string
 	if len(caller.Rights) == 0 {
 		has = "has no role"
 	}
-	text := fmt.Sprintf("this needs the role %s %s, and %s %s", need, where, who, has)
-	return fleet.Errorf(fleet.Forbidden, "%s", text).WithHint("ask somebody who has it: %s", fleet.JoinTruncated(people, maxNamedPeople))
+	text := fmt.Sprintf("this requires the role %s %s, but %s %s", need, where, who, has)
+	return fleet.Errorf(fleet.Forbidden, "%s", text).WithHint("ask a user with that role: %s", fleet.JoinTruncated(people, maxNamedPeople))
 }

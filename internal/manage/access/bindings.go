@@ -18,7 +18,7 @@ const maxBindings = 200
 // caller may not see. It does not check that the caller may give the set: see CheckCovers.
 func (a *Access) ResolveBindings(ctx context.Context, bindings []client.RoleBinding) (rights.Set, error) {
 	if len(bindings) > maxBindings {
-		return nil, fleet.Errorf(fleet.Invalid, "there are %d roles, and the limit is %d", len(bindings), maxBindings).WithHint("give a role everywhere instead")
+		return nil, fleet.Errorf(fleet.Invalid, "%d roles exceed the limit of %d", len(bindings), maxBindings).WithHint("grant a global role instead")
 	}
 	var set rights.Set
 	for _, b := range bindings {
@@ -73,7 +73,7 @@ func DescribeBindings(bindings []client.RoleBinding) string {
 		i, seen := partOf[level]
 		switch {
 		case b.Cluster == "":
-			parts = append(parts, level.String()+" everywhere")
+			parts = append(parts, level.String()+" globally")
 		case seen:
 			parts[i] += ", " + b.Cluster
 		default:

@@ -90,7 +90,7 @@ func (a *Access) RequireAuth(next http.Handler, onError func(http.ResponseWriter
 		reauth := func() error {
 			now, err := a.Authenticate(r)
 			if err == nil && !slices.Equal(now.Rights, caller.Rights) {
-				return fleet.Errorf(fleet.Forbidden, "the rights of %s have changed", caller.Actor()).WithHint("try again")
+				return fleet.Errorf(fleet.Forbidden, "the permissions of %s have changed", caller.Actor()).WithHint("try again")
 			}
 			return err
 		}

@@ -45,13 +45,13 @@ const maxStateSize = 128
 // ParseCommandLogin reads the query of an authorization request.
 func ParseCommandLogin(query url.Values) (CommandLogin, error) {
 	l := CommandLogin{Computer: labelOf(query.Get("computer"), "computer"), Redirect: query.Get("redirect_uri"), State: query.Get("state"), challenge: query.Get("code_challenge")}
-	const hint = "open the whole link that the command printed"
+	const hint = "open the full link that the command printed"
 	switch {
 	case query.Get("response_type") != "code" || query.Get("client_id") != client.LoginClientID || len(l.State) > maxStateSize,
 		query.Get("code_challenge_method") != "S256" || !challengePattern.MatchString(l.challenge):
-		return l, fleet.Errorf(fleet.Invalid, "this link to log in a command line is not complete").WithHint(hint)
+		return l, fleet.Errorf(fleet.Invalid, "this CLI login link is incomplete").WithHint(hint)
 	case l.Redirect != "" && !isLoopbackURL(l.Redirect):
-		return l, fleet.Errorf(fleet.Invalid, "this link would send your login to another computer").WithHint("use only a link that your own command printed")
+		return l, fleet.Errorf(fleet.Invalid, "this link would send your login to another machine").WithHint("use only a link that your own command printed")
 	}
 	return l, nil
 }
@@ -82,7 +82,7 @@ func (a *Access) ConfirmCommandLogin(ctx context.Context, l CommandLogin) (code 
 	if err := a.store.AddCommandLogin(ctx, login, now); err != nil {
 		return "", err
 	}
-	return code, a.store.Audit(ctx, caller.Actor(), "login.confirm", "login", "", "confirmed a login of the command line on "+l.Computer)
+	return code, a.store.Audit(ctx, caller.Actor(), "login.confirm", "login", "", "confirmed a CLI login on "+l.Computer)
 }
 
 // FinishCommandLogin uses up a code, and returns a token that has its person's rights as they change. Codes have 128 random bits,
@@ -91,13 +91,13 @@ func (a *Access) FinishCommandLogin(r *http.Request, code, verifier string) (sto
 	ctx, now := r.Context(), a.now()
 	login, err := a.store.TakeCommandLogin(ctx, sha256Hex(code), now)
 	if fleet.KindOf(err) == fleet.NotFound {
-		return store.Token{}, "", fleet.Errorf(fleet.Unauthorized, "the code is wrong, has been used, or is older than %.0f minutes", commandCodeTTL.Minutes())
+		return store.Token{}, "", fleet.Errorf(fleet.Unauthorized, "the code is incorrect, already used, or older than %.0f minutes", commandCodeTTL.Minutes())
 	}
 	if err != nil {
 		return store.Token{}, "", err
 	}
 	if sum := sha256.Sum256([]byte(verifier)); base64.RawURLEncoding.EncodeToString(sum[:]) != login.Challenge {
-		return store.Token{}, "", fleet.Errorf(fleet.Unauthorized, "the code belongs to the link of another command")
+		return store.Token{}, "", fleet.Errorf(fleet.Unauthorized, "the code belongs to a different login link")
 	}
 	owner, err := a.tokenOwner(ctx, login.PersonID)
 	if err != nil {
@@ -114,6 +114,6 @@ func (a *Access) FinishCommandLogin(r *http.Request, code, verifier string) (sto
 	caller := personCaller(owner, rights.ByToken)
 	a.describeRequest(caller, r)
 	caller.Way = rights.Command
-	event := fmt.Sprintf("logged in on the command line from %s: token %s, until %s", caller.Address, t.Name, formatEnd(t.ExpiresAt))
+	event := fmt.Sprintf("logged in with the CLI from %s: token %s, expires %s", caller.Address, t.Name, formatEnd(t.ExpiresAt))
 	return t, text, a.store.Audit(rights.WithCaller(ctx, caller), owner.Name, "token.create", "token", t.ID, event)
 }

@@ -33,7 +33,7 @@ const (
 var longAgo = time.Unix(1, 0)
 
 // ErrNotConfirmed is in the chain of each error for a person whom the provider of single sign-on no longer vouches for.
-var ErrNotConfirmed = errors.New("single sign-on has ended")
+var ErrNotConfirmed = errors.New("the SSO session has ended")
 
 // confirm returns p with the rights that the provider gives now, or an error if it no longer vouches for p.
 func (a *Access) confirm(ctx context.Context, p store.Person) (store.Person, error) {
@@ -48,7 +48,7 @@ func (a *Access) confirm(ctx context.Context, p store.Person) (store.Person, err
 		p, err = a.store.Person(ctx, p.ID)
 	}
 	if fleet.KindOf(err) == fleet.NotFound {
-		err = notConfirmed(i, "an administrator has removed the person")
+		err = notConfirmed(i, "an administrator removed the user")
 	}
 	return p, err
 }
@@ -65,12 +65,12 @@ func (a *Access) checkUnconfirmed(i store.SignOnIdentity) error {
 	case !a.isOfProvider(i):
 		return notConfirmed(i, "the manager no longer uses the provider "+i.Issuer)
 	case i.RefreshToken == "":
-		return notConfirmed(i, cmp.Or(i.Problem, "the provider gives no refresh token, so a login lasts 15 minutes"))
+		return notConfirmed(i, cmp.Or(i.Problem, "the provider issued no refresh token, so a login lasts 15 minutes"))
 	case strings.Contains(i.Problem, signon.MaybeRemoved): // no grace period, but an outage must not delete tokens either
 		return notConfirmed(i, i.Problem).WithHint("try again in a minute, or log in again")
 	case a.now().Sub(i.ConfirmedAt).Abs() >= silenceTTL:
-		return notConfirmed(i, "the provider has not confirmed it for an hour: "+cmp.Or(i.Problem, "no answer yet")).
-			WithHint("try again when the provider is back; people with a password can still log in")
+		return notConfirmed(i, "the provider has not confirmed it for an hour: "+cmp.Or(i.Problem, "no response yet")).
+			WithHint("try again when the provider is back; users with a password can still log in")
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (a *Access) ssoExpiry(ctx context.Context, personID string) time.Time {
 }
 
 func notConfirmed(i store.SignOnIdentity, reason string) *fleet.Error {
-	return fleet.Errorf(fleet.Unauthorized, "%w for %s: %s", ErrNotConfirmed, i.Name, reason).WithHint("log in again on the manager's page")
+	return fleet.Errorf(fleet.Unauthorized, "%w for %s: %s", ErrNotConfirmed, i.Name, reason).WithHint("log in to the console again")
 }
 
 func (a *Access) isOfProvider(i store.SignOnIdentity) bool {
@@ -116,7 +116,7 @@ func (a *Access) askOrWait(ctx context.Context, p store.Person) (store.SignOnIde
 	}
 	waiting, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	err = wait.Until(waiting, "the provider of single sign-on", askPoll, func(context.Context) (done bool, err error) {
+	err = wait.Until(waiting, "the SSO provider", askPoll, func(context.Context) (done bool, err error) {
 		i, err = a.store.IdentityOf(ctx, p.ID)
 		return !isBeingAsked(), err
 	})

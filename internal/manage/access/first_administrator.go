@@ -20,7 +20,7 @@ func (a *Access) DisableFirstAdministrator(ctx context.Context) error {
 		return err
 	}
 	a.disabled.Store(true)
-	return a.record(ctx, "person.disable-admin", firstAdministratorPerson, "switched admin off")
+	return a.record(ctx, "person.disable-admin", firstAdministratorPerson, "disabled admin")
 }
 
 // FirstAdministratorDisabled reports whether the first administrator is switched off.
@@ -37,8 +37,8 @@ func (a *Access) generation(ctx context.Context) (store.Generation, error) {
 		a.disabled.Store(g.Disabled())
 	}
 	if g.Disabled() || err != nil && a.disabled.Load() {
-		return "", fleet.Errorf(fleet.Unauthorized, "admin is switched off, and with it the manager's own password").
-			WithHint("log in with your own name, or use an API token")
+		return "", fleet.Errorf(fleet.Unauthorized, "the admin user and its password are disabled").
+			WithHint("log in as your own user, or use an API token")
 	}
 	return g, nil
 }

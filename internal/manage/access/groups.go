@@ -52,7 +52,7 @@ func (a *Access) SetGroup(ctx context.Context, change client.GroupChange) (clien
 		return client.Group{}, fleet.Errorf(fleet.Invalid, "%w", err)
 	}
 	if len(change.Roles) == 0 || len(change.Roles) > maxBindings {
-		return client.Group{}, fleet.Errorf(fleet.Invalid, "a change needs 1 to %d roles, and has %d", maxBindings, len(change.Roles))
+		return client.Group{}, fleet.Errorf(fleet.Invalid, "a change requires 1 to %d roles, got %d", maxBindings, len(change.Roles))
 	}
 	old, err := a.groupRoles(ctx, change.Name)
 	if err != nil {
@@ -85,7 +85,7 @@ func (a *Access) RemoveGroup(ctx context.Context, name string) error {
 		return err
 	}
 	if len(old) == 0 {
-		return fleet.Errorf(fleet.NotFound, "no group %.80q has a role", name).WithHint("names must match to the letter")
+		return fleet.Errorf(fleet.NotFound, "no group %.80q has a role", name).WithHint("names must match exactly")
 	}
 	return a.replaceGroup(ctx, "group.remove", store.Group{Name: name}, old)
 }
@@ -107,7 +107,7 @@ func (a *Access) replaceGroup(ctx context.Context, verb string, g store.Group, o
 	if err := a.store.SetGroup(ctx, g, old); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("group %s now gives %s; before: %s", g.Name, DescribeBindings(NameBindings(g.Roles, clusters)), DescribeBindings(NameBindings(old, clusters)))
+	text := fmt.Sprintf("group %s now grants %s; before: %s", g.Name, DescribeBindings(NameBindings(g.Roles, clusters)), DescribeBindings(NameBindings(old, clusters)))
 	return a.store.Audit(ctx, cmp.Or(Actor(ctx), "talos-manager"), verb, "group", g.Name, text)
 }
 
@@ -134,10 +134,10 @@ func (a *Access) identityProblem(i store.SignOnIdentity) string {
 	case i.Problem != "":
 		return i.Problem
 	case i.RefreshToken == "":
-		return "no refresh token came, so a login lasts 15 minutes: allow this client the scope offline_access and the grant refresh_token, " +
+		return "no refresh token was issued, so a login lasts 15 minutes: allow this client the scope offline_access and the grant refresh_token, " +
 			"and check the settings oidc-scopes and oidc-consent"
 	case a.SignOn.Config().Issuer != signon.Google && !slices.Contains(i.Claims, a.SignOn.Config().GroupsClaim): // Google never sends groups
-		return "the claim " + a.SignOn.Config().GroupsClaim + " did not come"
+		return "the claim " + a.SignOn.Config().GroupsClaim + " is missing"
 	}
 	return ""
 }
@@ -162,5 +162,5 @@ func (a *Access) UnblockIdentity(ctx context.Context, name string) error {
 	if err := a.store.RemoveBlockedIdentity(ctx, i); err != nil {
 		return err
 	}
-	return a.record(ctx, "person.unblock", store.Person{Name: i.Name}, i.Name+" may log in by single sign-on again")
+	return a.record(ctx, "person.unblock", store.Person{Name: i.Name}, i.Name+" can log in with SSO again")
 }

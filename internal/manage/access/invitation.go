@@ -43,7 +43,7 @@ func (a *Access) AddPerson(ctx context.Context, n client.NewPerson) (client.Invi
 	if err != nil {
 		return i, err
 	}
-	return i, a.record(ctx, "person.add", p, "added person "+p.Name+": "+DescribeBindings(i.Person.Roles))
+	return i, a.record(ctx, "person.add", p, "added user "+p.Name+": "+DescribeBindings(i.Person.Roles))
 }
 
 // ResetPerson deletes a person's password, ends their sessions, and returns a new invitation. Their tokens for programs
@@ -58,7 +58,7 @@ func (a *Access) ResetPerson(ctx context.Context, ref string, reset client.Perso
 	}
 	if isCaller(ctx, p.ID) { // otherwise a stolen token or session could replace the password and the factor
 		return client.Invitation{}, fleet.Errorf(fleet.Refused, "you cannot reset your own login").
-			WithHint("change it on the page \"Your login\", or ask another administrator")
+			WithHint("change it on your profile page, or ask another administrator")
 	}
 
 	var code string
@@ -73,7 +73,7 @@ func (a *Access) ResetPerson(ctx context.Context, ref string, reset client.Perso
 	}
 	text := "reset the password of " + p.Name
 	if reset.SecondFactor {
-		text = "reset the password and the second factor of " + p.Name
+		text = "reset the password and 2FA of " + p.Name
 	}
 	if err := a.record(ctx, "person.reset", p, text); err != nil {
 		return client.Invitation{}, err
@@ -139,7 +139,7 @@ func (a *Access) AcceptInvitation(w http.ResponseWriter, r *http.Request, code, 
 		return false, err
 	}
 
-	a.recordLogin(r, personCaller(acc.Person, rights.ByPassword), "login.invitation", "chose a password by an invitation, from "+a.clientAddress(r))
+	a.recordLogin(r, personCaller(acc.Person, rights.ByPassword), "login.invitation", "set a password by invitation, from "+a.clientAddress(r))
 	a.markDevice(w, r, acc)
 	return a.afterPassword(w, r, acc)
 }

@@ -65,7 +65,7 @@ func (a *Access) LoginPerson(w http.ResponseWriter, r *http.Request, name, passw
 	if err != nil {
 		return false, err
 	}
-	wrong := fleet.Errorf(fleet.Unauthorized, "the name or the password is wrong").WithHint("if you forgot the password, ask an administrator for a new link")
+	wrong := fleet.Errorf(fleet.Unauthorized, "incorrect username or password").WithHint("if you forgot the password, ask an administrator for a new link")
 	if err := a.guess(r, acc, "password", a.loginSources(r, acc, "password"), wrong, func() (bool, error) {
 		return a.matchPassword(ctx, acc.credentials.PasswordHash, password)
 	}); err != nil {
@@ -123,7 +123,7 @@ func (a *Access) changeCredentials(ctx context.Context, acc *account, change fun
 }
 
 func passwordChangedError() error {
-	return fleet.Errorf(fleet.Unauthorized, "the password was changed or reset a moment ago").WithHint("log in again")
+	return fleet.Errorf(fleet.Unauthorized, "the password was just changed or reset").WithHint("log in again")
 }
 
 // LoginSecondFactor checks a code of the authenticator app, or a recovery code, and starts a session. Each code works once.
@@ -134,8 +134,8 @@ func (a *Access) LoginSecondFactor(w http.ResponseWriter, r *http.Request, code 
 		return err
 	}
 	var recovered bool
-	wrong := fleet.Errorf(fleet.Unauthorized, "the code is wrong, or was used").
-		WithHint("wait for the next one, and compare the clocks: the manager's says %s UTC", a.now().UTC().Format(time.TimeOnly))
+	wrong := fleet.Errorf(fleet.Unauthorized, "the code is incorrect or already used").
+		WithHint("wait for the next code, and check your clock: the manager's time is %s UTC", a.now().UTC().Format(time.TimeOnly))
 	if err := a.guess(r, acc, "code", a.loginSources(r, acc, "code"), wrong, func() (bool, error) {
 		err := a.changeCredentials(ctx, &acc, func(c *store.Credentials) error {
 			if recovered = takeRecoveryCode(c, code); recovered || takeTOTPCode(c, code, a.now()) {
@@ -166,7 +166,7 @@ func (a *Access) AwaitsCode(r *http.Request) bool {
 }
 
 func (a *Access) accountAwaitingCode(r *http.Request) (account, error) {
-	late := fleet.Errorf(fleet.Unauthorized, "the code must follow the password within %s", fleet.FormatDuration(awaitCodeTTL)).WithHint("log in again")
+	late := fleet.Errorf(fleet.Unauthorized, "the code must be entered within %s of the password", fleet.FormatDuration(awaitCodeTTL)).WithHint("log in again")
 	parts := strings.Split(cookieValue(r, a.cookieName+"-code"), ":")
 	if len(parts) != 3 {
 		return account{}, late
@@ -231,8 +231,8 @@ func (a *Access) guess(r *http.Request, acc account, what string, sources []gues
 	}
 	a.auditWrongGuess(r, &claimed, what)
 	if result == guessThrottled {
-		return fleet.Errorf(fleet.Exhausted, "too many wrong guesses").
-			WithHint("wait %s, or use a browser in which you have logged in before", fleet.FormatDuration(personRate.interval))
+		return fleet.Errorf(fleet.Exhausted, "too many failed attempts").
+			WithHint("wait %s, or use a browser where you have logged in before", fleet.FormatDuration(personRate.interval))
 	}
 	return wrong
 }

@@ -41,15 +41,15 @@ func (a *Access) AddFactor(w http.ResponseWriter, r *http.Request, password, sec
 	}
 	factor, err := base32.StdEncoding.DecodeString(secret)
 	if err != nil || len(factor) != totpSecretBytes {
-		return nil, fleet.Errorf(fleet.Invalid, "the form has no secret of a second factor").WithHint("open the page again")
+		return nil, fleet.Errorf(fleet.Invalid, "the form has no 2FA secret").WithHint("reload the page")
 	}
-	err = a.changeOwnLogin(w, r, acc, "person.add-factor", "set up a second factor", func(c *store.Credentials) error {
+	err = a.changeOwnLogin(w, r, acc, "person.add-factor", "enabled 2FA", func(c *store.Credentials) error {
 		if c.HasFactor() {
-			return fleet.Errorf(fleet.Conflict, "you have a second factor already").WithHint("remove it first")
+			return fleet.Errorf(fleet.Conflict, "2FA is already enabled").WithHint("disable it first")
 		}
 		if c.Factor = factor; !takeTOTPCode(c, code, a.now()) {
-			return fleet.Errorf(fleet.Invalid, "the code is wrong").
-				WithHint("type the code that the app shows now, and compare the clocks: the manager's says %s UTC", a.now().UTC().Format(time.TimeOnly))
+			return fleet.Errorf(fleet.Invalid, "the code is incorrect").
+				WithHint("enter the app's current code, and check your clock: the manager's time is %s UTC", a.now().UTC().Format(time.TimeOnly))
 		}
 		recoveryCodes = addRecoveryCodes(c)
 		return nil
@@ -64,9 +64,9 @@ func (a *Access) RemoveFactor(w http.ResponseWriter, r *http.Request, password s
 		return err
 	}
 	if checkNewPassword(password, acc.Name, false) != nil {
-		return fleet.Errorf(fleet.Refused, "your password is too short to stand alone").WithHint("first choose one with %d characters", minPasswordLength)
+		return fleet.Errorf(fleet.Refused, "your password is too short to use without 2FA").WithHint("first set one with at least %d characters", minPasswordLength)
 	}
-	return a.changeOwnLogin(w, r, acc, "person.remove-factor", "removed their second factor", func(c *store.Credentials) error {
+	return a.changeOwnLogin(w, r, acc, "person.remove-factor", "disabled 2FA", func(c *store.Credentials) error {
 		removeFactor(c)
 		return nil
 	})
@@ -79,7 +79,7 @@ func (a *Access) confirmedAccount(r *http.Request, password string) (account, er
 	ctx := r.Context()
 	caller := rights.CallerOf(ctx)
 	if caller.Token != "" {
-		return account{}, fleet.Errorf(fleet.Forbidden, "a token cannot change the login of its owner").WithHint("log in with a browser")
+		return account{}, fleet.Errorf(fleet.Forbidden, "a token cannot change its owner's credentials").WithHint("log in with a browser")
 	}
 	acc, err := a.findAccount(ctx, caller.Person)
 	if err != nil {
@@ -89,7 +89,7 @@ func (a *Access) confirmedAccount(r *http.Request, password string) (account, er
 		return acc, fleet.Errorf(fleet.Refused, "%s has no password that can be changed here", caller.Person)
 	}
 	sources := []guessSource{{&a.personLimiter, "sessions of " + acc.ID, personRate}}
-	return acc, a.guess(r, acc, "password", sources, fleet.Errorf(fleet.Invalid, "your current password is wrong"), func() (bool, error) {
+	return acc, a.guess(r, acc, "password", sources, fleet.Errorf(fleet.Invalid, "your current password is incorrect"), func() (bool, error) {
 		return a.matchPassword(ctx, acc.credentials.PasswordHash, password)
 	})
 }

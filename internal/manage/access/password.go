@@ -61,12 +61,12 @@ func (a *Access) matchPassword(ctx context.Context, hash, password string) (bool
 
 	var cost hashCost
 	if _, err := fmt.Sscanf(hash, costFormat, &cost.kibibytes, &cost.passes, &cost.lanes); err != nil {
-		return false, fmt.Errorf("read the hash of a password: %w", err)
+		return false, fmt.Errorf("read password hash: %w", err)
 	}
 	saltText, _, _ := strings.Cut(strings.TrimPrefix(hash, cost.prefix()), "$")
 	salt, err := base64.RawStdEncoding.DecodeString(saltText)
 	if err != nil {
-		return false, fmt.Errorf("read the hash of a password: %w", err)
+		return false, fmt.Errorf("read password hash: %w", err)
 	}
 	again, err := a.hashWith(ctx, password, salt, cost)
 	return err == nil && subtle.ConstantTimeCompare([]byte(again), []byte(hash)) == 1, err
@@ -79,7 +79,7 @@ func (a *Access) hashWith(ctx context.Context, password string, salt []byte, cos
 	case a.hashing <- struct{}{}:
 		defer func() { <-a.hashing }()
 	case <-ctx.Done():
-		return "", fleet.Errorf(fleet.Exhausted, "too many logins at once").WithHint("try again in a minute")
+		return "", fleet.Errorf(fleet.Exhausted, "too many concurrent logins").WithHint("try again in a minute")
 	}
 	// Keyboards of different systems send an accented letter in different forms.
 	key := argon2.IDKey([]byte(norm.NFC.String(password)), salt, cost.passes, cost.kibibytes, cost.lanes, 32)

@@ -26,14 +26,14 @@ func MinPasswordLength(hasFactor bool) int {
 
 // checkNewPassword returns a fleet.Invalid error unless the person with this name may choose the password.
 func checkNewPassword(password, name string, hasFactor bool) error {
-	const hint = "take four words that do not belong together, or let a password manager make one"
+	const hint = "use four unrelated words, or generate one with a password manager"
 	switch length, need := utf8.RuneCountInString(password), MinPasswordLength(hasFactor); {
 	case len(password) > maxPasswordBytes:
 		return fleet.Errorf(fleet.Invalid, "the password is longer than %d bytes", maxPasswordBytes).WithHint("choose a shorter one")
 	case length < need:
-		return fleet.Errorf(fleet.Invalid, "the password needs %d characters, and has %d", need, length).WithHint(hint)
+		return fleet.Errorf(fleet.Invalid, "the password requires at least %d characters, got %d", need, length).WithHint(hint)
 	case countOwnCharacters(password, name) < minOwnCharacters:
-		return fleet.Errorf(fleet.Invalid, "the password is easy to guess: it is mostly your name, common passwords, repeats or rows of keys").WithHint(hint)
+		return fleet.Errorf(fleet.Invalid, "the password is easy to guess: it is mostly your name, common passwords, repeats or keyboard patterns").WithHint(hint)
 	}
 	return nil
 }

@@ -21,11 +21,11 @@ var personName = regexp.MustCompile(`^[a-z0-9]([a-z0-9._+@-]{0,62}[a-z0-9])?$`)
 // CheckPersonName returns a fleet.Invalid error unless a person can have this name.
 func CheckPersonName(name string) error {
 	if !personName.MatchString(name) {
-		return fleet.Errorf(fleet.Invalid, "%.70q cannot be the name of a person", name).
-			WithHint("use 1 to 64 of a-z, 0-9 and . _ + @ -, with a letter or digit at both ends")
+		return fleet.Errorf(fleet.Invalid, "invalid username %.70q", name).
+			WithHint("use 1 to 64 characters (a-z, 0-9, . _ + @ -), starting and ending with a letter or digit")
 	}
 	if slices.Contains(reservedActors, name) || fleet.IsID(name) { // in commands, an ID wins over a name
-		return fleet.Errorf(fleet.Invalid, "person %s would look like somebody else in the events", name).WithHint("choose another name")
+		return fleet.Errorf(fleet.Invalid, "user %s could be confused with another actor in events", name).WithHint("choose another name")
 	}
 	return nil
 }
@@ -37,7 +37,7 @@ func (a *Access) UpdatePerson(ctx context.Context, ref string, u client.PersonUp
 		return client.Person{}, err
 	}
 	if len(u.Roles) == 0 || len(u.Roles) > maxBindings {
-		return client.Person{}, fleet.Errorf(fleet.Invalid, "a change needs 1 to %d roles, and has %d", maxBindings, len(u.Roles))
+		return client.Person{}, fleet.Errorf(fleet.Invalid, "a change requires 1 to %d roles, got %d", maxBindings, len(u.Roles))
 	}
 	names, err := a.store.ClusterNames(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *Access) UpdatePerson(ctx context.Context, ref string, u client.PersonUp
 // replaceRoles returns a person's bindings after the changes.
 func (a *Access) replaceRoles(ctx context.Context, person string, bindings, changes []client.RoleBinding) (rights.Set, error) {
 	for _, change := range changes {
-		where := "everywhere"
+		where := "globally"
 		if change.Cluster != "" {
 			cluster, err := a.store.Cluster(ctx, change.Cluster)
 			if err != nil {
@@ -78,8 +78,8 @@ func (a *Access) replaceRoles(ctx context.Context, person string, bindings, chan
 		case change.Role != client.NoRole:
 			others = append(others, change)
 		case len(others) == len(bindings): // success would suggest that the person is out of that cluster
-			return nil, fleet.Errorf(fleet.Invalid, "%s was given no role %s, but: %s", person, where, DescribeBindings(bindings)).
-				WithHint("take a role away where it was given")
+			return nil, fleet.Errorf(fleet.Invalid, "%s has no role granted %s; current roles: %s", person, where, DescribeBindings(bindings)).
+				WithHint("remove a role in the scope where it was granted")
 		}
 		bindings = others
 	}
@@ -94,7 +94,7 @@ func (a *Access) RemovePerson(ctx context.Context, ref string) (p store.Person, 
 	if tokens, err = a.store.RemovePerson(ctx, p); err != nil {
 		return p, nil, err
 	}
-	return p, tokens, a.record(ctx, "person.remove", p, "removed person "+p.Name+endedTokens(tokens))
+	return p, tokens, a.record(ctx, "person.remove", p, "removed user "+p.Name+endedTokens(tokens))
 }
 
 // EndAccess ends all sessions and tokens of a person, and records the reason. It returns the names of the tokens. It checks no
@@ -103,22 +103,22 @@ func (a *Access) EndAccess(ctx context.Context, p store.Person, reason string) (
 	if tokens, err = a.store.EndAccess(ctx, p); err != nil {
 		return nil, err
 	}
-	return tokens, a.record(ctx, "person.end-access", p, "ended the sessions of "+p.Name+": "+reason+endedTokens(tokens))
+	return tokens, a.record(ctx, "person.end-access", p, "revoked the sessions of "+p.Name+": "+reason+endedTokens(tokens))
 }
 
 func endedTokens(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; these tokens ended: " + strings.Join(names, ", ")
+	return "; revoked tokens: " + strings.Join(names, ", ")
 }
 
 // managedPerson returns a person whom the caller may change. The caller needs every right that the person has, because a reset
 // hands the account over.
 func (a *Access) managedPerson(ctx context.Context, ref string) (store.Person, error) {
 	if ref == rights.FirstAdministrator {
-		return store.Person{}, fleet.Errorf(fleet.Refused, "admin is built in, and has the manager's own password").
-			WithHint("it can only be switched off")
+		return store.Person{}, fleet.Errorf(fleet.Refused, "admin is built in and uses the manager's password").
+			WithHint("it can only be disabled")
 	}
 	p, err := a.store.Person(ctx, ref)
 	if err != nil {

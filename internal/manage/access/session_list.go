@@ -71,7 +71,7 @@ func (a *Access) EndSession(ctx context.Context, id string) error {
 	}
 	i := slices.IndexFunc(all, func(s store.Session) bool { return s.ID() == id })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "no session %.40q: it may have ended already", id)
+		return fleet.Errorf(fleet.NotFound, "no session %.40q: it may have expired or been revoked", id)
 	}
 	s := all[i]
 	if err := CheckCovers(ctx, s.Person.Rights()); err != nil {
@@ -80,7 +80,7 @@ func (a *Access) EndSession(ctx context.Context, id string) error {
 	if err := a.store.RemoveSession(ctx, s); err != nil {
 		return err
 	}
-	return a.record(ctx, "person.end-session", s.Person, fmt.Sprintf("ended a session of %s: %s, from %s", s.Person.Name, s.Browser, s.Address))
+	return a.record(ctx, "person.end-session", s.Person, fmt.Sprintf("revoked a session of %s: %s, from %s", s.Person.Name, s.Browser, s.Address))
 }
 
 // EndSessions is like EndSession for all sessions of a person. It also ends their logins on the command line.
@@ -100,5 +100,5 @@ func (a *Access) EndSessions(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
-	return a.record(ctx, "person.end-session", p, "ended all sessions of "+p.Name)
+	return a.record(ctx, "person.end-session", p, "revoked all sessions of "+p.Name)
 }

@@ -35,7 +35,7 @@ type pendingSignOn struct {
 	ExpiresAt time.Time
 }
 
-var errNoSignOn = fleet.Errorf(fleet.NotFound, "this manager has no single sign-on").WithHint("log in with a password")
+var errNoSignOn = fleet.Errorf(fleet.NotFound, "single sign-on (SSO) is not configured").WithHint("log in with a password")
 
 // SignOnURL returns the manager's public address with a path of single sign-on. A login must begin there, also if the browser
 // knows the manager by another name: the provider sends it back there, and the cookie stays with its host.
@@ -75,7 +75,7 @@ func (a *Access) FinishSignOn(w http.ResponseWriter, r *http.Request) (next stri
 	pending, ok := a.readPendingSignOn(r)
 	if !ok {
 		return "", a.refuseSignOn(r, signon.Identity{}, fleet.Errorf(fleet.Unauthorized,
-			"this login is older than 10 minutes, was used already, or began in another browser").WithHint("log in again"))
+			"this login is older than 10 minutes, was already used, or started in another browser").WithHint("log in again"))
 	}
 	if r.URL.Query().Get("state") == pending.State { // another answer must not end the login that is under way
 		setCookie(w, r, a.signOnCookieName(r), "", "/", -time.Second)
@@ -116,7 +116,7 @@ func (a *Access) admit(ctx context.Context, pending pendingSignOn, account signo
 		return store.Person{}, err
 	}
 	if !first {
-		return store.Person{}, fleet.Errorf(fleet.Unauthorized, "this login was used already").WithHint("log in again")
+		return store.Person{}, fleet.Errorf(fleet.Unauthorized, "this login was already used").WithHint("log in again")
 	}
 
 	i, found, err := a.store.FindIdentity(ctx, account.Issuer, account.Subject)
@@ -125,7 +125,7 @@ func (a *Access) admit(ctx context.Context, pending pendingSignOn, account signo
 	case !found:
 		i, err = a.addIdentity(ctx, account)
 	case i.Blocked():
-		err = fleet.Errorf(fleet.Forbidden, "an administrator has removed %s from this manager", i.Name).WithHint("ask an administrator to unblock you")
+		err = fleet.Errorf(fleet.Forbidden, "an administrator removed %s from this manager", i.Name).WithHint("ask an administrator to unblock you")
 	default:
 		i, err = a.changeIdentity(ctx, i, func(i *store.SignOnIdentity) { a.setConfirmed(i, account) })
 	}
@@ -150,7 +150,7 @@ func (a *Access) addIdentity(ctx context.Context, account signon.Identity) (i st
 	if err != nil {
 		return i, err
 	}
-	text := fmt.Sprintf("added person %s for the account %q of %s; %s", i.Name, account.Name, a.SignOn.Host(), describeGroups(i.Groups))
+	text := fmt.Sprintf("added user %s for the account %q of %s; %s", i.Name, account.Name, a.SignOn.Host(), describeGroups(i.Groups))
 	return i, a.record(ctx, "person.add", store.Person{ID: i.PersonID, Name: i.Name}, text)
 }
 
@@ -173,7 +173,7 @@ func (a *Access) refuseSignOn(r *http.Request, account signon.Identity, err erro
 		}
 		who = ""
 	}
-	a.recordSignOn(r.Context(), "login.refused", "", fmt.Sprintf("single sign-on%s from %s was refused: %v", who, a.clientAddress(r), err))
+	a.recordSignOn(r.Context(), "login.refused", "", fmt.Sprintf("SSO login%s from %s was refused: %v", who, a.clientAddress(r), err))
 	return err
 }
 
@@ -213,6 +213,6 @@ func (a *Access) LogoutByProvider(ctx context.Context, token string) error {
 	if first, err := a.store.UseOnce(ctx, hash, logout.ExpiresAt.Add(maxClockSkew)); err != nil || !first {
 		return err
 	}
-	a.recordSignOn(ctx, "login.end", i.PersonID, fmt.Sprintf("ended the sessions of %s, who logged out at %s", i.Name, a.SignOn.Host()))
+	a.recordSignOn(ctx, "login.end", i.PersonID, fmt.Sprintf("revoked the sessions of %s, who logged out at %s", i.Name, a.SignOn.Host()))
 	return nil
 }

@@ -42,7 +42,7 @@ func (a *Access) IssueToken(ctx context.Context, t store.Token) (store.Token, st
 		return store.Token{}, "", err
 	}
 	if slices.Contains(reservedActors, t.Name) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would look like somebody else in the events", t.Name).WithHint("choose another name")
+		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s could be confused with another actor in events", t.Name).WithHint("choose another name")
 	}
 	if err := a.checkEndIsAhead(t); err != nil {
 		return store.Token{}, "", err
@@ -61,8 +61,8 @@ func (a *Access) checkEndIsAhead(t store.Token) error {
 	if t.ExpiresAt.IsZero() || t.ExpiresAt.After(a.now()) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", t.Name, t.ExpiresAt.UTC().Format(time.DateTime)).
-		WithHint("choose a later end, or none")
+	return fleet.Errorf(fleet.Invalid, "the expiry of token %s is in the past: %s", t.Name, t.ExpiresAt.UTC().Format(time.DateTime)).
+		WithHint("choose a later expiry, or none")
 }
 
 func newSecret(t store.Token) string {
@@ -100,10 +100,10 @@ func (a *Access) useToken(ctx context.Context, text string) (store.Token, error)
 	use := a.store.UseToken
 	switch {
 	case !strings.HasPrefix(text, tokenPrefix):
-		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "that is no API token: they begin with %s", tokenPrefix)
+		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "not an API token: tokens start with %s", tokenPrefix)
 	case len(text) <= plainTokenSize:
 	case text[plainTokenSize:] != checksum(text[:plainTokenSize]):
-		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "the API token is not valid: its checksum is wrong, so it was mistyped or cut")
+		return store.Token{}, fleet.Errorf(fleet.Unauthorized, "the API token is not valid: checksum mismatch, so it was mistyped or truncated")
 	default:
 		use = a.store.UseRoleToken
 	}

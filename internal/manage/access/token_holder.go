@@ -50,13 +50,13 @@ func (h tokenHolder) sees(t store.Token) bool {
 // rights could always do that, and scripts rely on it.
 func (h tokenHolder) checkEnd(t store.Token) error {
 	if h.Replaced {
-		return fleet.Errorf(fleet.Forbidden, "this secret of token %s has been replaced, so it cannot give out another", h.Token).WithHint("use the new secret")
+		return fleet.Errorf(fleet.Forbidden, "this secret of token %s has been replaced, so it cannot issue another", h.Token).WithHint("use the new secret")
 	}
 	if !h.ForPrograms || h.own.OwnerID == "" || !h.isOutlivedBy(t) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Forbidden, "token %s ends at %s, so it cannot give out a secret that lasts longer", h.Token, formatEnd(h.own.ExpiresAt)).
-		WithHint("ask %s, or choose an earlier end for a token", h.Person)
+	return fleet.Errorf(fleet.Forbidden, "token %s expires at %s, so it cannot issue a longer-lived secret", h.Token, formatEnd(h.own.ExpiresAt)).
+		WithHint("ask %s, or choose an earlier token expiry", h.Person)
 }
 
 // checkRate slows down those who make or renew tokens without being administrators everywhere. Each stays in the audit log.
@@ -65,7 +65,7 @@ func (a *Access) checkRate(h tokenHolder) error {
 		return nil
 	}
 	if allowed, _ := a.newSecrets.allow(h.PersonID, a.now()); !allowed {
-		return fleet.Errorf(fleet.Exhausted, "%s has made or renewed more than %d tokens in a short time", h.Person, refusalBurst).WithHint("wait a minute")
+		return fleet.Errorf(fleet.Exhausted, "%s has created or renewed more than %d tokens in a short time", h.Person, refusalBurst).WithHint("wait a minute")
 	}
 	return nil
 }
@@ -88,12 +88,12 @@ func (h tokenHolder) isOutlivedBy(t store.Token) bool {
 
 // describeEnd returns the end of a new secret, for its event.
 func (h tokenHolder) describeEnd(t store.Token) string {
-	text := "no end"
+	text := "never expires"
 	if !t.ExpiresAt.IsZero() {
-		text = "until " + formatEnd(t.ExpiresAt)
+		text = "expires " + formatEnd(t.ExpiresAt)
 	}
 	if h.ForPrograms && h.isOutlivedBy(t) {
-		text += ", although " + h.Token + " ends at " + formatEnd(h.own.ExpiresAt)
+		text += ", although " + h.Token + " expires at " + formatEnd(h.own.ExpiresAt)
 	}
 	return text
 }

@@ -66,7 +66,7 @@ func (a *Access) CreateToken(ctx context.Context, n client.NewToken) (client.Cre
 		}
 	}
 	if len(t.Roles) == 0 {
-		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s would have no role", n.Name).WithHint("give it one of the roles that you have")
+		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s would have no role", n.Name).WithHint("grant it one of your own roles")
 	}
 	if err := CheckCovers(ctx, t.Roles); err != nil {
 		return client.CreatedToken{}, err
@@ -108,7 +108,7 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 		return client.CreatedToken{}, err
 	}
 	if t.Login {
-		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s is a login, which cannot be renewed", t.Name).WithHint("log in again: talos-manager login")
+		return client.CreatedToken{}, fleet.Errorf(fleet.Invalid, "token %s is a login token and cannot be renewed", t.Name).WithHint("log in again: talos-manager login")
 	}
 	if err := a.checkRate(h); err != nil {
 		return client.CreatedToken{}, err
@@ -126,7 +126,7 @@ func (a *Access) RenewToken(ctx context.Context, ref string, r client.TokenRenew
 	text := newSecret(t)
 	renewed, err := a.store.ChangeToken(ctx, t.ID, func(stored *store.Token) error {
 		if stored.Hash != t.Hash || stored.OwnerID != t.OwnerID {
-			return fleet.Errorf(fleet.Conflict, "somebody else has just changed it").WithHint("try again")
+			return fleet.Errorf(fleet.Conflict, "it was modified concurrently").WithHint("try again")
 		}
 		*stored = renew(*stored, sha256Hex(text), r, a.now())
 		if err := a.checkEndIsAhead(*stored); err != nil {
@@ -173,10 +173,10 @@ func (a *Access) HandOverToken(ctx context.Context, ref, person string) (client.
 		return client.Token{}, err
 	}
 	if t.Login {
-		return client.Token{}, fleet.Errorf(fleet.Invalid, "token %s is a login, which cannot be handed over", t.Name)
+		return client.Token{}, fleet.Errorf(fleet.Invalid, "token %s is a login token and cannot be transferred", t.Name)
 	}
 	if h.Replaced || h.ForPrograms && h.own.OwnerID != "" { // it could free itself from its owner
-		return client.Token{}, fleet.Errorf(fleet.Forbidden, "token %s is for a program, and only a person hands tokens over", h.Token).WithHint("ask %s", h.Person)
+		return client.Token{}, fleet.Errorf(fleet.Forbidden, "token %s is for automation; only a user can transfer tokens", h.Token).WithHint("ask %s", h.Person)
 	}
 	roles := tokenRights(t)
 	if err := CheckCovers(ctx, roles); err != nil {
@@ -191,7 +191,7 @@ func (a *Access) HandOverToken(ctx context.Context, ref, person string) (client.
 		return client.Token{}, err
 	}
 	if !owner.Rights().Covers(roles) {
-		return client.Token{}, fleet.Errorf(fleet.Invalid, "token %s is %s, and would lose rights that %s lacks", t.Name, roles.Describe(names), owner.Name).
+		return client.Token{}, fleet.Errorf(fleet.Invalid, "token %s is %s, and would lose permissions that %s lacks", t.Name, roles.Describe(names), owner.Name).
 			WithHint("choose another owner")
 	}
 	if owner.ID == ownerID(t) {
@@ -205,7 +205,7 @@ func (a *Access) HandOverToken(ctx context.Context, ref, person string) (client.
 	if err != nil {
 		return client.Token{}, err
 	}
-	event := fmt.Sprintf("handed %s over from %s to %s", t.Name, ownerName(t), owner.Name)
+	event := fmt.Sprintf("transferred %s from %s to %s", t.Name, ownerName(t), owner.Name)
 	return a.describeToken(changed, names), a.store.Audit(ctx, h.Actor(), "token.update", "token", t.ID, event)
 }
 

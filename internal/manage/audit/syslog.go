@@ -29,7 +29,7 @@ type syslog struct {
 func NewSyslog(address string, dial DialFunc, config *tls.Config) (Receiver, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.Port() == "" || u.Scheme != "syslog+tls" && u.Scheme != "syslog+tcp" {
-		return Receiver{}, errors.New("it is neither syslog+tls://HOST:PORT nor syslog+tcp://HOST:PORT")
+		return Receiver{}, errors.New("expected syslog+tls://HOST:PORT or syslog+tcp://HOST:PORT")
 	}
 	s := &syslog{address: u.Host, dial: dial, hostname: "-"}
 	if dial == nil {
@@ -73,7 +73,7 @@ func (s *syslog) send(ctx context.Context, entries []client.AuditEntry) (int, er
 	case err == nil:
 		return len(entries), nil
 	case ctx.Err() != nil:
-		return 0, fmt.Errorf("%s did not take the entries in time", s.address)
+		return 0, fmt.Errorf("%s did not accept the entries in time", s.address)
 	}
 	return 0, err
 }

@@ -15,7 +15,7 @@ import (
 // NewWebhook returns a receiver that posts each entry as JSON to address. A user and password in it are sent by Basic authentication.
 func NewWebhook(address string, transport http.RoundTripper) (Receiver, error) {
 	if u, err := url.Parse(address); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return Receiver{}, errors.New("it is no http or https address")
+		return Receiver{}, errors.New("expected an http or https URL")
 	}
 	// A redirect would turn the POST into a GET, whose success says nothing.
 	c := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
@@ -44,7 +44,7 @@ func post(ctx context.Context, c *http.Client, address string, e client.AuditEnt
 
 	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // lets the next entry use the connection
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("it answers entry %d with status %d", e.Seq, resp.StatusCode)
+		return fmt.Errorf("entry %d was rejected with status %d", e.Seq, resp.StatusCode)
 	}
 	return nil
 }

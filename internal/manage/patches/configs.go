@@ -25,7 +25,7 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 	prepare := func(snap *snapshot, opts SaveOptions) (*PendingWrite, error) {
 		old, known := snap.Configs[c.ID]
 		if !known && verb == "config.update" {
-			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
+			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("list them with `%s`", fleet.Command("config list", ""))
 		}
 		if err := ls.checkMayWrite(ctx, configLayer(c), opts.Draft && c.Name == old.Name); err != nil {
 			return nil, err
@@ -122,8 +122,8 @@ func (ls *Layers) DeleteConfig(ctx context.Context, actor, ref string) error {
 			return nil, err
 		}
 		if len(users) > 0 {
-			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, %s among them", layer.name, len(users), users[0].Name).
-				WithHint("give them another one first: %s", fleet.Command("server assign", users[0].Ref(), "--config", fleet.NamePlaceholder))
+			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, including %s", layer.name, len(users), users[0].Name).
+				WithHint("assign them another config first: %s", fleet.Command("server assign", users[0].Ref(), "--config", fleet.NamePlaceholder))
 		}
 		return &PendingWrite{Action: "delete config " + layer.name, Write: func(e *store.Edit) error {
 			if err := e.RemoveConfig(ctx, layer.id); err != nil {

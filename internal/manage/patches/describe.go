@@ -29,7 +29,7 @@ func summarizeChanges(old, c fleet.Contents) string {
 	}
 
 	if isReordered(old, c) {
-		all = append(all, "patches moved")
+		all = append(all, "patches reordered")
 	}
 	names := maps.Clone(old.Variables)
 	if names == nil {
@@ -76,10 +76,10 @@ func summarizePatchChange(old, p fleet.Patch) string {
 		all = append(all, "changed")
 	}
 	if old.Role != p.Role || old.Architecture != p.Architecture || old.Provider != p.Provider {
-		all = append(all, "limited otherwise")
+		all = append(all, "retargeted")
 	}
 	if old.Off != p.Off {
-		all = append(all, "switched "+onOff(!p.Off))
+		all = append(all, map[bool]string{false: "enabled", true: "disabled"}[p.Off])
 	}
 	return strings.Join(all, " and ")
 }

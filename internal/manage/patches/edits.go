@@ -15,7 +15,7 @@ type Edit = func(*fleet.Contents) error
 func AddPatchEdit(p fleet.Patch, index int) Edit {
 	return func(c *fleet.Contents) error {
 		if c.PatchIndex(p.Name) >= 0 {
-			return fleet.Errorf(fleet.Conflict, "there is a patch %q already", p.Name).WithHint("choose another name, or change that one")
+			return fleet.Errorf(fleet.Conflict, "patch %q already exists", p.Name).WithHint("choose another name, or update that patch")
 		}
 		pos := index
 		if pos < 0 || pos > len(c.Patches) {
@@ -57,7 +57,7 @@ func SetVariableEdit(name, value string) Edit {
 func UnsetVariableEdit(ref LayerRef, name string) Edit {
 	return func(c *fleet.Contents) error {
 		if _, ok := c.Variables[name]; !ok {
-			return fleet.Errorf(fleet.NotFound, "%s %s has no variable %q", ref.Scope, ref.Owner, name).WithHint("its patches may use one of another scope")
+			return fleet.Errorf(fleet.NotFound, "%s %s has no variable %q", ref.Scope, ref.Owner, name).WithHint("its patches may use one from another scope")
 		}
 		delete(c.Variables, name)
 		return nil

@@ -154,7 +154,7 @@ func (p unmigratedPatch) toError(layer LayerRef, form string) error {
 	}
 	if differences := p.result.Proof.Differences; len(locations) == 0 && len(differences) > 0 {
 		d := differences[0]
-		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("its new form has another effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Reason)))
+		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("the migrated patch has a different effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Reason)))
 	}
 	if len(locations) == 0 {
 		return nil
@@ -162,11 +162,11 @@ func (p unmigratedPatch) toError(layer LayerRef, form string) error {
 
 	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).WithLocations(locations...)
 	if !p.result.Changed || p.result.Proof.Verdict == modernise.Refused {
-		return err.WithHint("write the patch in the new form and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
-			"then change the form again, which publishes the draft", layer.Name(), p.patch.Name)
+		return err.WithHint("migrate the patch manually and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
+			"then change the config version again, which publishes the draft", layer.Name(), p.patch.Name)
 	}
-	return err.WithHint("the rest can be rewritten. Read the result and save it as a draft: talos-manager patch migrate %s %s --talos-version %s --draft; "+
-		"then change the form again, which publishes the draft", layer.Name(), p.patch.Name, form)
+	return err.WithHint("the rest can be migrated. Review the result and save it as a draft: talos-manager patch migrate %s %s --talos-version %s --draft; "+
+		"then change the config version again, which publishes the draft", layer.Name(), p.patch.Name, form)
 }
 
 // isSafeRewrite reports whether a rewritten patch can replace the old one without review.
@@ -178,8 +178,8 @@ func isSafeRewrite(result *modernise.Result) bool {
 func (t *Trial) checkOldFormNotNeeded(layer resolvedLayer, p fleet.Patch, servers []fleet.Server, c fleet.Cluster) error {
 	for _, s := range servers {
 		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && fleet.IsNewerMinor(c.ConfigFormVersion(), other.ConfigFormVersion()) {
-			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", layer.title, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
-				WithHint("give the servers of one of them a config of their own first")
+			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s requires config version %s, but %s requires %s", layer.title, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
+				WithHint("first assign a separate config to the servers of one cluster")
 		}
 	}
 	return nil

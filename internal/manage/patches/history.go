@@ -76,12 +76,12 @@ func (ls *Layers) resolveHashPrefix(ctx context.Context, layer resolvedLayer, pr
 			continue
 		}
 		if hash != "" {
-			return "", fleet.Errorf(fleet.Invalid, "%s: several revisions begin with %q", layer.title, prefix).WithHint("write more of it")
+			return "", fleet.Errorf(fleet.Invalid, "%s: several revisions begin with %q", layer.title, prefix).WithHint("use a longer prefix")
 		}
 		hash = r.Revision
 	}
 	if hash == "" {
-		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", layer.title, prefix).WithHint("its list of revisions names them; the beginning of one is enough")
+		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", layer.title, prefix).WithHint("see its revision history; a unique prefix is enough")
 	}
 	return hash, nil
 }
@@ -206,7 +206,7 @@ func checkDraftNotStale(layer *resolvedLayer, l fleet.Layer, base string) error 
 	if l.Draft == "" || l.DraftBase == l.Revision || base == store.BaseRevision(l) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Conflict, "%s was changed since its draft was made", layer.title).
+	return fleet.Errorf(fleet.Conflict, "%s has changed since its draft was created", layer.title).
 		WithHint("compare %s with %s. Save the draft with base %.12s once it has that change too, or discard it", RevisionDraft, RevisionCurrent, l.Revision)
 }
 
@@ -220,7 +220,7 @@ func (ls *Layers) loadDraft(ctx context.Context, snap *snapshot, ref LayerRef, b
 		return layer, l, c, noDraftError(layer)
 	}
 	if base = expandBaseRevision(base, l); base != "" && base != l.Draft && base != store.BaseRevision(l) {
-		return layer, l, c, fleet.Errorf(fleet.Conflict, "the draft of %s was changed by somebody else meanwhile", layer.title).WithHint("look at it again")
+		return layer, l, c, fleet.Errorf(fleet.Conflict, "the draft of %s was modified concurrently", layer.title).WithHint("review it again")
 	}
 	c, err = ls.Store.RevisionContents(ctx, l.Draft)
 	return layer, l, c, err

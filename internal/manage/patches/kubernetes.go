@@ -58,7 +58,7 @@ func (t *Trial) checkTargetKubernetes(ctx context.Context) error {
 	}
 
 	version := found[slices.IndexFunc(found, func(o upgradeBlockers) bool { return len(o.locations) > 0 })].version
-	err = t.redactErrorAll(fleet.Errorf(fleet.Invalid, "%s would stop the upgrade to Kubernetes %s: %w", t.subject, version, refusal).
+	err = t.redactErrorAll(fleet.Errorf(fleet.Invalid, "%s would block the upgrade to Kubernetes %s: %w", t.subject, version, refusal).
 		WithLocations(refusal.Locations...).WithHint("%s", refusal.Hint))
 	if t.noDraft {
 		return err

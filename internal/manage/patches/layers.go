@@ -76,7 +76,7 @@ func (ls *Layers) resolveLayer(ctx context.Context, snap *snapshot, ref LayerRef
 	if ref.Scope == fleet.ScopeConfig {
 		c, err := snap.FindConfig(ref.Owner)
 		if err == nil && c.ID == "" {
-			err = fleet.Errorf(fleet.Invalid, "no config is named").WithHint("`%s` shows all", fleet.Command("config list", ""))
+			err = fleet.Errorf(fleet.Invalid, "no config specified").WithHint("list them with `%s`", fleet.Command("config list", ""))
 		}
 		return configLayer(c), err
 	}

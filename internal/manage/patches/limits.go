@@ -23,7 +23,7 @@ func CheckLimits(ctx context.Context, ref LayerRef, c fleet.Contents, stored ...
 		}
 	}
 	if len(c.Patches) > maxPatches || len(c.Variables) > maxVariables {
-		return fleet.Errorf(fleet.Invalid, "%s: a layer takes at most %d patches and %d variables", ref, maxPatches, maxVariables).
+		return fleet.Errorf(fleet.Invalid, "%s: a layer can have at most %d patches and %d variables", ref, maxPatches, maxVariables).
 			WithHint("combine some, or move them to another layer")
 	}
 

@@ -22,8 +22,8 @@ func CheckLintable(version string) error {
 	}
 	known := schema.Versions()
 	if !slices.Contains(known, "v"+minor) {
-		return fleet.Errorf(fleet.Invalid, "this program does not know Talos %q", version).
-			WithHint("it knows %s to %s; use %s, for example", known[0], known[len(known)-1], machineconfig.NewestTalos())
+		return fleet.Errorf(fleet.Invalid, "this release does not support Talos %q", version).
+			WithHint("it supports %s to %s; use %s, for example", known[0], known[len(known)-1], machineconfig.NewestTalos())
 	}
 	return nil
 }

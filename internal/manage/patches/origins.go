@@ -23,7 +23,7 @@ func annotateOrigins(d *diff.Diff, e machineconfig.Explanation) {
 			set, removed := originsAt(e.Values, doc, c.Path), originsAt(e.Removed, doc, c.Path)
 			switch {
 			case c.Op == diff.Removed && len(removed) > 0:
-				c.SetBy = "taken away by " + fleet.JoinTruncated(removed, maxNamesShown)
+				c.SetBy = "removed by " + fleet.JoinTruncated(removed, maxNamesShown)
 			case c.Op == diff.Removed || len(set) == 0:
 				c.SetBy = OnlyOnNode
 			default:

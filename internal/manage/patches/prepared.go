@@ -32,7 +32,7 @@ func (ls *Layers) SavePrepared(ctx context.Context, actor string, p *PreparedEdi
 	}
 	return ls.EditLayer(ctx, actor, p.ref, opts, func(current *fleet.Contents) error {
 		if summarizeChanges(p.base, *current) != "" {
-			return fleet.Errorf(fleet.Conflict, "%s %s was changed by somebody else meanwhile", p.ref.Scope, p.ref.Owner).WithHint("try again")
+			return fleet.Errorf(fleet.Conflict, "%s %s was modified concurrently", p.ref.Scope, p.ref.Owner).WithHint("try again")
 		}
 		*current = p.contents
 		return nil

@@ -101,8 +101,8 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 		if i := c.PatchIndex(name); i < 0 {
 			c.Patches = append(c.Patches, p)
 		} else if recipeName(c.Patches[i].Text) != r.Name {
-			return fleet.Errorf(fleet.Conflict, "%s has a patch %q already, which is not of the recipe %s", layer.title, name, r.Name).
-				WithHint("give the recipe's patches another name, or rename that one")
+			return fleet.Errorf(fleet.Conflict, "%s already has a patch %q that is not from recipe %s", layer.title, name, r.Name).
+				WithHint("use another name for the recipe's patches, or rename that patch")
 		} else {
 			// Preserve the filters and state that the user set.
 			previous := c.Patches[i]
@@ -111,7 +111,7 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 				p.Role = previous.Role
 			}
 			if p.Off {
-				out.Notes = append(out.Notes, fmt.Sprintf("Its patch %s is switched off, and stays so: switch it on to use it.", name))
+				out.Notes = append(out.Notes, fmt.Sprintf("Its patch %s remains disabled: enable it to use it.", name))
 			}
 			c.Patches[i] = p
 		}
@@ -121,7 +121,7 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 	}
 
 	if len(patches) > 0 && len(out.Patches) == 0 {
-		return fleet.Errorf(fleet.Invalid, "recipe %s has no patch for the role %s", r.Name, layer.role).WithHint("use it for the layer of another role, a config or the cluster")
+		return fleet.Errorf(fleet.Invalid, "recipe %s has no patch for the role %s", r.Name, layer.role).WithHint("apply it to another role, a config or the cluster")
 	}
 	c.Patches = slices.DeleteFunc(c.Patches, func(p fleet.Patch) bool {
 		fromRecipe := slices.ContainsFunc(r.PatchNames(), func(name string) bool { return patchName(name) == p.Name })
@@ -176,7 +176,7 @@ func (snap *snapshot) recipeConflictNotes(target resolvedLayer, servers []fleet.
 			continue // a recipe from another version of this program
 		}
 		for _, conflict := range found {
-			notes = append(notes, fmt.Sprintf("Not together with the recipe %s, which is in use here: %s", other, strings.TrimSpace(conflict.Reason)))
+			notes = append(notes, fmt.Sprintf("Conflicts with recipe %s, which is in use here: %s", other, strings.TrimSpace(conflict.Reason)))
 		}
 	}
 

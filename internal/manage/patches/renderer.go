@@ -255,7 +255,7 @@ func (snap *snapshot) allContents() (all []fleet.Contents) {
 // collectInput gathers all inputs of a server's config.
 func (snap *snapshot) collectInput(s fleet.Server) (cfg ServerConfig, err error) {
 	if !s.Assignment.Assigned() {
-		return cfg, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
+		return cfg, fleet.Errorf(fleet.Invalid, "server %s is not assigned to a cluster", s.Name).
 			WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	}
 	var ok bool
@@ -295,7 +295,7 @@ func (snap *snapshot) collectInput(s fleet.Server) (cfg ServerConfig, err error)
 }
 
 func removedRecordError(s fleet.Server, kind, id string) error {
-	return fleet.Errorf(fleet.Conflict, "server %s: somebody just removed its %s %s", s.Name, kind, id).WithHint("try again")
+	return fleet.Errorf(fleet.Conflict, "server %s: its %s %s was just removed", s.Name, kind, id).WithHint("try again")
 }
 
 // fillInput sets cfg.Input from the records, with the layers' patches in scope order.

@@ -136,8 +136,8 @@ func commonVersion(layerTitle string, clusters map[string]string, newest string)
 	case 1:
 		return versions[0], nil
 	}
-	return "", fleet.Errorf(fleet.Invalid, "%s is used by clusters of several Talos versions: %s", layerTitle, strings.Join(list, ", ")).
-		WithHint("say for which Talos version to write; the oldest of them is taken by all as far as it goes")
+	return "", fleet.Errorf(fleet.Invalid, "%s is used by clusters with different Talos versions: %s", layerTitle, strings.Join(list, ", ")).
+		WithHint("specify the target Talos version; the oldest is the most widely compatible")
 }
 
 // replaceWithRewritten replaces patch i with its rewritten form, and returns the new patches' names. The part for control planes
@@ -175,15 +175,15 @@ func checkProof(layerTitle, patch, version string, r *modernise.Result, draft bo
 	name := fmt.Sprintf("%s, patch %q", layerTitle, patch)
 	switch {
 	case r.Proof.Verdict == modernise.Refused:
-		return fleet.Errorf(fleet.Refused, "%s: Talos %s would refuse the result: %s", name, version, r.Proof.Problem).WithHint("correct the patch first")
+		return fleet.Errorf(fleet.Refused, "%s: Talos %s would reject the result: %s", name, version, r.Proof.Problem).WithHint("correct the patch first")
 	case draft:
 		return nil
 	case r.Proof.Verdict == modernise.Unproven:
-		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result cannot be proven to mean the same: %s", name, r.Proof.Problem).WithHint("correct the patch first"))
+		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result cannot be proven equivalent: %s", name, r.Proof.Problem).WithHint("correct the patch first"))
 	case r.Proof.Verdict == modernise.Differs:
 		first := r.Proof.Differences[0]
-		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result would mean something else in %d places: for a %s, %s: %s -> %s",
-			name, len(r.Proof.Differences), first.Role, first.Path, cmp.Or(first.Old, "none"), cmp.Or(first.New, "none")).WithHint("look at it without saving"))
+		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result would differ in %d places: for a %s, %s: %s -> %s",
+			name, len(r.Proof.Differences), first.Role, first.Path, cmp.Or(first.Old, "none"), cmp.Or(first.New, "none")).WithHint("preview it without saving"))
 	}
 	return nil
 }

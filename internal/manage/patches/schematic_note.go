@@ -20,7 +20,7 @@ func (r *Renderer) SchematicNote(ctx context.Context, s fleet.Server) (string, e
 	schematicID := cmp.Or(s.Assignment.SchematicID, c.SchematicID)
 	switch config := snap.configOf(s, c); {
 	case config.InstallImage != "" && schematicID != "":
-		return fmt.Sprintf("config %s names an installer, which replaces the schematic", config.Name), nil
+		return fmt.Sprintf("config %s sets an installer, which overrides the schematic", config.Name), nil
 	case config.InstallImage != "":
 		return "", nil
 	case schematicID != "" && s.Image.KnownSchematic() == "":
@@ -48,7 +48,7 @@ func (r *Renderer) ClusterSchematicNote(ctx context.Context, c fleet.Cluster) (s
 
 func unknownImagesNote(c fleet.Cluster, schematic fleet.Schematic, nodes []fleet.Server) string {
 	names := fleet.ServerNames(nodes)
-	return fmt.Sprintf("it is unknown whether schematic %s runs on %s. An upgrade installs the image factory's image of it: %s",
+	return fmt.Sprintf("it is unknown whether schematic %s runs on %s. An upgrade installs its Image Factory image: %s",
 		schematic.Name, fleet.JoinTruncated(names, 3), fleet.PendingUpgrade{Cluster: c.Name, Nodes: nodes}.Command().Command)
 }
 

@@ -45,19 +45,19 @@ func (r *Renderer) FindStalledServices(ctx context.Context, s fleet.Server) (all
 		name := path.Base(extension)
 		addStalled := func(what, hint string, args ...any) {
 			all = append(all, StalledService{
-				Text: fmt.Sprintf("the service of extension %s waits for %s: Talos never ends its boot, and reboots after 70 minutes", extension, what),
+				Text: fmt.Sprintf("the service of extension %s waits for %s: Talos never finishes booting, and reboots after 70 minutes", extension, what),
 				Hint: fmt.Sprintf(hint, args...),
 			})
 		}
 		if device := missingVirtualDevice(name, s); device != "" {
-			addStalled(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Ref())
+			addStalled(device, "remove it from this server's schematic: talos-manager server assign %s --schematic NAME", s.Ref())
 		}
 		if slices.Contains(extensionsNeedingConfig, name) && !slices.Contains(support.Services, name) {
 			addStalled("its configuration", "add a patch with apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: %s, and its environment or configFiles", name)
 		}
 		if module := extensionModules[name]; module != "" && !slices.Contains(support.Modules, module) {
-			addStalled("module "+module+" of the kernel, which nothing loads",
-				"have it loaded: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Ref(), module, module)
+			addStalled("kernel module "+module+", which nothing loads",
+				"load it: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Ref(), module, module)
 		}
 	}
 

@@ -110,7 +110,7 @@ func (ls *Layers) suggestOption(ctx context.Context, refusal error, opts SaveOpt
 		return refusal
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", refusal).
-		WithHint("the Talos that it is used with wants another form of it, which means the same").WithSuggestedField(OptionModernise)
+		WithHint("its Talos version requires a different, equivalent form").WithSuggestedField(OptionModernise)
 }
 
 // SuggestNextInstall adds the NextInstall option to a refusal that is caused by running nodes.
@@ -126,7 +126,7 @@ func isRunningNodeError(refusal error) bool {
 	return errors.Is(refusal, errNodeRunning) || b != nil && slices.ContainsFunc(b.Groups, func(g BrokenGroup) bool { return g.harmsRunningNodes })
 }
 
-var errNothingToModernise = errors.New("no patch has a newer form")
+var errNothingToModernise = errors.New("no patch needs migration")
 
 // layerDryRun returns a function that tests whether c can be saved with the given options.
 func (ls *Layers) layerDryRun(ctx context.Context, ref LayerRef, c fleet.Contents) func(opts SaveOptions) error {

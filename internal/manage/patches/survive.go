@@ -83,10 +83,10 @@ func remainsRunningNode(s trialServer) bool {
 }
 
 // errNodeRunning marks a change that is harmful only because the node is running.
-var errNodeRunning = errors.New("the node runs")
+var errNodeRunning = errors.New("the node is running")
 
 func fatalChangeError(s fleet.Server, reason string) error {
 	return fleet.Errorf(fleet.Invalid, "server %s: %w: %s", s.Name, errNodeRunning, reason).
-		WithHint("save it without giving it to the nodes (--next-install). "+
-			"Then have their disks follow it, one node after the other, if it is of STATE or EPHEMERAL: %s", fleet.Command("cluster encrypt", fleet.NamePlaceholder))
+		WithHint("save it without applying it to the nodes (--next-install). "+
+			"For STATE or EPHEMERAL, then roll it out to their disks: %s", fleet.Command("cluster encrypt", fleet.NamePlaceholder))
 }

@@ -29,7 +29,7 @@ func (ls *Layers) PrepareUpgradeFixes(ctx context.Context, s fleet.Server, talos
 	if err != nil {
 		return nil, err
 	}
-	t := ls.newTrial(snap, "bringing patches up to date for Talos "+talosVersion)
+	t := ls.newTrial(snap, "migrating patches to Talos "+talosVersion)
 	s.TalosVersion = talosVersion
 	for {
 		refusal := t.renderError(ctx, s)

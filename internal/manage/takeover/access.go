@@ -51,8 +51,8 @@ func Talosconfig(m *manage.Manager, name, talosconfig, context, secrets string) 
 // the reboot or is on trial, and it fails because the intended config is unknown.
 func RequireSettledConfig(address string, running, bootConfig []byte) ([]byte, error) {
 	if same, err := patches.Equivalent(running, bootConfig); err != nil || !same {
-		return nil, fleet.Errorf(fleet.Refused, "the node at %s would boot with a different machine config than it runs: one is staged, or on trial", address).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: talosctl -n %s reboot", address)
+		return nil, fleet.Errorf(fleet.Refused, "the node at %s would boot with a different machine config than it runs: one is staged, or in try mode", address).
+			WithHint("try mode reverts after a minute. If it does not, reboot the node: talosctl -n %s reboot", address)
 	}
 	return bootConfig, nil
 }

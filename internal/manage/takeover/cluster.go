@@ -46,7 +46,7 @@ type Result struct {
 }
 
 // errDryRun rolls back the transaction of a dry run.
-var errDryRun = fleet.Errorf(fleet.Conflict, "this was only tried")
+var errDryRun = fleet.Errorf(fleet.Conflict, "dry run")
 
 // FromNodes records a running cluster and all of its nodes in one transaction. It first checks that the records reproduce
 // each node's running config. Remaining differences are listed in Skipped, and make the call fail unless the request is
@@ -61,11 +61,11 @@ func FromNodes(ctx context.Context, m *manage.Manager, actor string, req Request
 			return nil, err
 		}
 		if !req.DryRun && !req.Confirmed && len(ad.Skipped) > 0 {
-			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", ad.Cluster.Name, strings.Join(ad.Skipped, "\n")).
-				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", ad.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes")).
+			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was adopted yet, because these differences would remain:\n%s", ad.Cluster.Name, strings.Join(ad.Skipped, "\n")).
+				WithHint("no node is changed automatically. After reviewing the differences: %s", fleet.Command("cluster adopt", ad.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes")).
 				WithSuggestedField("yes")
 		}
-		return &patches.PendingWrite{Action: "take over cluster " + ad.Cluster.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "adopt cluster " + ad.Cluster.Name, Write: func(e *store.Edit) error {
 			if err := ad.write(ctx, e, actor); err != nil || !req.DryRun {
 				return err
 			}
@@ -106,8 +106,8 @@ func newAdoption(ctx context.Context, m *manage.Manager, n Request) (*adoption, 
 		return cmp.Or(cmp.Compare(roleOf(a), roleOf(b)), fleet.CompareNames(a.Hostname, b.Hostname))
 	})
 	if len(ad.nodes) == 0 || roleOf(ad.nodes[0]) != fleet.ControlPlane {
-		return nil, fleet.Errorf(fleet.Refused, "cluster %s: no control plane answers, and only they have its secrets", n.Name).
-			WithHint("is port 50000 of its control planes open to this manager?")
+		return nil, fleet.Errorf(fleet.Refused, "cluster %s: no control plane is reachable, and only they have its secrets", n.Name).
+			WithHint("check that the manager can reach port 50000 on its control planes")
 	}
 
 	if err := ad.buildCluster(ctx, n.Name); err != nil {
@@ -170,9 +170,9 @@ func checkClusterIsNew(ctx context.Context, m *manage.Manager, name string, bund
 		case err != nil:
 			return err
 		case same:
-			return fleet.Errorf(fleet.Conflict, "this cluster is here already, as %s", c.Name).WithHint("take over its other nodes: %s", fleet.Command("cluster adopt", c.Name))
+			return fleet.Errorf(fleet.Conflict, "this cluster is already managed as %s", c.Name).WithHint("adopt its other nodes: %s", fleet.Command("cluster adopt", c.Name))
 		case c.Name == name:
-			return fleet.Errorf(fleet.Conflict, "there is another cluster %s already", name).WithHint("choose another name")
+			return fleet.Errorf(fleet.Conflict, "another cluster named %s already exists", name).WithHint("choose another name")
 		}
 	}
 	return nil
@@ -218,7 +218,7 @@ func (ad *adoption) buildServers(ctx context.Context, roleOf func(FoundNode) fle
 func checkServerFree(s fleet.Server) error {
 	switch {
 	case s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Ref()))
+		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster", s.Name).WithHint("detach it first: %s", fleet.UnassignCommand(s.Ref()))
 	case s.State != fleet.Known && s.State != fleet.Broken:
 		return fleet.Errorf(fleet.Conflict, "server %s is %s", s.Name, s.State).WithHint("wait for its operation, or cancel it")
 	}
@@ -262,7 +262,7 @@ func (ad *adoption) loadManualAccount(ctx context.Context) error {
 		a, err, ad.newAccount = fleet.Account{ID: fleet.NewID(), Name: fleet.ManualAccount, Provider: fleet.Manual, CreatedAt: ad.m.Now()}, nil, true
 	}
 	if err == nil && a.Provider != fleet.Manual {
-		return fleet.Errorf(fleet.Conflict, "account %s is at %s, and servers that no account lists go into one of that name", a.Name, a.Provider).WithHint("give it another name")
+		return fleet.Errorf(fleet.Conflict, "account %s uses provider %s, but that name is needed for servers that no account lists", a.Name, a.Provider).WithHint("use another name for that account")
 	}
 	ad.account = a
 	return err
@@ -284,7 +284,7 @@ func (ad *adoption) noteMatchingRules(ctx context.Context) error {
 			all = append(all, "taint "+t.String())
 		}
 		slices.Sort(all)
-		ad.notes = append(ad.notes, "node "+s.Hostname()+" will get "+strings.Join(all, ", ")+": your rules say so")
+		ad.notes = append(ad.notes, "node "+s.Hostname()+" will get "+strings.Join(all, ", ")+", as set by your rules")
 	}
 	return err
 }
@@ -311,12 +311,12 @@ func (ad *adoption) write(ctx context.Context, e *store.Edit, actor string) erro
 	}
 
 	for _, l := range ad.layers {
-		edit := store.LayerEdit{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents, Actor: actor, Reason: "taken over from nodes that run", Verb: store.VerbSave}
+		edit := store.LayerEdit{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents, Actor: actor, Reason: "adopted from running nodes", Verb: store.VerbSave}
 		if _, err := e.SaveLayer(ctx, edit); err != nil {
 			return err
 		}
 	}
-	return e.Audit(ctx, actor, "cluster.adopt", "cluster", c.ID, "took over "+c.Name+" at "+c.Endpoint+", which runs Talos "+c.TalosVersion+" and Kubernetes "+c.KubernetesVersion)
+	return e.Audit(ctx, actor, "cluster.adopt", "cluster", c.ID, "adopted "+c.Name+" at "+c.Endpoint+", which runs Talos "+c.TalosVersion+" and Kubernetes "+c.KubernetesVersion)
 }
 
 func (ad *adoption) writeServer(ctx context.Context, e *store.Edit, actor string, old, s fleet.Server) error {
@@ -336,5 +336,5 @@ func (ad *adoption) writeServer(ctx context.Context, e *store.Edit, actor string
 	if err := e.SetAdoptedNode(ctx, s); err != nil {
 		return err
 	}
-	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+ad.Cluster.Name+" and was taken over")
+	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+ad.Cluster.Name+" and was adopted")
 }

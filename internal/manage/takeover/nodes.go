@@ -70,7 +70,7 @@ func ImportVersions(ctx context.Context, m *manage.Manager, actor, ref string, n
 // which rewrites them.
 func saveVersions(ctx context.Context, m *manage.Manager, actor string, c, running fleet.Cluster) error {
 	update := func(form string) error {
-		change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &form, Why: "its nodes run them"}
+		change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &form, Why: "versions reported by its nodes"}
 		_, err := m.SaveClusterChange(ctx, actor, c.ID, change)
 		return err
 	}
@@ -182,7 +182,7 @@ func findDrift(ctx context.Context, m *manage.Manager, nodes []RunningNode) ([][
 		}
 		for j := range all[i] {
 			if s := &all[i][j]; s.AffectsTrust && !s.IsAcceptedCA {
-				s.SkipReason = "its secrets are not those of the cluster here, and a patch must not contain them"
+				s.SkipReason = "its secrets differ from the cluster's stored secrets, and a patch must not contain them"
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func saveImportedSettings(ctx context.Context, m *manage.Manager, actor string, 
 	if err != nil || len(imported) == 0 {
 		return err
 	}
-	_, err = m.EditLayer(ctx, actor, l.ref, patches.SaveOptions{Reason: "taken over from nodes that run", NextInstall: true}, func(c *fleet.Contents) error {
+	_, err = m.EditLayer(ctx, actor, l.ref, patches.SaveOptions{Reason: "adopted from running nodes", NextInstall: true}, func(c *fleet.Contents) error {
 		for _, p := range imported {
 			p.Name = c.UniquePatchName(p.Name)
 			c.Patches = append(slices.Clone(c.Patches), p)

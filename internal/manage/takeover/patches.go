@@ -64,7 +64,7 @@ func skipReason(s extract.Setting, refused []refusedSetting) string {
 			return r.err.Error()
 		}
 	}
-	return "no patch gives this result"
+	return "no patch produces this result"
 }
 
 // render returns the wanted and the running configs of the nodes that a layer affects. A zero layer selects all nodes.
@@ -104,7 +104,7 @@ func (ad *adoption) checkSameSecrets(drift [][]extract.Setting) error {
 				continue
 			}
 			return fleet.Errorf(fleet.Refused, "node %s does not have the same secrets as control plane %s: %s", ad.nodes[i].Hostname, ad.nodes[0].Hostname, s.Text).
-				WithHint("a CA rotation was not finished: finish it first, for example with talosctl rotate-ca. Then take the cluster over")
+				WithHint("a CA rotation was not finished: finish it first, for example with talosctl rotate-ca. Then adopt the cluster")
 		}
 	}
 	return nil

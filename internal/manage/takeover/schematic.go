@@ -26,7 +26,7 @@ func (ad *adoption) detectSchematics(ctx context.Context) error {
 			}
 		}
 		if n.Schematic == "" && len(n.Extensions) > 0 || n.Schematic != "" && n.Schematic != fleet.VanillaSchematic && recordIDs[n.Schematic] == "" {
-			ad.notes = append(ad.notes, "node "+n.Hostname+" has an image that the image factory does not know, with "+strings.Join(n.Extensions, ", ")+
+			ad.notes = append(ad.notes, "node "+n.Hostname+" has an image unknown to the Image Factory, with "+strings.Join(n.Extensions, ", ")+
 				". An upgrade loses them until the cluster has a schematic with the same ones")
 		}
 	}

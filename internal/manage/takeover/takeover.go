@@ -70,19 +70,19 @@ func FromConfig(ctx context.Context, m *manage.Manager, actor string, n client.N
 	}{{"endpoint", &n.Endpoint, info.Endpoint}, {"Talos", &n.TalosVersion, info.Talos}, {"Kubernetes", &n.KubernetesVersion, info.Kubernetes}} {
 		switch {
 		case f.config == "":
-			report.Skipped = append(report.Skipped, f.what+": the config does not say it. Compare it with what runs")
+			report.Skipped = append(report.Skipped, f.what+": not set in the config. Check it against the running cluster")
 		case *f.to == "":
 			*f.to = f.config
 			fallthrough
 		case *f.to == f.config:
 			report.Imported = append(report.Imported, f.what+" "+f.config)
 		default:
-			report.Skipped = append(report.Skipped, fmt.Sprintf("%s: the config says %s, you gave %s", f.what, f.config, *f.to))
+			report.Skipped = append(report.Skipped, fmt.Sprintf("%s: the config has %s, but you specified %s", f.what, f.config, *f.to))
 		}
 	}
 
 	if talos := machineconfig.MinTalosForKubernetes(n.TalosVersion, n.KubernetesVersion); info.Talos == n.TalosVersion && talos != n.TalosVersion {
-		report.Skipped = append(report.Skipped, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
+		report.Skipped = append(report.Skipped, fmt.Sprintf("Talos: the config has an installer for %s, which cannot run Kubernetes %s. The nodes report their versions when you adopt them", n.TalosVersion, n.KubernetesVersion))
 		n.TalosVersion = talos
 	}
 
@@ -101,7 +101,7 @@ func FromConfig(ctx context.Context, m *manage.Manager, actor string, n client.N
 		return c, report, err
 	}
 	layers, firewallOn := layersFromSettings(c, settings, &report), inheritFirewall(c, settings, &report)
-	return c, report, m.Store.Edit(ctx, "take over cluster "+c.Name, nil, func(e *store.Edit) error {
+	return c, report, m.Store.Edit(ctx, "adopt cluster "+c.Name, nil, func(e *store.Edit) error {
 		if _, err := e.CreateCluster(ctx, c); err != nil {
 			return err
 		}
@@ -111,12 +111,12 @@ func FromConfig(ctx context.Context, m *manage.Manager, actor string, n client.N
 			}
 		}
 		for _, l := range layers {
-			l.Actor, l.Reason, l.Verb = actor, "taken over from the machine config of a control plane", store.VerbSave
+			l.Actor, l.Reason, l.Verb = actor, "imported from a control plane's machine config", store.VerbSave
 			if _, err := e.SaveLayer(ctx, l); err != nil {
 				return err
 			}
 		}
-		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", which runs already: "+strings.Join(report.Imported[:min(len(report.Imported), 3)], ", "))
+		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", already running: "+strings.Join(report.Imported[:min(len(report.Imported), 3)], ", "))
 	})
 }
 
@@ -128,10 +128,10 @@ func inheritFirewall(c fleet.Cluster, settings []extract.Setting, report *Report
 	}
 	command := fleet.Command("cluster firewall", c.Name, "on").String()
 	if hasNewEndpoint := c.Issuer != ""; !hasNewEndpoint {
-		report.Skipped = append(report.Skipped, "generated firewall rules\nthe firewall is off. Turn it on with your custom rules: "+command)
+		report.Skipped = append(report.Skipped, "generated firewall rules\nthe firewall is disabled. Enable it with your custom rules: "+command)
 		return false
 	}
-	report.Imported = append(report.Imported, "firewall on, with the default settings")
+	report.Imported = append(report.Imported, "firewall enabled with default settings")
 	report.Skipped = append(report.Skipped, "custom firewall rules and CIDRs\nif you had any, add them as flags of: "+command)
 	return true
 }
@@ -147,7 +147,7 @@ func layersFromSettings(c fleet.Cluster, all []extract.Setting, report *Report) 
 		case s.SkipReason != "":
 			report.Skipped = append(report.Skipped, s.Text+"\n"+s.SkipReason)
 		case s.Scope == fleet.ScopeServer:
-			report.Skipped = append(report.Skipped, s.Text+"\nthis belongs to one server: it is added when you take its node over")
+			report.Skipped = append(report.Skipped, s.Text+"\nthis is specific to one server: it is added when you adopt its node")
 		default:
 			byScope[s.Scope] = append(byScope[s.Scope], s)
 		}
