@@ -111,7 +111,7 @@ func (r *Runner) PlanApproval(ctx context.Context, run *workflow.Run, loss strin
 	if err != nil || planned == loss {
 		return err
 	}
-	return cmp.Or[error](lateApprovalKey.Set(ctx, run, loss), workflow.Wait("the steps that follow", time.Millisecond))
+	return cmp.Or[error](lateApprovalKey.Set(ctx, run, loss), workflow.Wait("the next steps", time.Millisecond))
 }
 
 // LateApprovalSteps returns the step that follows the caller of PlanApproval, if there is one.
@@ -137,9 +137,9 @@ func (r *Runner) askSecondPerson(ctx context.Context, run *workflow.Run) error {
 		return err
 	case !approved:
 	case a.Shown != shownText(q):
-		run.Warn(ctx, "what was approved has changed since, so it asks again")
+		run.Warn(ctx, "the approved plan has changed, so it needs approval again")
 	case !r.isFresh(a):
-		run.Warn(ctx, "the approval is older than %s, so it asks again", fleet.FormatDuration(approvalLifetime))
+		run.Warn(ctx, "the approval expired after %s, so it needs approval again", fleet.FormatDuration(approvalLifetime))
 	default:
 		return r.precheckAgain(ctx, run)
 	}
@@ -177,8 +177,8 @@ func (r *Runner) approvalQuestion(ctx context.Context, run *workflow.Run) (fleet
 		return fleet.Question{}, err
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf("%s needs a second person's yes for %s.", pending.Requester, pending.What), Detail: loss, Answers: []string{pending.target}}
-	q.Text = fmt.Sprintf("%s %s %s To say yes, answer %s", q.Title, q.Detail, describeApprovers(pending.Approvers), pending.target)
+	q := fleet.Question{Title: fmt.Sprintf("%s needs approval for %s.", pending.Requester, pending.What), Detail: loss, Answers: []string{pending.target}}
+	q.Text = fmt.Sprintf("%s %s %s To approve, answer %s", q.Title, q.Detail, describeApprovers(pending.Approvers), pending.target)
 	return q, nil
 }
 
@@ -191,7 +191,7 @@ func (r *Runner) describeLoss(ctx context.Context, run *workflow.Run) (loss stri
 	if def.Kind == verb.Request.Kind {
 		var change GuardedChange
 		err := run.Input(&change)
-		return change.Loss + " A yes changes nothing by itself: the person who asks then repeats the change, within " + fleet.FormatDuration(approvalLifetime) + ".", err
+		return change.Loss + " Approval does not apply the change: the requester must repeat it within " + fleet.FormatDuration(approvalLifetime) + ".", err
 	}
 
 	var q fleet.Question
@@ -304,9 +304,9 @@ const maxNamedApprovers = 5
 
 func describeApprovers(names []string) string {
 	if len(names) == 0 {
-		return "Nobody else has the right to say yes."
+		return "No other user has permission to approve."
 	}
-	return "Who can say yes: " + fleet.JoinTruncated(names, maxNamedApprovers) + "."
+	return "Approvers: " + fleet.JoinTruncated(names, maxNamedApprovers) + "."
 }
 
 // ForecastApproval returns the sentences that announce a second person's yes to the caller, or "" if the cluster requires none.
@@ -319,5 +319,5 @@ func (r *Runner) ForecastApproval(ctx context.Context, kind, clusterID string, i
 		requester = caller.Person
 	}
 	names, err := r.approvers(ctx, approverLevel(kind, input), clusterID, requester)
-	return "It waits for a second person's yes. " + describeApprovers(names) + " If you are alone, you can go on with a written reason.", err
+	return "This requires approval. " + describeApprovers(names) + " If no approver is available, you can override it with a reason.", err
 }

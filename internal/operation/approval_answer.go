@@ -23,19 +23,19 @@ func (r *Runner) approveAsSecondPerson(ctx context.Context, actor string, op fle
 		return err
 	}
 	if pending.Own {
-		return fleet.Errorf(fleet.Refused, "%s asked for %s, and is the same person as you: a second one has to say yes", pending.Requester, pending.What).
+		return fleet.Errorf(fleet.Refused, "%s requested %s, and you cannot approve your own request", pending.Requester, pending.What).
 			WithHint("%s", approvalAdvice(op.ID, pending.Approvers))
 	}
 	if caller := rights.CallerOf(ctx); caller != nil && caller.ForPrograms { // the requester may know its secret
-		return fleet.Errorf(fleet.Refused, "token %s is for a program, and a yes has to come from a person", caller.Token).
-			WithHint("say yes on the page of the operation, or log in as yourself: talos-manager login")
+		return fleet.Errorf(fleet.Refused, "token %s is for automation, and only a user can approve", caller.Token).
+			WithHint("approve the operation in the console, or log in as yourself: talos-manager login")
 	}
 	if err := op.Question.CheckAnswer(answer); err != nil {
 		return err
 	}
 	name := personName(ctx, actor)
 	return r.recordApproval(ctx, op, "approved by "+name, fleet.Event{
-		Actor: actor, Verb: "operation.approve", Text: name + " said yes to " + pending.What + ", which " + pending.Requester + " asked for",
+		Actor: actor, Verb: "operation.approve", Text: name + " approved " + pending.What + ", requested by " + pending.Requester,
 	})
 }
 
@@ -53,19 +53,19 @@ func (r *Runner) ContinueAlone(ctx context.Context, actor, id, reason string) er
 		return err
 	}
 	if !verb.AwaitsApproval(op) {
-		return fleet.Errorf(fleet.Conflict, "operation %s does not wait for a second person: it is %s", id, op.State)
+		return fleet.Errorf(fleet.Conflict, "operation %s is not awaiting approval: it is %s", id, op.State)
 	}
 	pending, err := r.checkMayApprove(ctx, op)
 	if err != nil {
 		return err
 	}
 	if !pending.Own {
-		return fleet.Errorf(fleet.Refused, "%s asked for %s, so you are the second person, and not alone", pending.Requester, pending.What).
-			WithHint("to say yes: %s", fleet.Command("operation approve", id))
+		return fleet.Errorf(fleet.Refused, "%s requested %s, so you can approve it without an override", pending.Requester, pending.What).
+			WithHint("to approve: %s", fleet.Command("operation approve", id))
 	}
 
 	name := personName(ctx, actor)
-	err = r.recordApproval(ctx, op, "alone: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " went on alone with " + pending.What + ": “" + reason + "”"})
+	err = r.recordApproval(ctx, op, "break-glass: "+reason, fleet.Event{Actor: actor, Verb: store.AloneVerb, Text: name + " used a break-glass override for " + pending.What + ": “" + reason + "”"})
 	if err == nil {
 		r.NotifySoon()
 	}
@@ -85,7 +85,7 @@ func cleanReason(reason string) (string, error) {
 	reason = strings.Join(strings.FieldsFunc(reason, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) }), " ")
 	switch {
 	case !strings.ContainsFunc(reason, unicode.IsLetter):
-		return "", fleet.Errorf(fleet.Invalid, "going on alone needs a written reason").WithHint("say why it cannot wait for a second person: all others will read it")
+		return "", fleet.Errorf(fleet.Invalid, "a break-glass override requires a reason").WithHint("explain why it cannot wait for approval; all other users will see the reason")
 	case utf8.RuneCountInString(reason) > MaxReasonLength:
 		return "", fleet.Errorf(fleet.Invalid, "the reason is longer than %d characters", MaxReasonLength).WithHint("shorten it")
 	}
@@ -106,7 +106,7 @@ func (r *Runner) recordApproval(ctx context.Context, op fleet.Operation, mark st
 	a := approval{Mark: mark, At: r.Now(), Shown: shownText(op.Question)}
 	s := workflow.Settlement{Value: approvalKey.To(a), Event: e}
 	if op.Kind == verb.Request.Kind {
-		s.Outcome = "Allowed: repeat the change within " + fleet.FormatDuration(approvalLifetime)
+		s.Outcome = "Approved: repeat the change within " + fleet.FormatDuration(approvalLifetime)
 	}
 	return r.Engine.Settle(store.WithAuditMark(ctx, mark), op, s)
 }
@@ -115,8 +115,8 @@ func (r *Runner) recordApproval(ctx context.Context, op fleet.Operation, mark st
 func approvalAdvice(id string, approvers []string) fleet.Advice {
 	alone := fleet.Command("operation approve", id, "--break-glass", "--reason", "WHY")
 	if len(approvers) == 0 {
-		return fleet.Advicef("nobody else has the right. Go on alone, and all are told: %s", alone)
+		return fleet.Advicef("no other user can approve. To override, which notifies everyone: %s", alone)
 	}
-	return fleet.Advicef("ask one of %s to run %s. If you are alone, go on with a reason, and all are told: %s",
+	return fleet.Advicef("ask one of %s to run %s. If none is available, override, which notifies everyone: %s",
 		fleet.JoinTruncated(approvers, maxNamedApprovers), fleet.Command("operation approve", id), alone)
 }

@@ -106,7 +106,7 @@ func (r *Runner) refuseUntilApproved(ctx context.Context, actor, clusterID strin
 	if err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s needs a second person's yes: operation %s asks for it. Repeat this within %s of the yes", change.What, request.ID, fleet.FormatDuration(approvalLifetime)).
+	return fleet.Errorf(fleet.Refused, "%s needs approval, requested in operation %s. Repeat this within %s of the approval", change.What, request.ID, fleet.FormatDuration(approvalLifetime)).
 		WithHint("%s", approvalAdvice(request.ID, pending.Approvers))
 }
 

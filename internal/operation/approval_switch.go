@@ -18,11 +18,11 @@ func (r *Runner) ApprovalSetting(ctx context.Context, clusterID string) (s clien
 		return s, err
 	}
 	if len(s.Administrators) < 2 {
-		s.Warnings = append(s.Warnings, "The cluster has no second administrator, so each loss of data needs a written reason.")
+		s.Warnings = append(s.Warnings, "The cluster has no second administrator, so every destructive operation needs a break-glass override.")
 	}
 	channels, err := r.Store.Notifiers(rights.Unscoped(ctx))
 	if len(channels) == 0 {
-		s.Warnings = append(s.Warnings, "There is no alert channel, so only the pages show that somebody waits for a yes or has gone on alone.")
+		s.Warnings = append(s.Warnings, "No alert channel is configured, so approval requests and overrides appear only in the console.")
 	}
 	return s, err
 }
@@ -33,9 +33,9 @@ func (r *Runner) RequireApproval(ctx context.Context, actor string, c fleet.Clus
 		return err
 	}
 	write := func(ctx context.Context) error {
-		text := c.Name + " no longer requires a second person's yes"
+		text := c.Name + " no longer requires approvals"
 		if required {
-			text = c.Name + " requires a second person's yes"
+			text = c.Name + " requires approvals"
 		}
 		return r.Store.Edit(ctx, "set the approvals of cluster "+c.Name, nil, func(e *store.Edit) error {
 			if err := e.RequireApproval(ctx, c.ID, required); err != nil {
@@ -47,6 +47,6 @@ func (r *Runner) RequireApproval(ctx context.Context, actor string, c fleet.Clus
 	if required {
 		return write(ctx)
 	}
-	return r.WithApproval(ctx, actor, c.ID, "set-approval", "switching off the approvals of cluster "+c.Name,
-		"From then on, one person can delete its data and take its control planes away.", write)
+	return r.WithApproval(ctx, actor, c.ID, "set-approval", "disabling approvals for cluster "+c.Name,
+		"A single user can then delete its data and remove its control planes.", write)
 }

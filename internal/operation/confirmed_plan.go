@@ -46,7 +46,7 @@ func logConfirmed(ctx context.Context, run *workflow.Run, q fleet.Question) erro
 	if previewed := run.Operation().Unreachable; previewed != nil && !slices.Equal(previewed, now) {
 		run.Log(ctx, "confirmed, but the set of reachable nodes has changed since the preview")
 	} else {
-		run.Log(ctx, "agreed to beforehand: %s", q.Text)
+		run.Log(ctx, "confirmed in advance: %s", q.Text)
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 	for _, e := range all {
 		size, ok := e.Sizes[arch]
 		if !ok {
-			return r.extensionError(ctx, s, e, "install it again with a program for "+string(arch), "extension %s has no files for %s, which server %s is", e.Name, arch, s.Name)
+			return r.extensionError(ctx, s, e, "reinstall it with a binary for "+string(arch), "extension %s has no files for %s, the architecture of server %s", e.Name, arch, s.Name)
 		}
 		packed += size
 	}
@@ -60,7 +60,7 @@ func (r *Runner) CheckExtensions(ctx context.Context, s fleet.Server, boot *talo
 	if err != nil {
 		return err
 	}
-	return r.checkRoom(ctx, s, all, room, imageSize{"its own extensions are", packed, packed})
+	return r.checkRoom(ctx, s, all, room, imageSize{"its custom extensions are", packed, packed})
 }
 
 // ArchitectureOf returns the architecture that a node reports, or else the server's. boot may be nil.
@@ -75,7 +75,7 @@ func ArchitectureOf(s fleet.Server, boot *talos.BootInfo) fleet.Architecture {
 func (r *Runner) CheckExtensionVersions(ctx context.Context, s fleet.Server, talosVersion string, all []fleet.Extension) error {
 	for _, e := range all {
 		if why := e.TalosConflict(talosVersion); why != "" {
-			return r.extensionError(ctx, s, e, "choose a Talos that it fits. Or make it fit "+talosVersion+", with that version in the range of its manifest.yaml, and install it again",
+			return r.extensionError(ctx, s, e, "choose a compatible Talos version. Or add "+talosVersion+" to the version range in its manifest.yaml, and reinstall it",
 				"%s cannot run Talos %s with extension %s %s, which %s", s.Name, talosVersion, e.Name, e.Version, why)
 		}
 	}
@@ -146,7 +146,7 @@ func (r *Runner) checkUnsigned(ctx context.Context, s fleet.Server, boot *talos.
 	case err != nil:
 		return err
 	case boot != nil && boot.SecureBoot, boot == nil && s.Facts.SecureBoot:
-		why = "it uses secure boot"
+		why = "it uses Secure Boot"
 	case tpm:
 		why = "it has disk keys in its TPM"
 	case boot != nil && boot.HasPCRKey:
@@ -155,8 +155,8 @@ func (r *Runner) checkUnsigned(ctx context.Context, s fleet.Server, boot *talos.
 		return nil
 	}
 
-	const build = "build an installer with Talos' imager and your own keys, and give it to `server upgrade` with --image"
-	refused := fleet.Errorf(fleet.Refused, "%s cannot get extension %s: %s, and an added extension would break the signature of the image factory", s.Name, e.Name, why).
+	const build = "build an installer with the Talos imager and your own keys, and pass it to `server upgrade` with --image"
+	refused := fleet.Errorf(fleet.Refused, "%s cannot get extension %s: %s, and adding an extension would break the Image Factory's signature", s.Name, e.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeImage})
 	switch remove, inSettings, err := r.removeExtensionCommand(ctx, s, e); {
 	case err != nil:
@@ -232,5 +232,5 @@ func (r *Runner) checkRoom(ctx context.Context, s fleet.Server, all []fleet.Exte
 	}
 	arch := ArchitectureOf(s, nil)
 	largest := slices.MaxFunc(all, func(a, b fleet.Extension) int { return cmp.Compare(a.Sizes[arch], b.Sizes[arch]) })
-	return r.extensionError(ctx, s, largest, "make it smaller, or run the program as a pod", "extension %s is too large for %s: %s", largest.Name, s.Name, problem)
+	return r.extensionError(ctx, s, largest, "make it smaller, or run the binary in a pod", "extension %s is too large for %s: %s", largest.Name, s.Name, problem)
 }

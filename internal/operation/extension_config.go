@@ -60,7 +60,7 @@ func (r *Runner) missingServiceConfigError(ctx context.Context, s fleet.Server, 
 		s.Name, e.Name, name, name).WithCause(fleet.Cause{Code: fleet.CodeImage})
 
 	if rendered, err := r.Renderer.MachineConfig(ctx, s); s.IsNode() && err == nil && hasServiceConfig(rendered.YAML, name) {
-		return refused.WithHint("its settings have it. Apply them first: %s", fleet.Command("cluster apply", c.Name))
+		return refused.WithHint("the saved machine config has it. Apply it first: %s", fleet.Command("cluster apply", c.Name))
 	}
 	add := fleet.ServiceConfigCommand(c.Name, name)
 	if !s.IsNode() {

@@ -59,6 +59,6 @@ func (r *Runner) CheckExtensionsProven(ctx context.Context, s fleet.Server, all 
 	if proven, err := r.HasProvenImage(ctx, holder.ID); err != nil || proven {
 		return err
 	}
-	return fleet.Errorf(fleet.Conflict, "%s would get extension %s, which operation %s has not yet seen work on any node", s.Name, saved.Name, holder.ID).
-		WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", holder.ID))
+	return fleet.Errorf(fleet.Conflict, "%s would get extension %s, which operation %s has not verified on any node yet", s.Name, saved.Name, holder.ID).
+		WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", holder.ID))
 }

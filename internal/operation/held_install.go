@@ -39,7 +39,7 @@ func (r *Runner) waitForRelease(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if parent.State.IsFinal() {
-		return r.Wait("replacement "+parent.ID+", which has stopped, to be tried again", WakeFallbackInterval)
+		return r.Wait("replacement "+parent.ID+", which has stopped, to be retried", WakeFallbackInterval)
 	}
 	return r.Wait("the old server to leave the cluster", holdPollInterval)
 }

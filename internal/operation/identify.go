@@ -68,7 +68,7 @@ func (r *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 	return r.WithNode(ctx, s, func(ctx context.Context, node *talos.Node) error {
 		id, err := node.Identity(ctx)
 		if err == nil && id.UUID != s.NodeUUID() {
-			return fleet.Errorf(fleet.Refused, "another machine answers")
+			return fleet.Errorf(fleet.Refused, "a different machine responds")
 		}
 		return err
 	}) == nil

@@ -33,7 +33,7 @@ func (r *Runner) PrebuildInstaller(ctx context.Context, run *workflow.Run, s fle
 	case err != nil:
 		return transferError(ctx, run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
 	case !done:
-		return r.WaitAtMost("the installer with the own extensions to be built", transferPollInterval, transferTimeout)
+		return r.WaitAtMost("the installer with custom extensions to be built", transferPollInterval, transferTimeout)
 	}
 	return prebuiltKey.Set(ctx, run, id)
 }

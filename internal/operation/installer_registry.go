@@ -42,13 +42,13 @@ func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, con
 	if err != nil || !UpgradesInOneCall(talosVersion, args) {
 		return err
 	}
-	otherWay := "Or upgrade to Talos 1.13 first, without own extensions: from then on, the manager sends the installer"
+	otherWay := "Or upgrade to Talos 1.13 first, without custom extensions: from then on, the manager sends the installer"
 	if !UpgradesInOneCall(talosVersion, nil) {
 		otherWay = "Or move machine.install.extraKernelArgs from its patches into its schematic: then the manager sends the installer"
 	}
 
 	refused := func(why string) *fleet.Error {
-		return fleet.Errorf(fleet.Refused, "Talos %s on %s must pull the installer with its own extensions from the manager, %s", talosVersion, s.Name, why).
+		return fleet.Errorf(fleet.Refused, "Talos %s on %s must pull the installer with custom extensions from the manager, %s", talosVersion, s.Name, why).
 			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	manager, err := url.Parse(r.URL)
@@ -56,7 +56,7 @@ func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, con
 	case err != nil || fleet.DefaultDelivery(r.URL, s) != fleet.Pull:
 		return refused("which it cannot reach").WithHint("set HOST to an address at which the nodes reach the manager. %s", otherWay)
 	case strings.Trim(manager.Path, "/") != "":
-		return refused("whose address has a path").WithHint("set HOST to an address without a path, as a registry needs it. %s", otherWay)
+		return refused("whose address has a path").WithHint("set HOST to an address without a path, as registries require. %s", otherWay)
 	case manager.Scheme == "https":
 		return nil
 	}
@@ -65,7 +65,7 @@ func (r *Runner) checkRegistryReachable(s fleet.Server, talosVersion string, con
 	if mirrored, err := machineconfig.HasRegistryMirror(config, host); err != nil || mirrored {
 		return err
 	}
-	return refused("which has no TLS").WithHint("serve HOST with https://, or give the node the recipe registry-mirrors with the mirror %s=http://%s. %s", host, host, otherWay)
+	return refused("which has no TLS").WithHint("serve HOST with https://, or apply the recipe registry-mirrors with the mirror %s=http://%s. %s", host, host, otherWay)
 }
 
 // InstallerRoute is the pattern of ServeInstaller. It is the part of a registry's API that containerd needs to pull by digest.
@@ -99,7 +99,7 @@ func (r *Runner) ServeInstaller(w http.ResponseWriter, req *http.Request) {
 
 	spec, err := r.installerOf(req.Context(), id, token)
 	if fleet.KindOf(err) == fleet.NotFound {
-		http.Error(w, "no such image: names of installers are valid only while their operation runs", http.StatusNotFound)
+		http.Error(w, "no such image: installer names are valid only while their operation runs", http.StatusNotFound)
 		return
 	}
 	var image *installer.Image

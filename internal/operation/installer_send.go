@@ -53,7 +53,7 @@ func (r *Runner) SendInstaller(ctx context.Context, run *workflow.Run, s fleet.S
 		if has, err := r.hasInstaller(ctx, s, t.Name); err != nil || has {
 			return t.Name, err
 		}
-		run.Log(ctx, "the node has deleted the installer, and gets it again")
+		run.Log(ctx, "the node deleted the installer: sending it again")
 		t.Name = ""
 		if err := InstallerKey.Set(ctx, run, t); err != nil {
 			return "", err
@@ -91,7 +91,7 @@ func (r *Runner) pollBuild(ctx context.Context, run *workflow.Run, s fleet.Serve
 	case err != nil:
 		return transferError(ctx, run, err, fleet.CodeImage, "the manager must be able to fetch "+spec.Base)
 	case !done:
-		return r.WaitAtMost("the installer with the own extensions to be built", transferPollInterval, transferTimeout)
+		return r.WaitAtMost("the installer with custom extensions to be built", transferPollInterval, transferTimeout)
 	}
 
 	run.Log(ctx, "built an installer from %s with %s", spec.Base, strings.Join(fleet.ExtensionIDs(spec.Extensions), ", "))

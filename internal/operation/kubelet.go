@@ -18,5 +18,5 @@ func (r *Runner) KubeletFailureSuffix(ctx context.Context, s fleet.Server) strin
 	if err != nil || why == "" {
 		return ""
 	}
-	return "; the kubelet of " + s.Name + " fails: " + why
+	return "; the kubelet on " + s.Name + " is failing: " + why
 }

@@ -59,7 +59,7 @@ func (r *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 		}
 		problems = append(problems, a.err)
 	}
-	return nil, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s gives a kubeconfig: %w", cluster.Name, errors.Join(problems...)).
+	return nil, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s returned a kubeconfig: %w", cluster.Name, errors.Join(problems...)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable}).
 		WithHint("a login kubeconfig does not need the Talos API: %s", fleet.Command("cluster kubeconfig", cluster.Name, "--login"))
 }
@@ -150,7 +150,7 @@ func (r *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) str
 	if err == nil {
 		return ""
 	}
-	return fmt.Sprintf("the control planes of %s answer, its endpoint %s does not (%s): kubectl needs it. It must lead to port %s of the control planes. Or choose another one: talos-manager cluster endpoint %s https://HOST:6443",
+	return fmt.Sprintf("the control planes of %s are reachable, but its endpoint %s is not (%s), and kubectl needs it. It must forward to port %s on the control planes. Or set another one: talos-manager cluster endpoint %s https://HOST:6443",
 		cluster.Name, cluster.Endpoint, talos.ErrorText(err), APIPort, cluster.Name)
 }
 
@@ -165,7 +165,7 @@ func (r *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version
 	if err := r.Store.SetKubernetesVersions(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
-	return r.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", the records had "+previous)
+	return r.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", previously recorded as "+previous)
 }
 
 // RecordTalosVersion records the Talos version that all nodes of a cluster run, however they got it, so that the next node gets
@@ -190,7 +190,7 @@ func (r *Runner) RecordTalosVersion(ctx context.Context, clusterID, version stri
 	if err := r.Store.PatchCluster(ctx, previous, cluster); err != nil {
 		return err
 	}
-	return r.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", the records had "+previous.TalosVersion)
+	return r.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", previously recorded as "+previous.TalosVersion)
 }
 
 // stillWantedVersion returns wanted, or "" if the cluster already runs that version or a later minor.

@@ -54,12 +54,12 @@ func (r *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Clus
 func staticPodPendingReason(component, image string, checkVersion bool, pods []talos.StaticPod) string {
 	i := slices.IndexFunc(pods, func(p talos.StaticPod) bool { return p.Name == component })
 	if i < 0 {
-		return component + " does not run"
+		return component + " is not running"
 	}
 	want, running := machineconfig.ImageVersion(image), machineconfig.ImageVersion(pods[i].Image)
 	switch p := pods[i]; {
 	case p.Reason != "":
-		return fmt.Sprintf("%s does not start: %s", component, p.Reason)
+		return fmt.Sprintf("%s fails to start: %s", component, p.Reason)
 	case checkVersion && running != "" && running != want: // the image is named by digest if several tags are identical
 		return fmt.Sprintf("%s still runs %s, or %s is the same image", component, running, want)
 	case !p.Ready:
@@ -81,7 +81,7 @@ func (r *Runner) kubeletPendingReason(ctx context.Context, cluster fleet.Cluster
 	case want != "" && n.Version != want:
 		return "its kubelet still runs " + n.Version, nil
 	case !n.Ready && !n.AwaitsCNI():
-		return "it says " + n.Reason, nil
+		return "it reports " + n.Reason, nil
 	}
 	return "", nil
 }
@@ -93,5 +93,5 @@ func (r *Runner) apiServerVersionMismatch(ctx context.Context, cluster fleet.Clu
 	if err != nil || want == "" || reported == want {
 		return ""
 	}
-	return fmt.Sprintf("the image of %s is %s, but the program in it says that it is %s", fleet.APIServer, want, reported)
+	return fmt.Sprintf("the image of %s is %s, but its binary reports %s", fleet.APIServer, want, reported)
 }

@@ -53,7 +53,7 @@ func (r *Runner) PrepareRoles(ctx context.Context, cluster fleet.Cluster) {
 func (r *Runner) BindRights(ctx context.Context, clusterID string, rights fleet.KubernetesRights) error {
 	k, err := r.Kubernetes(ctx, clusterID)
 	if err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "the manager binds the rights in Kubernetes, but %w", err).WithHint("try again when the cluster runs")
+		return fleet.Errorf(fleet.KindOf(err), "the manager must create RBAC bindings in Kubernetes, but %w", err).WithHint("try again once the cluster is running")
 	}
 	defer k.Close()
 	return k.BindRights(ctx, rights)

@@ -23,7 +23,7 @@ func (r *Runner) LockPodMoves(ctx context.Context, run *workflow.Run, req Reques
 			return err
 		}
 	}
-	return r.acquireLock(ctx, run, podMovesLockKey(req.Cluster), "another node of "+req.Cluster.Name+" to be back", func(last fleet.Operation) error {
+	return r.acquireLock(ctx, run, podMovesLockKey(req.Cluster), "another node of "+req.Cluster.Name+" to come back", func(last fleet.Operation) error {
 		return r.waitForNodeLeftDown(ctx, run, last)
 	})
 }

@@ -51,7 +51,7 @@ func (r *Runner) waitingForConfigsLock(steps []workflow.Step) []workflow.Step {
 				return err
 			}
 			if holder != nil && holder.ID != run.ID() && holder.State == fleet.Running {
-				return r.Wait("the firewall to finish with some nodes", configsLockInterval)
+				return r.Wait("the firewall update to finish on some nodes", configsLockInterval)
 			}
 			return step.Do(ctx, run)
 		}

@@ -16,7 +16,7 @@ const lockPollInterval = 5 * time.Second
 // that ended before its control plane was back leaves etcd a member short, and the next one waits for that: see
 // WaitUntilSafeToStop.
 func (r *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
-	waitingFor := "another control plane of " + cluster.Name + " to be back"
+	waitingFor := "another control plane of " + cluster.Name + " to come back"
 	return r.acquireLock(ctx, run, "control-plane-away."+cluster.ID, waitingFor, func(last fleet.Operation) error {
 		pending, err := r.isShutdownPending(ctx, last)
 		if err == nil && pending {

@@ -19,7 +19,7 @@ func (r *Runner) LockVersions(ctx context.Context, run *workflow.Run, cluster fl
 			return err
 		}
 	}
-	return r.acquireLock(ctx, run, lockKey, "the other upgrade of "+cluster.Name+" to end", func(fleet.Operation) error { return nil })
+	return r.acquireLock(ctx, run, lockKey, "the other upgrade of "+cluster.Name+" to finish", func(fleet.Operation) error { return nil })
 }
 
 // CheckVersionsUnlocked refuses while an operation holds the lock of LockVersions. An operation on a server must not wait for that
@@ -30,7 +30,7 @@ func (r *Runner) CheckVersionsUnlocked(ctx context.Context, cluster fleet.Cluste
 		return err
 	}
 	return fleet.Errorf(fleet.Conflict, "cluster %s is busy with operation %s (%s)", cluster.Name, holder.ID, verb.ByKind(holder.Kind).Noun).
-		WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", holder.ID))
+		WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", holder.ID))
 }
 
 func versionsLockKey(c fleet.Cluster) string { return "versions." + c.ID }

@@ -21,9 +21,9 @@ func (r *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
 	if err != nil || harm == "" {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and must not start from its disks: %s", s.Name, harm).
+	return fleet.Errorf(fleet.Refused, "server %s was declared lost and must not boot from its disks: %s", s.Name, harm).
 		WithCause(fleet.Cause{Code: fleet.CodeLost}).
-		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Ref()), reuseHint(s))
+		WithHint("to inspect its disks: %s. To reuse it: %s", fleet.Command("server rescue", s.Ref()), reuseHint(s))
 }
 
 // DescribeLostServerRisk describes the harm that a lost server would do to its cluster by running again, or returns "".
@@ -49,10 +49,10 @@ func (r *Runner) DescribeLostServerRisk(ctx context.Context, s fleet.Server) (st
 
 	var harms []string
 	if s.Lost.Role == fleet.ControlPlane {
-		harms = append(harms, "it has the old etcd of "+name+", which could split it")
+		harms = append(harms, "it has the old etcd data of "+name+", which could split it")
 	}
 	if i := slices.IndexFunc(nodes, func(n fleet.Server) bool { return n.ID != s.ID && n.Hostname() == s.Lost.Hostname }); i >= 0 {
-		harms = append(harms, fmt.Sprintf("it takes node %s away from server %s", s.Lost.Hostname, nodes[i].Name))
+		harms = append(harms, fmt.Sprintf("it takes the node name %s from server %s", s.Lost.Hostname, nodes[i].Name))
 	}
 	return strings.Join(harms, "; "), nil
 }
@@ -73,9 +73,9 @@ func reuseHint(s fleet.Server) fleet.Advice {
 // SwitchOffHint tells the user how to power off a lost server.
 func SwitchOffHint(s fleet.Server) fleet.Advice {
 	if s.Provider == fleet.Manual {
-		return fleet.Advicef("switch it off yourself, and keep it off until its disks are wiped")
+		return fleet.Advicef("power it off manually, and keep it off until its disks are wiped")
 	}
-	return fleet.Advicef("switch it off: %s", fleet.Command("server power", s.Ref(), "off"))
+	return fleet.Advicef("power it off: %s", fleet.Command("server power", s.Ref(), "off"))
 }
 
 // LostServer is a server that a cluster has given up as lost.
@@ -149,7 +149,7 @@ func (r *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster,
 		if view.IsConfirmedMember(s.Server) {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).
+		return fleet.Errorf(fleet.Refused, "server %s was declared lost but is running again: %s could join its old etcd", s.Name, joiner.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", SwitchOffHint(s.Server))
 	}
 	return nil

@@ -29,11 +29,11 @@ func CheckSerial(s fleet.Server, serial string) error {
 	case s.Provider != fleet.HetznerCloud || serial == s.ProviderID:
 		return nil
 	case serial == "":
-		return fleet.Errorf(fleet.Refused, "the machine that answers at %s does not report its server number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
+		return fleet.Errorf(fleet.Refused, "the machine at %s does not report its server number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("nothing was changed on it. Check whose address this is; if it is the server's, tell Hetzner that its SMBIOS serial number is empty")
+			WithHint("nothing was changed on it. Check which server has this address; if it is this one, tell Hetzner that its SMBIOS serial number is empty")
 	}
-	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: its number is %s, not %s", s.Address(), s.Name, serial, s.ProviderID).
+	return fleet.Errorf(fleet.Refused, "the machine at %s is not server %s: its number is %s, not %s", s.Address(), s.Name, serial, s.ProviderID).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 		WithHint("nothing was changed on it. The address may have moved: %s, then try again", fleet.Command("server sync", ""))
 }
@@ -57,8 +57,8 @@ func (r *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.
 	if name, _, _ := strings.Cut(s.Hostname(), "."); !taken && (identity.Hostname == name || identity.Hostname == s.Hostname()) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s with UUID %s, and not %s with UUID %s", s.Address(), identity.Hostname, identity.UUID, s.Hostname(), uuid).
-		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
+	return fleet.Errorf(fleet.Refused, "a different node responds at %s: %s with UUID %s, not %s with UUID %s", s.Address(), identity.Hostname, identity.UUID, s.Hostname(), uuid).
+		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check which server has this address")
 }
 
 // dialerFor returns dial, or a dialer that fails if s is a deleted Cloud server whose address another server has
@@ -83,7 +83,7 @@ func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 		differs = append(differs, fmt.Sprintf("its UUID is %s, not %s", found.UUID, s.NodeUUID()))
 	}
 	for _, mac := range missingMACs(s.Facts.NICs, found.NICs) {
-		differs = append(differs, "it has no network card "+mac)
+		differs = append(differs, "it has no network interface "+mac)
 	}
 	for _, d := range s.Facts.Disks {
 		if !slices.ContainsFunc(found.Disks, func(e fleet.Disk) bool { return isSameDisk(d, e) }) {
@@ -93,9 +93,9 @@ func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 	if len(differs) == 0 {
 		return CheckSerial(s, found.Serial)
 	}
-	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
+	return fleet.Errorf(fleet.Refused, "the machine at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Command("server rescue", s.Ref()))
+		WithHint("nothing was sent to it. Check which server has this address. If the server was repaired, inspect its hardware again: %s", fleet.Command("server rescue", s.Ref()))
 }
 
 // missingMACs returns the MAC addresses in want that are not in have. Locally administered addresses (second bit of the first

@@ -66,7 +66,7 @@ func (r *Runner) checkCanaryResult(ctx context.Context, run *workflow.Run, req R
 	if s, err := r.Store.Server(ctx, canary.ServerID); err == nil {
 		name = s.Name
 	}
-	return fleet.Errorf(fleet.Refused, "%s has not got the config: it changes the network, and %s, which went first, has not confirmed that it works", req.Server.Name, name).
+	return fleet.Errorf(fleet.Refused, "the config was not applied to %s: it changes the network, and %s, which went first, has not confirmed that it works", req.Server.Name, name).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{name}}).
-		WithHint("see what became of the first: %s. When that is fixed: %s", fleet.Command("operation show", canary.ID), RetryCommand(run))
+		WithHint("check the first node: %s. When that is fixed: %s", fleet.Command("operation show", canary.ID), RetryCommand(run))
 }

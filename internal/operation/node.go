@@ -92,13 +92,13 @@ func (r *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 	}
 	hint, code := "", fleet.CodeNotReady
 	if err != nil {
-		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
+		why, hint, code = "the Kubernetes API is unreachable", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
 		return r.WaitAtMost("node "+s.Hostname()+" to be Ready: "+why+r.diagnosticsSuffix(ctx, s),
 			NodePollInterval, NodeReadyTimeout).
 			WithCause(fleet.Cause{Code: code}).
-			WithHint("%sAsk the node: %s. When the node is healthy: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
+			WithHint("%sCheck the node: %s. When it is healthy: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}
 	return nil
 }
@@ -111,13 +111,13 @@ func (r *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
 	}
 	report := r.InspectNode(ctx, &cluster, s)
 	if report.Problem != "" {
-		return "; Talos on it does not answer"
+		return "; its Talos API is unreachable"
 	}
 	if failure := r.KubeletFailureSuffix(ctx, s); failure != "" { // the other problems follow from it
 		return failure
 	}
 	if all := append(report.UnhealthyServices, report.Diagnostics...); len(all) > 0 {
-		return "; it says: " + strings.Join(all, "; ")
+		return "; it reports: " + strings.Join(all, "; ")
 	}
 	return ""
 }
@@ -137,7 +137,7 @@ func (r *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, er
 	case err != nil:
 		return "", err
 	case !node.Ready && !node.AwaitsCNI():
-		return fmt.Sprintf("it says %s", node.Reason), nil
+		return fmt.Sprintf("it reports %s", node.Reason), nil
 	case s.Assignment.Role != fleet.ControlPlane:
 		return node.Reason, nil
 	}

@@ -31,7 +31,7 @@ func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos
 func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
 		return nil, fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("check its state: %s", fleet.Command("server show", s.Ref()))
 	}
 	return r.Connect(ctx, s)
 }
@@ -51,7 +51,7 @@ func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 	}
 	i := slices.IndexFunc(details.Services, func(x client.NodeService) bool { return x.ID == serviceID })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Ref()))
+		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("list its services: %s", fleet.Command("node services", s.Ref()))
 	}
 	if allowed := details.Services[i].Can; !slices.Contains(allowed, action) {
 		return fleet.Errorf(fleet.Refused, "Talos does not allow you to %s service %s", action, serviceID).WithHint("%s", serviceActionHint(s, allowed))
@@ -59,14 +59,14 @@ func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 	if err := node.ControlService(ctx, serviceID, action); err != nil {
 		return err
 	}
-	return r.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+serviceID+" of "+s.Name)
+	return r.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+serviceID+" on "+s.Name)
 }
 
 func serviceActionHint(s fleet.Server, allowed []string) fleet.Advice {
 	if len(allowed) > 0 {
-		return fleet.Advicef("it can be done: %s", strings.Join(allowed, ", "))
+		return fleet.Advicef("allowed actions: %s", strings.Join(allowed, ", "))
 	}
-	return fleet.Advicef("Talos restarts it by itself if it fails. To restart all services: %s", fleet.Command("server reboot", s.Ref()))
+	return fleet.Advicef("Talos restarts it automatically if it fails. To restart all services: %s", fleet.Command("server reboot", s.Ref()))
 }
 
 // Only files without secrets may be read. The per-process directories in /proc lead to all other files.
@@ -85,8 +85,8 @@ func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 		if err := r.Store.AddAuditEntry(ctx, entry); err != nil {
 			return nil, err
 		}
-		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
-			WithHint("files below %s can be read. For others, use your own access: %s", strings.Join(readableDirs, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
+		return nil, fleet.Errorf(fleet.Refused, "%s may contain secrets", name).
+			WithHint("only files under %s can be read. For others, use your own talosconfig: %s", strings.Join(readableDirs, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
@@ -127,8 +127,8 @@ func (r *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 	}
 	err = node.StreamLogs(ctx, source, tailLines, follow, emit)
 	if talos.IsRejectedByNode(err) {
-		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
-			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Ref()), fleet.Command("node containers", s.Ref()))
+		return fleet.Errorf(fleet.NotFound, "node %s has no log for %q", s.Hostname(), source).
+			WithHint("specify a service (%s) or a container ID (%s)", fleet.Command("node services", s.Ref()), fleet.Command("node containers", s.Ref()))
 	}
 	return err
 }

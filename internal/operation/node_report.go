@@ -75,7 +75,7 @@ func (r *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	}
 
 	if report.OtherCluster = talos.IsUnknownCA(err); report.OtherCluster {
-		report.Problem = "Talos answers there, but with the certificates of another cluster"
+		report.Problem = "Talos responds with the certificates of another cluster"
 	}
 	return report
 }

@@ -249,7 +249,7 @@ func (r *Runner) CloudDriver(ctx context.Context, accountID string) (provider.Cl
 	}
 	driver, ok := d.(provider.CloudDriver)
 	if !ok {
-		return nil, fleet.Errorf(fleet.Invalid, "the provider of account %s creates no servers", accountID)
+		return nil, fleet.Errorf(fleet.Invalid, "the provider of account %s cannot create servers", accountID)
 	}
 	return driver, nil
 }

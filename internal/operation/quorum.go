@@ -56,13 +56,13 @@ func (r *Runner) CheckQuorumWithout(ctx context.Context, req Request, overrideHi
 
 // QuorumLostError returns the refusal to take a control plane down. overrideHint tells the user how to proceed anyway.
 func QuorumLostError(req Request, v etcd.Votes, overrideHint fleet.Advice) error {
-	first := fleet.Advicef("look at the other control planes first: %s", fleet.Command("cluster health", req.Cluster.Name))
+	first := fleet.Advicef("check the other control planes first: %s", fleet.Command("cluster health", req.Cluster.Name))
 	if v.Voters == 1 {
 		first = fleet.Advicef("it is the only control plane; pods on other nodes keep running")
 	}
-	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would not answer until it is back", req.Server.Name, req.Cluster.Name, v).
+	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would be unavailable until it is back", req.Server.Name, req.Cluster.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
-		WithHint("%s. To do it anyway: %s", first, overrideHint)
+		WithHint("%s. To continue anyway: %s", first, overrideHint)
 }
 
 // hasNoLiveVote reports whether the control plane is not an etcd member or is already down. If that cannot be determined, it
@@ -152,7 +152,7 @@ func (r *Runner) waitForHealthyMembers(req Request, view etcd.View, waitingFor s
 		return nil
 	}
 	return r.WaitAtMost("etcd of "+req.Cluster.Name+" "+waitingFor+": "+why, lockPollInterval, etcdHealthyTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // CheckNotEtcdMember refuses to wipe a control plane that is a member of its running cluster's etcd, which would wait for it

@@ -28,7 +28,7 @@ func ChooseForcedReset(offered []provider.Reset) provider.Reset {
 
 // FormatResetCost describes a reset's share of the account's budget, with a leading space. It returns "" for a free reset.
 func FormatResetCost(p fleet.Provider, kind provider.Reset) string {
-	return []string{"", " (one of the account's 50 resets an hour)", " (two of the account's 50 resets an hour)"}[resetCost(p, kind)]
+	return []string{"", " (one of the account's 50 resets per hour)", " (two of the account's 50 resets per hour)"}[resetCost(p, kind)]
 }
 
 // resetCost returns how many of a Robot account's hourly resets the given reset uses.

@@ -99,8 +99,8 @@ func CheckSameCluster(op fleet.Operation, s fleet.Server) error {
 	if s.Assignment.ClusterID == op.ClusterID {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than when operation %s was ordered", s.Name, op.ID).
-		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Command(verb.ByKind(op.Kind).Command(), s.Ref()))
+	return fleet.Errorf(fleet.Refused, "server %s has changed clusters since operation %s started", s.Name, op.ID).
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("start a new one: %s", fleet.Command(verb.ByKind(op.Kind).Command(), s.Ref()))
 }
 
 func HasReachedStep(op fleet.Operation, step string) bool {

@@ -129,8 +129,8 @@ func (r *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, err
 		return nil, err
 	}
 	if same, err := patches.Equivalent(n.running, n.persistent); err != nil || !same {
-		refused := fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged, or on trial", s.Hostname())
-		const wait = "a trial ends by itself after a minute. If it does not, reboot the node: "
+		refused := fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged or in try mode", s.Hostname())
+		const wait = "try mode ends after a minute. If the error persists, reboot the node: "
 		if !s.IsNode() { // it is about to be adopted
 			return nil, refused.WithHint(wait+"talosctl -n %s reboot", s.Address())
 		}

@@ -98,8 +98,8 @@ func (r *Runner) resolveControlPlanes(ctx context.Context, req Request) (any, er
 
 		for _, s := range servers {
 			if s.Assignment.Role == fleet.ControlPlane && slices.Contains(names, s.Name) && !slices.Contains(ids, s.ID) {
-				return "", fleet.Errorf(fleet.Refused, "cluster %s has several control planes whose server is called %s, and only one is said to be lost", req.Cluster.Name, s.Name).
-					WithHint("give the other one another name first: %s", fleet.Command("server rename", s.ID, fleet.NamePlaceholder))
+				return "", fleet.Errorf(fleet.Refused, "cluster %s has several control planes named %s, and only one is declared lost", req.Cluster.Name, s.Name).
+					WithHint("rename the other one first: %s", fleet.Command("server rename", s.ID, fleet.NamePlaceholder))
 			}
 		}
 		return strings.Join(names, ","), nil

@@ -73,7 +73,7 @@ func (r *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 			break
 		}
 		if !verb.ByKind(later.Kind).KeepsState {
-			return fleet.Errorf(fleet.Refused, "something else was done to server %s after operation %s: %s", s.Name, op.ID, later.Kind).
+			return fleet.Errorf(fleet.Refused, "server %s has had another operation since operation %s: %s", s.Name, op.ID, later.Kind).
 				WithHint("%s", fleet.Command("operation show", later.ID))
 		}
 	}

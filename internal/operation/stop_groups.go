@@ -138,7 +138,7 @@ func (r *Runner) runBulk(ctx context.Context, ids []string, do func(id string) e
 	}
 
 	if len(all) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "name an operation").WithHint("see which there are: %s", fleet.Command("operation list", ""))
+		return nil, fleet.Errorf(fleet.Invalid, "specify an operation").WithHint("to list them: %s", fleet.Command("operation list", ""))
 	}
 	results, slots := make([]BulkResult, len(all)), make(chan struct{}, maxParallelBulk)
 	var wg panics.WaitGroup

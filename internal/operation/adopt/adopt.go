@@ -82,7 +82,7 @@ func (ad *Adopter) Adopt(ctx context.Context, actor, ref string) (fleet.Server, 
 		return s, err
 	}
 	s.State = state
-	return s, ad.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
+	return s, ad.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" in "+cluster.Name+" and was adopted")
 }
 
 // keepForeignRules keeps the labels and taints of another manager's rules, which would count as those of deleted rules.
@@ -131,10 +131,10 @@ func (ad *Adopter) recordFacts(ctx context.Context, s *fleet.Server) {
 func checkAdoptable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithHint("%s, with a cluster that has the secrets of the one it runs in", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
+		return fleet.Errorf(fleet.Invalid, "server %s is not assigned to a cluster", s.Name).
+			WithHint("%s; that cluster must have the secrets that the node uses", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case s.IsNode():
-		return fleet.Errorf(fleet.Conflict, "server %s is a node of its cluster already", s.Name).WithHint("there is nothing to take over")
+		return fleet.Errorf(fleet.Conflict, "server %s is already a node of its cluster", s.Name).WithHint("there is nothing to adopt")
 	case s.State == fleet.Installing:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).WithHint("wait, or cancel its operation")
 	case s.Address() == "":
@@ -147,15 +147,15 @@ func checkAdoptable(s fleet.Server) error {
 func (ad *Adopter) verifyAssignedNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
 	n, err := ad.IdentifyNode(ctx, cluster, s)
 	if err != nil {
-		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
-			WithHint("is it in that cluster, were its secrets imported, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
+		return n, fleet.Errorf(fleet.KindOf(err), "server %s is unreachable with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
+			WithHint("check that it is in that cluster, the secrets were imported, and port 50000 is open. Or install it: %s", fleet.Command("server install", s.Ref()))
 	}
 	install, err := ad.FindUnjoinedInstall(ctx, s)
 	if err != nil {
 		return n, err
 	}
 	if install != "" {
-		return n, fleet.Errorf(fleet.Refused, "server %s is no node: its install stopped before it joined cluster %s", s.Name, cluster.Name).
+		return n, fleet.Errorf(fleet.Refused, "server %s is not a node: its install stopped before it joined cluster %s", s.Name, cluster.Name).
 			WithHint("continue that install: %s", fleet.Command("operation retry", install))
 	}
 	return n, checkMatchesAssignment(s, n)
@@ -167,8 +167,8 @@ func checkMatchesAssignment(s fleet.Server, n operation.RunningNode) error {
 	}
 	switch {
 	case s.NodeUUID() != "" && n.UUID != s.NodeUUID():
-		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), n.UUID, s.Name, s.NodeUUID()).
-			WithHint("check at Hetzner whose address this is")
+		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, but server %s has %s: it is a different machine", s.Address(), n.UUID, s.Name, s.NodeUUID()).
+			WithHint("check at Hetzner which server has this address")
 	case n.Role != s.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s runs as %s but is assigned as %s", s.Name, n.Role, s.Assignment.Role).
 			WithHint("%s", fleet.Command("server assign", s.Ref(), "--role", string(n.Role)))
@@ -184,9 +184,9 @@ func checkSameNodeName(hostname, kubernetesName string) error {
 	if kubernetesName == "" || kubernetesName == hostname {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "node %s is called %s in Kubernetes: the manager would not find it there, and could not move its pods", hostname, kubernetesName).
-		WithHint("drain the node, and take registerWithFQDN and the kubelet's hostname-override out of its machine config; write its hostname in lower case. "+
-			"If it joins under a new name then, delete the old one: %s", fleet.ExternalCommand("kubectl delete node %s", kubernetesName))
+	return fleet.Errorf(fleet.Refused, "node %s is named %s in Kubernetes, so the manager could not find or drain it", hostname, kubernetesName).
+		WithHint("drain the node, remove registerWithFQDN and the kubelet's hostname-override from its machine config, and use a lowercase hostname. "+
+			"If it rejoins under a new name, delete the old node: %s", fleet.ExternalCommand("kubectl delete node %s", kubernetesName))
 }
 
 // adoptEtcd marks the cluster as bootstrapped if the control plane has etcd data, so that it is never bootstrapped again.

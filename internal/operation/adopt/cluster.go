@@ -46,7 +46,7 @@ func (ad *Adopter) AdoptCluster(ctx context.Context, actor, name string, options
 			return out, n.err
 		}
 		if n.err != nil {
-			req.Notes = append(req.Notes, n.err.Error()+". It is left out; when it answers: talos-manager cluster adopt "+name)
+			req.Notes = append(req.Notes, n.err.Error()+". Skipped; once it is reachable: talos-manager cluster adopt "+name)
 			continue
 		}
 		hasEtcdData = hasEtcdData || n.hasEtcdData
@@ -54,8 +54,8 @@ func (ad *Adopter) AdoptCluster(ctx context.Context, actor, name string, options
 		f.facts = append(f.facts, n.facts)
 	}
 	if len(req.Nodes) > 0 && !hasEtcdData {
-		return out, fleet.Errorf(fleet.Refused, "cluster %s does not run: etcd was never started on a control plane that answers", name).
-			WithHint("start it first: talosctl bootstrap. Or open port 50000 of its control planes to this manager")
+		return out, fleet.Errorf(fleet.Refused, "cluster %s is not running: etcd was never started on any reachable control plane", name).
+			WithHint("bootstrap it first: talosctl bootstrap. Or open port 50000 on its control planes to this manager")
 	}
 
 	adopted, err := takeover.FromNodes(ctx, ad.manager, actor, req)

@@ -32,7 +32,7 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string
 	for _, text := range explicit {
 		addr, err := netip.ParseAddr(strings.Trim(text, "[]"))
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "node %q is not an IP address", text).WithHint("write it as 203.0.113.10 or 2001:db8::1")
+			return nil, fleet.Errorf(fleet.Invalid, "node %q is not an IP address", text).WithHint("use an address such as 203.0.113.10 or 2001:db8::1")
 		}
 		all = append(all, talos.ClusterNode{Addresses: []netip.Addr{addr}})
 	}
@@ -48,20 +48,20 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string
 			return all, nil
 		}
 		if talos.IsUnknownCA(err) {
-			err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster", address)
+			err = fleet.Errorf(fleet.Refused, "the node at %s belongs to another cluster", address)
 			otherCluster++
 		}
 		problems = append(problems, err)
 	}
 	if len(problems) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "the addresses of the cluster's nodes are unknown").WithHint("name them: --nodes 203.0.113.10,203.0.113.11")
+		return nil, fleet.Errorf(fleet.Invalid, "the addresses of the cluster's nodes are unknown").WithHint("specify them: --nodes 203.0.113.10,203.0.113.11")
 	}
 	if otherCluster == len(problems) {
-		return nil, fleet.Errorf(fleet.Refused, "these credentials do not open the cluster: %w", errors.Join(problems...)).
-			WithHint("give the talosconfig of this cluster, or its context: --talos-context. After a CA rotation, an old file no longer works")
+		return nil, fleet.Errorf(fleet.Refused, "these credentials are not valid for the cluster: %w", errors.Join(problems...)).
+			WithHint("pass this cluster's talosconfig, or select its context with --talos-context. Files from before a CA rotation no longer work")
 	}
 	return nil, fleet.Errorf(fleet.Unavailable, "no node lists the members of the cluster: %w", errors.Join(problems...)).
-		WithHint("is port 50000 open to this manager? Behind a load balancer, or if discovery is off, name all nodes: --nodes 203.0.113.10,203.0.113.11")
+		WithHint("check that port 50000 is open to this manager. Behind a load balancer, or without discovery, list all nodes: --nodes 203.0.113.10,203.0.113.11")
 }
 
 // searchInventory looks among the other servers of the inventory for nodes that are unreachable at the addresses that the
@@ -140,13 +140,13 @@ func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (info no
 		}
 	}
 	if vip != "" {
-		info.err = fleet.Errorf(fleet.Refused, "node %s answers at %s only, a shared address: any control plane may answer there", name, vip).
-			WithHint("open port 50000 of its own address to this manager. If the manager does not know that address, name all nodes: --nodes 203.0.113.10,203.0.113.11")
+		info.err = fleet.Errorf(fleet.Refused, "node %s is only reachable at %s, an address that the control planes share", name, vip).
+			WithHint("open port 50000 on its own address to this manager. If the manager does not know that address, list all nodes: --nodes 203.0.113.10,203.0.113.11")
 		return info
 	}
-	if info.err = fleet.Errorf(fleet.Unavailable, "node %s does not answer at %s", name, strings.Join(addresses, ", ")); unknownCAAddress != "" {
+	if info.err = fleet.Errorf(fleet.Unavailable, "node %s is unreachable at %s", name, strings.Join(addresses, ", ")); unknownCAAddress != "" {
 		info.err = fleet.Errorf(fleet.Refused, "node %s at %s has a certificate from another CA: a CA rotation was not finished, or the server is in another cluster now", name, unknownCAAddress).
-			WithHint("finish the rotation first, for example with talosctl rotate-ca. Or leave the node out: --nodes with the addresses of the others")
+			WithHint("finish the rotation first, for example with talosctl rotate-ca. Or skip the node: pass the other addresses to --nodes")
 	}
 	return info
 }
@@ -257,10 +257,10 @@ func (f *nodeFinder) findServer(info nodeInfo, address string) (fleet.Server, er
 		s := f.inventory[i]
 		switch {
 		case s.NodeUUID() != "" && s.NodeUUID() != info.UUID:
-			return s, fleet.Errorf(fleet.Refused, "node %s at %s has UUID %s, server %s has %s: another machine answers", info.Hostname, address, info.UUID, s.Name, s.NodeUUID()).
-				WithHint("check whose address this is")
+			return s, fleet.Errorf(fleet.Refused, "node %s at %s has UUID %s, but server %s has %s: it is a different machine", info.Hostname, address, info.UUID, s.Name, s.NodeUUID()).
+				WithHint("check which server has this address")
 		case s.Address() != address:
-			return s, fleet.Errorf(fleet.Unavailable, "node %s answers at %s, and server %s, which it seems to be, not at %s", info.Hostname, address, s.Name, cmp.Or(s.Address(), "any address"))
+			return s, fleet.Errorf(fleet.Unavailable, "node %s responds at %s, but the matching server %s is unreachable at %s", info.Hostname, address, s.Name, cmp.Or(s.Address(), "any address"))
 		}
 		return s, operation.CheckSerial(s, info.serial)
 	}
@@ -314,7 +314,7 @@ func (ad *Adopter) FindNodes(ctx context.Context, talosconfig []byte, address st
 		all = append(all, found)
 	}
 	if err == nil && len(all) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "node %s knows of no other node", address)
+		return nil, fleet.Errorf(fleet.NotFound, "node %s reports no other nodes", address)
 	}
 	return all, err
 }

@@ -95,7 +95,7 @@ func refuseLoneWorkers(nodes []Node) {
 		return
 	}
 	for i, n := range nodes {
-		nodes[i].Err = cmp.Or[error](n.Err, fleet.Errorf(fleet.Refused, "it answers, but a control plane must be taken over first"))
+		nodes[i].Err = cmp.Or[error](n.Err, fleet.Errorf(fleet.Refused, "it is reachable, but a control plane must be adopted first"))
 	}
 }
 
@@ -110,7 +110,7 @@ func (ad *Adopter) adoptionCandidates(ctx context.Context, cluster fleet.Cluster
 			return nil, err
 		}
 		if clusterID := s.Assignment.ClusterID; clusterID != "" && clusterID != cluster.ID {
-			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Ref()))
+			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to a cluster other than %s", s.Name, cluster.Name).WithHint("detach it first: %s", fleet.UnassignCommand(s.Ref()))
 		}
 		servers = append(servers, s)
 	}
@@ -142,13 +142,13 @@ func (ad *Adopter) probeCandidate(ctx context.Context, cluster fleet.Cluster, s 
 		return n
 	}
 	if probe := ad.ProbeTalos(ctx, s); !probe.Configured {
-		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
-			WithHint("is it in the cluster, and is port 50000 open to the manager? Then try again: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
+		n.Err = fleet.Errorf(fleet.Unavailable, "no configured Talos node responds at %s", cmp.Or(s.Address(), "server "+s.Name)).
+			WithHint("check that it is in the cluster and that port 50000 is open to the manager, then retry: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
 		return n
 	}
 	if n.RunningNode, n.Err = ad.IdentifyNode(ctx, &cluster, s); n.Err != nil {
 		if talos.IsUnknownCA(n.Err) {
-			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("import the secrets of its cluster: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
+			n.Err = fleet.Errorf(fleet.Refused, "the node at %s belongs to a cluster other than %s", s.Address(), cluster.Name).WithHint("import the secrets of its cluster: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}
 		return n
 	}

@@ -60,7 +60,7 @@ func keepBalancerFor(ctx context.Context, r *operation.Runner, run *workflow.Run
 		}
 	}
 	if err != nil {
-		run.Warn(ctx, "the load balancer may have the wrong targets for a moment: %v", err)
+		run.Warn(ctx, "the load balancer may briefly have the wrong targets: %v", err)
 	}
 }
 
@@ -189,11 +189,11 @@ func (b *balancerRound) surplus() []fleet.BalancerTarget {
 func (b *balancerRound) reasonToRemove(t fleet.BalancerTarget) string {
 	switch {
 	case !slices.ContainsFunc(b.planes, func(s fleet.Server) bool { return s.ID == t.ServerID }):
-		return "it is no control plane any more"
+		return "it is no longer a control plane"
 	case b.status.Held[t.ServerID] != "":
 		return "it is going down"
 	case !t.SilentSince.IsZero() && b.Now().Sub(t.SilentSince) >= b.Paced(targetGrace):
-		return "its API does not answer"
+		return "its API server is unreachable"
 	}
 	return ""
 }

@@ -38,7 +38,7 @@ func (b *balancerRound) changeTargets(ctx context.Context) error {
 	balancer, err := driver.LoadBalancer(ctx, link.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		b.status.Gone, b.status.Targets, b.status.Others = true, nil, nil
-		return fleet.Errorf(fleet.NotFound, "load balancer %s is gone", b.cluster.LoadBalancer)
+		return fleet.Errorf(fleet.NotFound, "load balancer %s no longer exists", b.cluster.LoadBalancer)
 	}
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func isInNetwork(balancer provider.LoadBalancer, networkID string) bool {
 
 func (b *balancerRound) add(ctx context.Context, driver provider.NetworkDriver, balancer provider.LoadBalancer, s fleet.Server) error {
 	if s.Provider == fleet.HetznerCloud && s.AccountID != b.cluster.Cloud.Balancer.AccountID {
-		return fleet.Errorf(fleet.Refused, "%s is in another project than load balancer %s", s.Name, balancer.Name)
+		return fleet.Errorf(fleet.Refused, "%s is not in the same project as load balancer %s", s.Name, balancer.Name)
 	}
 	private, err := sharesNetwork(ctx, driver, balancer, s)
 	if err != nil {
@@ -142,7 +142,7 @@ func (b *balancerRound) remove(ctx context.Context, driver provider.NetworkDrive
 		return fmt.Errorf("%s is still in load balancer %s: %w", t.Name, b.cluster.LoadBalancer, err)
 	}
 	b.status.Targets = slices.DeleteFunc(b.status.Targets, func(other fleet.BalancerTarget) bool { return other.TargetAddress == t.TargetAddress })
-	return b.auditTarget(ctx, fmt.Sprintf("took %s out of load balancer %s: %s", t.Name, b.cluster.LoadBalancer, b.reasonToRemove(t)))
+	return b.auditTarget(ctx, fmt.Sprintf("removed %s from load balancer %s: %s", t.Name, b.cluster.LoadBalancer, b.reasonToRemove(t)))
 }
 
 func (b *balancerRound) auditTarget(ctx context.Context, text string) error {

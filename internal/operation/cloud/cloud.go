@@ -33,7 +33,7 @@ func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, er
 	if ref != "" {
 		a, err := o.Store.Account(ctx, ref)
 		if err == nil && a.Provider != fleet.HetznerCloud {
-			return a, fleet.Errorf(fleet.Invalid, "account %s is no Cloud project", a.Name).WithHint("the manager creates only Cloud servers; order others at their provider")
+			return a, fleet.Errorf(fleet.Invalid, "account %s is not a Cloud project", a.Name).WithHint("the manager only creates Cloud servers; order others from their provider")
 		}
 		return a, err
 	}
@@ -45,11 +45,11 @@ func (o *Operations) Account(ctx context.Context, ref string) (fleet.Account, er
 	all = slices.DeleteFunc(all, func(a fleet.Account) bool { return a.Provider != fleet.HetznerCloud })
 	switch len(all) {
 	case 0:
-		return fleet.Account{}, fleet.Errorf(fleet.Invalid, "no account is a Cloud project").WithHint("add one with its token first")
+		return fleet.Account{}, fleet.Errorf(fleet.Invalid, "no account is a Cloud project").WithHint("add one with its API token first")
 	case 1:
 		return all[0], nil
 	}
 	names := lists.Map(all, func(a fleet.Account) string { return a.Name })
 	return fleet.Account{}, fleet.Errorf(fleet.Invalid, "there are several Cloud projects: %s", fleet.JoinTruncated(names, 5)).
-		WithHint("name one: --account %s", names[0]).WithSuggestedField("account")
+		WithHint("specify one: --account %s", names[0]).WithSuggestedField("account")
 }

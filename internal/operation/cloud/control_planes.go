@@ -67,16 +67,16 @@ func (o *Operations) checkHasControlPlane(ctx context.Context, p manage.Purchase
 		return err
 	case planes.expected() == 0:
 		order := createCommand(c, fleet.ControlPlane, 1, p.Type, p.Locations[0])
-		err := fleet.Errorf(fleet.Refused, "cluster %s has no control plane, so no worker is ordered", c.Name)
+		err := fleet.Errorf(fleet.Refused, "cannot order workers: cluster %s has no control plane", c.Name)
 		if p.Records != nil {
 			return err.WithHint("add a Server with the role controlplane. Or apply the files without this node pool, and order one: %s", order)
 		}
 		return err.WithHint("assign a control plane first, or order one: %s", order)
 	case noneOrdered && !slices.ContainsFunc(planes.assigned, mayExist): // the records are stale, as after a restore
-		return fleet.Errorf(fleet.Refused, "the control planes of cluster %s no longer exist at Hetzner, so no worker is ordered", c.Name).
+		return fleet.Errorf(fleet.Refused, "cannot order workers: the control planes of cluster %s no longer exist at Hetzner", c.Name).
 			WithHint("recover it from a backup, or remove it: %s", fleet.Command("down", c.Name))
 	case lacksEndpoint && noneOrdered: // only the order of a control plane sets it
-		return fleet.Errorf(fleet.Refused, "cluster %s has no endpoint, so no worker is ordered", c.Name).
+		return fleet.Errorf(fleet.Refused, "cannot order workers: cluster %s has no endpoint", c.Name).
 			WithHint("set it first: %s", fleet.Command("cluster endpoint", c.Name, "https://HOST:6443"))
 	}
 	return nil
@@ -88,8 +88,8 @@ func (o *Operations) checkNoUnmanagedFirewall(ctx context.Context, c fleet.Clust
 	planes, err := o.Store.ControlPlanes(ctx, c, fleet.Ready)
 	for _, s := range planes {
 		if s.Observed != nil && s.Observed.Network != nil && s.Observed.Network.Ingress != "" {
-			return fleet.Errorf(fleet.Refused, "the firewall of %s is off, but %s still runs its rules, so a new server could not join", c.Name, s.Name).
-				WithHint("if it is being turned off, wait for that. Otherwise turn it on again: %s", fleet.Command("cluster firewall", c.Name, "on"))
+			return fleet.Errorf(fleet.Refused, "the firewall of %s is disabled, but %s still enforces its rules, so a new server could not join", c.Name, s.Name).
+				WithHint("if it is being disabled, wait for that to finish. Otherwise enable it again: %s", fleet.Command("cluster firewall", c.Name, "on"))
 		}
 	}
 	return err

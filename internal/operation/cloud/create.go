@@ -78,7 +78,7 @@ func (o *Operations) storeOrders(ctx context.Context, actor string, n client.New
 func (o *Operations) startOrdered(ctx context.Context, actor string, out Ordered) (_ Ordered, err error) {
 	if out.Operation, err = o.StartOrders(context.WithoutCancel(ctx), actor, out.Cluster.ID); err != nil {
 		return out, fleet.Errorf(fleet.KindOf(err), "the servers are ordered, but their operation has not started: %w", err).
-			WithHint("do not order them again: it starts by itself. To see the orders: %s", fleet.Command("server orders", ""))
+			WithHint("do not order them again: it starts automatically. To list the orders: %s", fleet.Command("server orders", ""))
 	}
 	return out, nil
 }
@@ -92,11 +92,11 @@ func checkMayOrder(ctx context.Context) error {
 func CheckAgreed(today, agreed fleet.Price) error {
 	switch {
 	case agreed.Net == "" || agreed.Currency == "":
-		return fleet.Errorf(fleet.Refused, "the servers cost %s a month at today's prices, and the request agrees to no sum", today).
-			WithHint("send the monthly sum of the quote as agreed").WithSuggestedField("agreed")
+		return fleet.Errorf(fleet.Refused, "the servers cost %s per month at current prices, but the request confirms no cost", today).
+			WithHint("send the quote's monthly cost in the field agreed").WithSuggestedField("agreed")
 	case today.Exceeds(agreed):
-		return fleet.Errorf(fleet.Refused, "the servers cost %s a month at today's prices, but the request agrees to %s %s net", today, agreed.Rounded().Net, agreed.Currency).
-			WithHint("nothing was ordered. Look at the new sum, and agree to it")
+		return fleet.Errorf(fleet.Refused, "the servers cost %s per month at current prices, but the request confirms %s %s net", today, agreed.Rounded().Net, agreed.Currency).
+			WithHint("nothing was ordered. Review the new cost and confirm it")
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func AddOrders(ctx context.Context, e *store.Edit, b Batch) ([]fleet.Order, erro
 		if orders[i], err = e.CreateOrder(ctx, order); err != nil {
 			return nil, err
 		}
-		text := fmt.Sprintf("ordered %s: %s in %s, for at most %s a month", order.Name, order.Type, strings.Join(order.Locations, " or "), order.Agreed)
+		text := fmt.Sprintf("ordered %s: %s in %s, for at most %s per month", order.Name, order.Type, strings.Join(order.Locations, " or "), order.Agreed)
 		if err := e.Audit(ctx, b.Actor, "order.create", "cluster", b.ClusterID, text); err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func (o *Operations) KeepGroups(ctx context.Context, interval time.Duration) err
 	errs := []error{err}
 	for _, g := range groups {
 		if err := o.keepGroup(ctx, g.ID, 3*interval+o.Paced(time.Minute)); err != nil {
-			errs = append(errs, fmt.Errorf("group %s: %w", g.Name, err))
+			errs = append(errs, fmt.Errorf("node pool %s: %w", g.Name, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -117,12 +117,12 @@ func (o *Operations) providerHold(ctx context.Context, f groupFacts) fleet.Group
 	case err == nil && !today.Exceeds(f.group.Agreed):
 		return fleet.GroupHold{}
 	case err == nil:
-		hold.Reason = fmt.Sprintf("a new server costs %s a month at today's prices, which is more than was agreed", today)
-		hold.NeedsPerson, hold.Hint = true, f.confirmHint("to see the new sum, and agree to it")
+		hold.Reason = fmt.Sprintf("a new server now costs %s per month, which exceeds the confirmed price", today)
+		hold.NeedsPerson, hold.Hint = true, f.confirmHint("to review and confirm the new cost")
 	case kind == fleet.Refused || kind == fleet.Invalid || kind == fleet.Unauthorized || kind == fleet.NotFound:
-		hold.Reason, hold.NeedsPerson, hold.Hint = "it orders nothing: "+err.Error(), true, fleet.AdviceOf(err)
+		hold.Reason, hold.NeedsPerson, hold.Hint = "cannot order servers: "+err.Error(), true, fleet.AdviceOf(err)
 	default:
-		hold.Reason = "Hetzner does not answer"
+		hold.Reason = "the Hetzner API is unreachable"
 	}
 	return hold
 }
@@ -144,7 +144,7 @@ func (o *Operations) checkProject(ctx context.Context, g fleet.WorkerGroup) (fle
 
 // editGroup calls change with the group's row locked, and writes it. The error is store.ErrStale if the group is no longer seen.
 func (o *Operations) editGroup(ctx context.Context, seen fleet.WorkerGroup, change func(*store.Edit, *fleet.WorkerGroup) error) error {
-	return o.Store.Edit(ctx, "keep group "+seen.Name, nil, func(e *store.Edit) error {
+	return o.Store.Edit(ctx, "reconcile node pool "+seen.Name, nil, func(e *store.Edit) error {
 		g, err := e.LockWorkerGroup(ctx, seen.ID)
 		if err != nil || g.Revision != seen.Revision {
 			return cmp.Or[error](err, store.ErrStale)
@@ -173,11 +173,11 @@ func (o *Operations) saveDecision(ctx context.Context, f groupFacts, d groupDeci
 			g.Revision++
 			g.Removals = append(g.Removals, fleet.GroupRemoval{MemberID: d.discard, Actor: groupActor, At: f.now})
 			m := f.members[slices.IndexFunc(f.members, func(m memberFacts) bool { return m.ID == d.discard })]
-			why := "Hetzner no longer has it"
+			why := "it no longer exists at Hetzner"
 			if m.State == client.MemberFailed {
-				g.FailedAt, why = f.now, "it has never joined"
+				g.FailedAt, why = f.now, "it never joined"
 			}
-			return e.Audit(ctx, groupActor, "group.discard", "cluster", g.ClusterID, fmt.Sprintf("group %s gives up %s: %s", g.Name, m.Name, why))
+			return e.Audit(ctx, groupActor, "group.discard", "cluster", g.ClusterID, fmt.Sprintf("node pool %s discards %s: %s", g.Name, m.Name, why))
 		}
 		return nil
 	})

@@ -76,7 +76,7 @@ func decide(f groupFacts) groupDecision {
 		case m.isSilent && f.seesCluster:
 			return groupDecision{discard: m.ID}
 		default: // the token of another project makes all servers look deleted
-			return groupDecision{hold: fleet.GroupHold{Reason: "Hetzner no longer has " + m.Name + ", but its node may run"}}
+			return groupDecision{hold: fleet.GroupHold{Reason: "Hetzner no longer lists " + m.Name + ", but its node may still be running"}}
 		}
 	}
 	if failed := f.inState(client.MemberFailed); len(failed) > 0 {
@@ -145,7 +145,7 @@ func decideOnFailures(f groupFacts, failed []memberFacts) groupDecision {
 	case f.now.Before(due):
 		hold.RetryAt, hold.NeedsPerson = due, false
 	case !f.seesCluster && !f.cluster.BootstrappedAt.IsZero():
-		hold.Reason, hold.NeedsPerson = m.Name+" is not replaced: the control planes are not all well, or out of reach", false
+		hold.Reason, hold.NeedsPerson = m.Name+" is not replaced: a control plane is unhealthy or unreachable", false
 	default:
 		return groupDecision{discard: m.ID}
 	}
@@ -159,16 +159,16 @@ func orderHold(f groupFacts) fleet.GroupHold {
 	for _, o := range f.orders {
 		switch {
 		case (o.State == fleet.OrderLeaving || o.State == fleet.OrderDeleting) && !g.IsRemoving(o.ID): // that may yet be cancelled
-			return fleet.GroupHold{Reason: "it orders a server once " + o.Name + " is deleted"}
+			return fleet.GroupHold{Reason: "a new server is ordered once " + o.Name + " is deleted"}
 		case !o.ClosedAt.After(g.SetAt) || g.IsRemoving(o.ID):
 		case o.State == fleet.OrderDropped:
-			return fleet.GroupHold{Reason: "the order of " + o.Name + " was given up", NeedsPerson: true, Hint: f.confirmHint("to order again")}
+			return fleet.GroupHold{Reason: "the order for " + o.Name + " was cancelled", NeedsPerson: true, Hint: f.confirmHint("to order again")}
 		case o.CreatedAt.After(g.SetAt) && f.now.Sub(o.CreatedAt) < f.paced(time.Hour):
 			shortLived = append(shortLived, o)
 		}
 	}
 	if len(shortLived) >= maxShortLived {
-		return fleet.GroupHold{Reason: "its new servers do not last", RetryAt: shortLived[0].CreatedAt.Add(f.paced(time.Hour))}
+		return fleet.GroupHold{Reason: "new servers keep failing", RetryAt: shortLived[0].CreatedAt.Add(f.paced(time.Hour))}
 	}
 	if f.now.Before(g.Hold.RetryAt) {
 		return g.Hold
@@ -194,7 +194,7 @@ func decideOnSilence(f groupFacts) (d groupDecision) {
 		return d
 	}
 	if op := f.replacement; op.ID != "" && op.State != fleet.Succeeded && op.CreatedAt.After(m.Server.StateSince) {
-		d.hold = fleet.GroupHold{Reason: "the replacement of a dead worker has stopped", NeedsPerson: true, Hint: fleet.Advicef("to go on: %s", fleet.Command("operation retry", op.ID))}
+		d.hold = fleet.GroupHold{Reason: "auto-repair of a dead worker has stopped", NeedsPerson: true, Hint: fleet.Advicef("to continue: %s", fleet.Command("operation retry", op.ID))}
 		return d
 	}
 
@@ -223,22 +223,22 @@ func replaceHold(f groupFacts, m memberFacts) fleet.GroupHold {
 	var why string
 	switch {
 	case !f.seesCluster:
-		why = "the control planes are not all well, or out of reach"
+		why = "a control plane is unhealthy or unreachable"
 	case f.isBusy:
-		why = "an operation works on the cluster"
+		why = "an operation is running on the cluster"
 	case m.presentsCertificate && m.heldBy != heldByOperation:
 		return fleet.GroupHold{Reason: describeAlive(m.Name), NeedsPerson: true, Hint: aliveHint(f.cluster, m)}
 	case m.heldBy != "":
 		why = "it " + m.heldBy
 	case len(down) > 0:
 		return fleet.GroupHold{
-			Reason:      fmt.Sprintf("%s are down, so none is replaced: the fault may be elsewhere", fleet.JoinTruncated(append([]string{m.Name}, down...), 3)),
-			NeedsPerson: true, Hint: fleet.Advicef("look at the cluster: %s", fleet.Command("cluster health", f.cluster.Name)),
+			Reason:      fmt.Sprintf("%s are down, so none is replaced: the cause may be elsewhere", fleet.JoinTruncated(append([]string{m.Name}, down...), 3)),
+			NeedsPerson: true, Hint: fleet.Advicef("check the cluster: %s", fleet.Command("cluster health", f.cluster.Name)),
 		}
 	case isGrowing:
 		why = "other members are joining or leaving"
 	case !m.isOn:
-		why = "Hetzner does not say that it runs"
+		why = "Hetzner does not report it as running"
 	default:
 		return fleet.GroupHold{}
 	}

@@ -21,7 +21,7 @@ const (
 	// aftermath is how long after an operation has stopped the silence of its node is taken for its doing.
 	aftermath = 15 * time.Minute
 
-	heldByOperation = "has an operation"
+	heldByOperation = "has an active operation"
 )
 
 // loadGroup returns the facts that the records have.
@@ -125,7 +125,7 @@ func (o *Operations) lookAtProvider(ctx context.Context, m *memberFacts) {
 	s, err := driver.Server(ctx, m.Server.ProviderID)
 	m.isDeleted, m.isOn = fleet.KindOf(err) == fleet.NotFound, err == nil && s.Power == fleet.PowerOn && !s.Locked
 	if err == nil && s.Power == fleet.PowerOff {
-		m.heldBy = "is switched off"
+		m.heldBy = "is powered off"
 	}
 }
 
@@ -141,7 +141,7 @@ func (o *Operations) lookForPeople(ctx context.Context, m *memberFacts) error {
 	case m.isDeleted || m.State == client.MemberFailed:
 		m.isRegistryBlocked = op != nil && op.Cause.Code == fleet.CodeRegistryBlocked
 	case op != nil && op.State != fleet.Succeeded && m.Server.StateSince.Before(op.FinishedAt.Add(o.Paced(aftermath))):
-		m.heldBy = "has an operation that has stopped"
+		m.heldBy = "has an unfinished operation"
 	case m.isOn && o.AnswersSSH(ctx, m.Server):
 		m.heldBy = "runs a rescue system, or another system with SSH"
 	}

@@ -64,7 +64,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	removal := f.group.Removals[0]
 	m, _ := f.member(removal.MemberID)
 	if m.Order.State == fleet.OrderWanted { // the provider has refused it since
-		return hold, o.Store.Edit(ctx, "withdraw the order of "+m.Name, nil, func(e *store.Edit) error { return manage.WithdrawOrder(ctx, e, m.Order, removal.At) })
+		return hold, o.Store.Edit(ctx, "cancel the order for "+m.Name, nil, func(e *store.Edit) error { return manage.WithdrawOrder(ctx, e, m.Order, removal.At) })
 	}
 	serverID := cmp.Or(m.Server.ID, m.Order.ServerID)
 	if serverID == "" || m.Order.State.IsUnfinished() && m.Order.Problem == "" {
@@ -82,7 +82,7 @@ func (o *Operations) continueRemovals(ctx context.Context, f groupFacts) (hold f
 	case isOurs && op.State == fleet.Cancelled:
 		return hold, o.stopRemovals(ctx, f.group, m.Name)
 	case isOurs && op.State == fleet.Failed:
-		return fleet.GroupHold{Reason: "the removal of " + m.Name + " has stopped", Hint: fleet.Advicef("to go on: %s", fleet.Command("operation retry", op.ID))}, nil
+		return fleet.GroupHold{Reason: "the removal of " + m.Name + " has stopped", Hint: fleet.Advicef("to continue: %s", fleet.Command("operation retry", op.ID))}, nil
 	case isOurs:
 		return hold, nil
 	case removal.Actor == groupActor && m.Server.State == fleet.Ready && m.Server.StateSince.After(removal.At):
@@ -121,7 +121,7 @@ func (o *Operations) startRemoval(ctx context.Context, actor, serverID string, s
 		}
 		report := o.InspectNode(ctx, &c, s)
 		if report.OtherCluster {
-			return fleet.Errorf(fleet.Refused, "it runs as a node of another cluster").
+			return fleet.Errorf(fleet.Refused, "it is a node of another cluster").
 				WithHint("to detach it without touching it: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 		}
 		options.Lost = report.Problem != ""
@@ -139,7 +139,7 @@ func (o *Operations) spareMember(ctx context.Context, seen fleet.WorkerGroup, m 
 	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
 		g.Removals = slices.DeleteFunc(g.Removals, func(r fleet.GroupRemoval) bool { return r.MemberID == m.ID })
-		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, fmt.Sprintf("group %s keeps %s: it is Ready after all", g.Name, m.Name))
+		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, fmt.Sprintf("node pool %s keeps %s: it has become Ready", g.Name, m.Name))
 	})
 }
 
@@ -148,7 +148,7 @@ func (o *Operations) stopRemovals(ctx context.Context, seen fleet.WorkerGroup, c
 	return o.editGroup(ctx, seen, func(e *store.Edit, g *fleet.WorkerGroup) error {
 		g.Revision++
 		g.Removals, g.Deleting = nil, false
-		text := fmt.Sprintf("group %s removes no more members: the removal of %s was cancelled", g.Name, cancelled)
+		text := fmt.Sprintf("node pool %s stops scaling down: the removal of %s was cancelled", g.Name, cancelled)
 		return e.Audit(ctx, groupActor, "group.set", "cluster", g.ClusterID, text)
 	})
 }

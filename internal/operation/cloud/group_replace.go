@@ -81,7 +81,7 @@ func (o *Operations) replaceStep(name string, do func(context.Context, *workflow
 
 		s, err := o.Store.Server(ctx, in.ServerID)
 		if fleet.KindOf(err) == fleet.NotFound || err == nil && s.Assignment.ClusterID != run.Operation().ClusterID {
-			return leaveAlone(ctx, run, "the dead server has left the cluster meanwhile")
+			return leaveAlone(ctx, run, "the dead server has already left the cluster")
 		}
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func leaveAlone(ctx context.Context, run *workflow.Run, why string) error {
 func (o *Operations) reasonToSpare(ctx context.Context, s deadServer) (string, error) {
 	f, err := o.loadGroup(ctx, s.groupID)
 	if fleet.KindOf(err) == fleet.NotFound {
-		return "the group of " + s.Name + " has ended", nil
+		return "the node pool of " + s.Name + " was deleted", nil
 	}
 	if err != nil {
 		return "", err
@@ -111,9 +111,9 @@ func (o *Operations) reasonToSpare(ctx context.Context, s deadServer) (string, e
 	}
 	switch m, isMember := f.member(s.ID); {
 	case !isMember || m.State == client.MemberLeaving || f.group.ReplaceAfter == 0:
-		return "the group no longer replaces " + s.Name, nil
+		return "auto-repair no longer applies to " + s.Name, nil
 	case m.State == client.MemberReady || f.seesCluster && !m.isSilent:
-		return s.Name + " answers again, and is not replaced", nil
+		return s.Name + " is reachable again and is not replaced", nil
 	default:
 		return replaceHold(f, m).Reason, nil
 	}
@@ -128,7 +128,7 @@ func (o *Operations) resetDeadServer(ctx context.Context, run *workflow.Run, s d
 	if err := o.sendReset(ctx, run, s.Server, provider.HardReset); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is silent to Kubernetes and to the manager, and all other nodes are well: it is reset once", s.Name)
+	run.Log(ctx, "%s is unreachable from Kubernetes and the manager, and all other nodes are healthy: resetting it once", s.Name)
 	return nil
 }
 
@@ -140,7 +140,7 @@ func (o *Operations) sendReset(ctx context.Context, run *workflow.Run, s fleet.S
 	if err != nil {
 		return err
 	}
-	return o.WaitIfBusy(o.ResetServer(ctx, s, driver, kind), "Hetzner to take an order for "+s.Name)
+	return o.WaitIfBusy(o.ResetServer(ctx, s, driver, kind), "Hetzner to accept a request for "+s.Name)
 }
 
 func (o *Operations) waitAfterReset(ctx context.Context, run *workflow.Run, s deadServer) error {
@@ -165,7 +165,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 		} else if why != "" {
 			return leaveAlone(ctx, run, why)
 		}
-		run.Log(ctx, "the reset has not helped: %s is switched off", s.Name)
+		run.Log(ctx, "the reset did not help: powering off %s", s.Name)
 		if err := switchedOffKey.Set(ctx, run, true); err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (o *Operations) switchDeadServerOff(ctx context.Context, run *workflow.Run,
 	if o.PresentsCertificate(ctx, s.Server) { // the decision may be from before a restart of the manager
 		return leaveAlone(ctx, run, describeAlive(s.Name))
 	}
-	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), o.WaitAtMost(s.Name+" to be off", replacePoll, operation.BusyTimeout))
+	return cmp.Or[error](o.sendReset(ctx, run, s.Server, provider.PowerOff), o.WaitAtMost(s.Name+" to power off", replacePoll, operation.BusyTimeout))
 }
 
 // powerOf asks the provider. A server that is deleted is off.
@@ -209,27 +209,27 @@ func (o *Operations) releaseDeadServer(ctx context.Context, run *workflow.Run, s
 		if err := releaseMember(ctx, e, g, m.GroupMember, true); err != nil {
 			return err
 		}
-		return e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "group "+g.Name+" replaces "+s.Name)
+		return e.Audit(ctx, groupActor, "group.replace", "server", s.ID, "node pool "+g.Name+" replaces "+s.Name)
 	})
 	if err != nil {
-		return o.WaitIfBusy(err, "another change of the group")
+		return o.WaitIfBusy(err, "another change to the node pool")
 	}
-	run.Log(ctx, "%s has left group %s, which orders a new server", s.Name, f.group.Name)
+	run.Log(ctx, "%s has left node pool %s, which orders a replacement", s.Name, f.group.Name)
 	return o.KeepGroup(ctx, s.groupID)
 }
 
 func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, s deadServer) error {
 	f, err := o.loadGroup(ctx, s.groupID)
 	if fleet.KindOf(err) == fleet.NotFound {
-		return leaveAlone(ctx, run, "the group has ended: "+s.Name+" stays switched off, and costs money until it is destroyed")
+		return leaveAlone(ctx, run, "the node pool was deleted: "+s.Name+" stays powered off and is billed until it is destroyed")
 	}
 	if err != nil {
 		return err
 	}
 	if ready := len(f.inState(client.MemberReady)); ready < f.group.Count {
-		return o.Wait(fmt.Sprintf("group %s to have %d Ready workers", f.group.Name, f.group.Count), replacePoll)
+		return o.Wait(fmt.Sprintf("node pool %s to have %d Ready workers", f.group.Name, f.group.Count), replacePoll)
 	}
-	run.Log(ctx, "group %s has %d Ready workers again", f.group.Name, f.group.Count)
+	run.Log(ctx, "node pool %s has %d Ready workers again", f.group.Name, f.group.Count)
 	return nil
 }
 
@@ -240,7 +240,7 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 	case s.Name:
 		return nil
 	case keepAnswer:
-		return leaveAlone(ctx, run, s.Name+" is kept: it is switched off, and costs money until it is destroyed")
+		return leaveAlone(ctx, run, s.Name+" is kept: it stays powered off and is billed until it is destroyed")
 	}
 	needsApproval, err := o.Store.RequiresApproval(ctx, s.Assignment.ClusterID)
 	if err != nil {
@@ -254,17 +254,17 @@ func (o *Operations) askAboutDeadServer(ctx context.Context, run *workflow.Run, 
 	q := fleet.Question{Title: "Destroy the dead server " + s.Name + "?", Answers: []string{keepAnswer, s.Name}}
 	switch claims := volumes[s.Hostname()]; {
 	case len(claims) > 0:
-		q.Detail = "A new worker has taken its place. These volumes of pods lie on its disk, and would be lost: " + fleet.JoinTruncated(claims, 10) + "."
+		q.Detail = "A new worker has replaced it. These local volumes would be lost: " + fleet.JoinTruncated(claims, 10) + "."
 	case needsApproval:
-		q.Detail = "A new worker has taken its place. In this cluster, nothing is deleted without a person's yes."
+		q.Detail = "A new worker has replaced it. This cluster requires confirmation before anything is deleted."
 	default:
 		return nil
 	}
 	q.Choices = []fleet.QuestionChoice{
-		{Answer: keepAnswer, Label: "Keep it", Meaning: "It stays switched off, with its disk, and costs money until you destroy it."},
-		{Answer: s.Name, Label: "Destroy it", Meaning: "It leaves the cluster. If the manager has created it, it is deleted with its disk."},
+		{Answer: keepAnswer, Label: "Keep", Meaning: "It stays powered off, keeps its disk, and is billed until you destroy it."},
+		{Answer: s.Name, Label: "Destroy", Meaning: "It leaves the cluster. If the manager created it, it is deleted with its disk."},
 	}
-	q.Text = fmt.Sprintf("%s %s To destroy it, answer %s. To keep it switched off, answer %s", q.Title, q.Detail, s.Name, keepAnswer)
+	q.Text = fmt.Sprintf("%s %s To destroy it, answer %s. To keep it powered off, answer %s", q.Title, q.Detail, s.Name, keepAnswer)
 	return workflow.Ask(q)
 }
 
@@ -272,7 +272,7 @@ func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s
 	if power, err := o.powerOf(ctx, s.Server); err != nil {
 		return err
 	} else if power != fleet.PowerOff {
-		return leaveAlone(ctx, run, "somebody has switched "+s.Name+" on again: it stays, in no group")
+		return leaveAlone(ctx, run, "someone powered "+s.Name+" back on: it is kept, outside the node pool")
 	}
 	id, err := run.StartChild(ctx, workflow.Request{
 		Kind: verb.DestructionVerb().Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Key: s.ID, Actor: groupActor,
@@ -281,7 +281,7 @@ func (o *Operations) destroyDeadServer(ctx context.Context, run *workflow.Run, s
 	if err != nil {
 		return o.WaitIfBusy(err, "the other operation on "+s.Name)
 	}
-	run.Log(ctx, "%s is destroyed by operation %s", s.Name, id)
+	run.Log(ctx, "destroying %s in operation %s", s.Name, id)
 	return o.Wait("the dead server to be destroyed", replacePoll)
 }
 
@@ -290,8 +290,8 @@ func (o *Operations) waitForDestroy(ctx context.Context, run *workflow.Run, chil
 	case child.State == fleet.Succeeded:
 		return nil
 	case child.State.IsFinal() && child.FinishedAt.After(run.StepStarted()):
-		return workflow.Permanent(fleet.Errorf(fleet.Refused, "the dead server is not destroyed: %s", operation.DescribeOutcome(child)).
-			WithHint("it still costs money. Try again: %s", operation.RetryCommand(run)))
+		return workflow.Permanent(fleet.Errorf(fleet.Refused, "the dead server was not destroyed: %s", operation.DescribeOutcome(child)).
+			WithHint("it is still billed. To retry: %s", operation.RetryCommand(run)))
 	case child.State.IsFinal(): // a person has retried this operation
 		if err := o.Engine.RetryFrom(ctx, child.ID, groupActor, "", nil); err != nil {
 			return err

@@ -173,7 +173,7 @@ func (o *Operations) waitForOrders(ctx context.Context, run *workflow.Run, order
 		return err
 	}
 	if len(asking) > 0 {
-		return pause.WithNote("An install asks a question: " + fleet.Command("operation show", asking[0].ID).Command)
+		return pause.WithNote("An install needs input: " + fleet.Command("operation show", asking[0].ID).Command)
 	}
 	return pause
 }
@@ -210,9 +210,9 @@ func (o *Operations) reportOrders(ctx context.Context, run *workflow.Run, orders
 	}
 	list := fleet.Command("server orders", "")
 	if retriesItself {
-		return err.WithHint("the manager checks them again later. To retry now: %s. To see when, or to give one up: %s", operation.RetryCommand(run), list)
+		return err.WithHint("the manager checks them again later. To retry now: %s. To see when, or to cancel one: %s", operation.RetryCommand(run), list)
 	}
-	return err.WithHint("servers that exist cost money: %s lists them. To try again: %s", list, operation.RetryCommand(run))
+	return err.WithHint("existing servers are billed: %s lists them. To retry: %s", list, operation.RetryCommand(run))
 }
 
 func countJoined(orders []fleet.Order) (n int) {
@@ -235,7 +235,7 @@ func (o *Operations) unfinishedOrders(ctx context.Context, clusterID string) ([]
 // saveOrder moves an order to a state and writes its progress, with an event unless that is "". The error is store.ErrStale if
 // somebody else has moved it.
 func (o *Operations) saveOrder(ctx context.Context, order *fleet.Order, to fleet.OrderState, event string) error {
-	err := o.Store.Edit(ctx, "write the order of "+order.Name, nil, func(e *store.Edit) error { return writeOrder(ctx, e, *order, to, event) })
+	err := o.Store.Edit(ctx, "save the order for "+order.Name, nil, func(e *store.Edit) error { return writeOrder(ctx, e, *order, to, event) })
 	if err == nil {
 		order.State = to
 	}

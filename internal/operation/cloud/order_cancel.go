@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-var errCancelled = errors.New("it was cancelled; its server exists, and is not installed")
+var errCancelled = errors.New("it was cancelled; its server exists but is not installed")
 
 // cancelOrders drops the orders that have no server, and stops the others. One whose server may exist is not sent again, and a
 // later operation finds out what became of it.
@@ -19,7 +19,7 @@ func (o *Operations) cancelOrders(ctx context.Context, run *workflow.Run) error 
 	orders, err := o.unfinishedOrders(ctx, run.Operation().ClusterID)
 	errs := []error{err, run.CancelChildren(ctx)}
 	for _, order := range orders {
-		to, event := order.State, "cancelled the order of "+order.Name
+		to, event := order.State, "cancelled the order for "+order.Name
 		order.Cancelled, order.StoppedAt, order.RetryAt = true, o.Now(), time.Time{}
 		switch order.State {
 		case fleet.OrderWanted:
@@ -60,19 +60,19 @@ func (o *Operations) DropOrder(ctx context.Context, actor, ref string) (order fl
 	case len(all) == 0:
 		return order, fleet.Errorf(fleet.NotFound, "there is no open order %q", ref).WithHint("to list them: %s", fleet.Command("server orders", ""))
 	case len(all) > 1:
-		return order, fleet.Errorf(fleet.Invalid, "orders in %d projects have the name %q", len(all), ref).WithHint("name one by its id, like %s", all[0].ID)
+		return order, fleet.Errorf(fleet.Invalid, "orders in %d projects have the name %q", len(all), ref).WithHint("specify one by its ID, such as %s", all[0].ID)
 	}
 	order = all[0]
 	if err := o.checkDroppable(ctx, order); err != nil {
 		return order, err
 	}
 
-	event := "dropped the order of " + order.Name
+	event := "cancelled the order for " + order.Name
 	if order.ProviderID != "" {
 		event += "; its server " + order.ProviderID + " stays at Hetzner"
 	}
 	order.ClosedAt = o.Now()
-	err = o.Store.Edit(ctx, "drop the order of "+order.Name, nil, func(e *store.Edit) error {
+	err = o.Store.Edit(ctx, "cancel the order for "+order.Name, nil, func(e *store.Edit) error {
 		if err := writeOrder(ctx, e, order, fleet.OrderDropped, ""); err != nil {
 			return err
 		}
@@ -88,8 +88,8 @@ func (o *Operations) checkDroppable(ctx context.Context, order fleet.Order) erro
 	case fleet.OrderWanted:
 		return nil
 	case fleet.OrderSent:
-		return fleet.Errorf(fleet.Refused, "the order of %s was sent to Hetzner, and its server may exist", order.Name).
-			WithHint("wait until the manager has found out; that takes up to ten minutes once Hetzner answers")
+		return fleet.Errorf(fleet.Refused, "the order for %s was sent to Hetzner, and its server may exist", order.Name).
+			WithHint("wait until the manager knows the result: up to ten minutes once Hetzner responds")
 	}
 	s, err := o.Store.Server(ctx, order.ServerID)
 	if fleet.KindOf(err) == fleet.NotFound {

@@ -19,7 +19,7 @@ const imageBuildTimeout = 10 * time.Minute
 // maySend reports whether an order may be sent now. Without an error, the next pass checks it again.
 func (p *pass) maySend(ctx context.Context, order *fleet.Order) (bool, error) {
 	if p.hasExpired(*order) {
-		return false, stopError{errors.New("the order is older than a day, and has expired"), retryPause}
+		return false, stopError{errors.New("the order expired after a day"), retryPause}
 	}
 	if current, err := p.followPool(ctx, order); err != nil || !current {
 		return false, err
@@ -79,8 +79,8 @@ func (p *pass) preflightOrder(ctx context.Context, driver provider.CloudDriver, 
 	}
 
 	if p.Now().Sub(p.run.StepStarted()) > imageBuildTimeout {
-		return false, fleet.Errorf(fleet.Unavailable, "the image factory has not built the image for a %s", order.Type)
+		return false, fleet.Errorf(fleet.Unavailable, "the Image Factory has not built the image for a %s", order.Type)
 	}
-	p.run.Log(ctx, "waiting for the image factory to build the image for a %s", order.Type)
+	p.run.Log(ctx, "waiting for the Image Factory to build the image for a %s", order.Type)
 	return false, nil
 }

@@ -66,15 +66,15 @@ func (p *pass) finishedServer(ctx context.Context, order *fleet.Order) (record f
 		order.RetryAt, order.Failures = p.Now().Add(min(p.Now().Sub(order.SentAt)/4, p.Paced(time.Minute))), 0
 		return record, p.saveOrder(ctx, order, order.State, "")
 	case fleet.KindOf(err) == fleet.Refused && slices.ContainsFunc(order.Refusals, isFailedCreation):
-		p.run.Warn(ctx, "%v. It is installed all the same, because somebody has retried it", err)
+		p.run.Warn(ctx, "%v. Installing anyway, because the order was retried", err)
 	case fleet.KindOf(err) == fleet.Refused:
 		order.Refusals = append(order.Refusals, fleet.OrderRefusal{At: p.Now(), Location: order.Location, Reason: creationFailed})
-		return record, stopError{error: fleet.Errorf(fleet.Refused, "%w", err).WithHint("the server exists, and costs money. To delete it: %s", fleet.Command("server destroy", order.Name))}
+		return record, stopError{error: fleet.Errorf(fleet.Refused, "%w", err).WithHint("the server exists and is billed. To delete it: %s", fleet.Command("server destroy", order.Name))}
 	case fleet.KindOf(err) == fleet.NotFound && p.Now().Sub(order.SentAt) < p.Paced(time.Minute): // too new to be sure
 		return record, nil
 	case fleet.KindOf(err) == fleet.NotFound:
 		order.Problem, order.ClosedAt, order.RetryAt = problemVanished, p.Now(), time.Time{}
-		return record, p.saveOrder(ctx, order, fleet.OrderGone, "the order of "+order.Name+" has ended: "+order.Problem)
+		return record, p.saveOrder(ctx, order, fleet.OrderGone, "the order for "+order.Name+" is closed: "+order.Problem)
 	default:
 		return record, err
 	}
@@ -101,7 +101,7 @@ func isFailedCreation(r fleet.OrderRefusal) bool { return r.Reason == creationFa
 // assign puts a server into its cluster, or clears s if it has to wait for the cluster's endpoint or another control plane.
 func (p *pass) assign(ctx context.Context, order *fleet.Order, s *fleet.Server, all []fleet.Order) (err error) {
 	if s.Assignment.Assigned() && s.Assignment.ClusterID != order.ClusterID {
-		return stopError{error: errors.New("somebody has assigned its server to another cluster")}
+		return stopError{error: errors.New("its server was assigned to another cluster")}
 	}
 	c, err := p.Store.Cluster(ctx, order.ClusterID)
 	if err != nil {
@@ -141,7 +141,7 @@ func (p *pass) mayAssign(ctx context.Context, c fleet.Cluster, order fleet.Order
 	case slices.ContainsFunc(all, isRunningPlane):
 		return false, nil
 	}
-	return false, stopError{errors.New("its server waits for a control plane"), retryPause}
+	return false, stopError{errors.New("its server is waiting for a control plane"), retryPause}
 }
 
 // unusedWindow is how long a new server that is switched off is taken to hold nothing but the image that it came with.
@@ -190,7 +190,7 @@ func (p *pass) followInstall(ctx context.Context, order *fleet.Order) error {
 		return p.markJoined(ctx, order)
 	case install.State.IsFinal():
 		return stopError{error: fleet.Errorf(fleet.Refused, "its install %s", operation.DescribeOutcome(install)).
-			WithHint("see what stopped it: %s", fleet.Command("operation show", install.ID))}
+			WithHint("see why: %s", fleet.Command("operation show", install.ID))}
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (o *Operations) KeepOrders(ctx context.Context) error {
 			errs = append(errs, o.markJoined(ctx, &order), o.supersedeFailure(ctx, order.ClusterID))
 		case IsUnfilled(order) && o.hasExpired(order):
 			order.ClosedAt = o.Now()
-			errs = append(errs, o.saveOrder(ctx, &order, fleet.OrderDropped, "dropped the order of "+order.Name+" after a day: "+order.Problem))
+			errs = append(errs, o.saveOrder(ctx, &order, fleet.OrderDropped, "cancelled the order for "+order.Name+" after a day: "+order.Problem))
 		case o.isDue(order):
 			due[order.ClusterID] = true
 		}

@@ -87,7 +87,7 @@ func (p *pass) noteResult(ctx context.Context, order *fleet.Order, err error) er
 		if stop.pause > 0 {
 			order.RetryAt = p.Now().Add(p.Paced(stop.pause))
 		}
-		event = "the order of " + order.Name + " has stopped: " + order.Problem
+		event = "the order for " + order.Name + " has stopped: " + order.Problem
 		if hint := fleet.HintOf(stop.error); hint != "" {
 			p.run.Warn(ctx, "%s: %s (%s)", order.Name, order.Problem, hint)
 		} else {
@@ -96,7 +96,7 @@ func (p *pass) noteResult(ctx context.Context, order *fleet.Order, err error) er
 	} else {
 		order.RetryAt = p.Now().Add(p.Paced(errorPause << order.Failures))
 		order.Failures++
-		p.run.Warn(ctx, "%s: %v: attempt %d of %d follows", order.Name, err, order.Failures+1, maxFailures)
+		p.run.Warn(ctx, "%s: %v: retrying, attempt %d of %d", order.Name, err, order.Failures+1, maxFailures)
 	}
 
 	if err := p.saveOrder(ctx, order, order.State, event); !errors.Is(err, store.ErrStale) {

@@ -58,7 +58,7 @@ func (p *pass) create(ctx context.Context, order *fleet.Order) error {
 	switch limit, reached := p.limits.Load(order.AccountID + order.Type); {
 	case order.Cancelled && order.State == fleet.OrderWanted:
 		order.ClosedAt = p.Now()
-		return p.saveOrder(ctx, order, fleet.OrderDropped, "dropped the order of "+order.Name+": it was cancelled, and has made no server")
+		return p.saveOrder(ctx, order, fleet.OrderDropped, "closed the order for "+order.Name+": it was cancelled before a server was created")
 	case order.Cancelled:
 		return p.awaitLateServer(ctx, order)
 	case reached:
@@ -91,8 +91,8 @@ func (p *pass) findEarlierServer(ctx context.Context, driver provider.CloudDrive
 	case s.Order == order.ID:
 		return p.recordServer(ctx, order, s)
 	case s.Order == "" && s.CreatedAt.After(order.CreatedAt.Add(-time.Minute)): // the clocks may differ
-		return stopError{fleet.Errorf(fleet.Refused, "server %s has its name and is as new as the order, but lacks its label", s.ProviderID).
-			WithHint("if the order has made it, give it the label %s=%s at https://console.hetzner.cloud. If not, rename it there", provider.OrderLabel, order.ID), limitPause}
+		return stopError{fleet.Errorf(fleet.Refused, "server %s matches the order's name and creation time, but lacks its label", s.ProviderID).
+			WithHint("if the order created it, add the label %s=%s at https://console.hetzner.cloud. Otherwise rename it there", provider.OrderLabel, order.ID), limitPause}
 	}
 	order.SentAt = time.Time{}
 	return p.saveOrder(ctx, order, fleet.OrderWanted, "")
@@ -119,7 +119,7 @@ func (p *pass) tryLocations(ctx context.Context, driver provider.CloudDriver, or
 			continue
 		}
 		if price := offers[0].Monthly; price.Exceeds(order.Agreed) {
-			reasons = append(reasons, fmt.Sprintf("%s costs %s %s net in %s, more than the %s agreed", order.Type, price.Rounded().Net, price.Currency, location, order.Agreed.Rounded().Net))
+			reasons = append(reasons, fmt.Sprintf("%s costs %s %s net in %s, more than the confirmed %s", order.Type, price.Rounded().Net, price.Currency, location, order.Agreed.Rounded().Net))
 			continue
 		}
 		offer := [3]string{order.AccountID, order.Type, location}
@@ -221,13 +221,13 @@ func (p *pass) resolveTakenName(ctx context.Context, driver provider.CloudDriver
 	}
 
 	renamed, prefix, event := *order, order.Name[:max(0, strings.LastIndex(order.Name, "-"))], ""
-	err = p.Store.Edit(ctx, "rename the order of "+order.Name, nil, func(e *store.Edit) error {
+	err = p.Store.Edit(ctx, "rename the order for "+order.Name, nil, func(e *store.Edit) error {
 		highest, err := e.HighestNumber(ctx, prefix)
 		if err != nil {
 			return err
 		}
 		renamed.Name = fmt.Sprintf("%s-%d", prefix, highest+1)
-		event = fmt.Sprintf("the name %s belongs to server %s, which this order has not created and leaves alone: its server is named %s", order.Name, s.ProviderID, renamed.Name)
+		event = fmt.Sprintf("the name %s is taken by server %s, which this order did not create: the new server is named %s", order.Name, s.ProviderID, renamed.Name)
 		return writeOrder(ctx, e, renamed, order.State, event)
 	})
 	if err == nil {

@@ -33,13 +33,13 @@ func (o *Operations) replaceOrders(ctx context.Context, e *store.Edit, actor str
 	for _, order := range q.replaced {
 		err := manage.WithdrawOrder(ctx, e, order, o.Now())
 		if errors.Is(err, store.ErrStale) {
-			return fleet.Errorf(fleet.Conflict, "the order of %s has just changed, so nothing was ordered", order.Name).
+			return fleet.Errorf(fleet.Conflict, "the order for %s has just changed, so nothing was ordered", order.Name).
 				WithHint("check the orders, and try again: %s", fleet.Command("server orders", ""))
 		}
 		if err != nil {
 			return err
 		}
-		if err := e.Audit(ctx, actor, "order.drop", "cluster", order.ClusterID, "replaced the unfilled order of "+order.Name); err != nil {
+		if err := e.Audit(ctx, actor, "order.drop", "cluster", order.ClusterID, "replaced the unfilled order for "+order.Name); err != nil {
 			return err
 		}
 	}
@@ -75,7 +75,7 @@ func (o *Operations) adviseOnUnfilled(ctx context.Context, run *workflow.Run, or
 	first := unfilled[0]
 	sameRole := slices.DeleteFunc(unfilled, func(order fleet.Order) bool { return order.Role != first.Role })
 
-	advice := fleet.Advicef("the missing servers are not bought until you choose.\nTo try again: %s\nFor another type or location: %s\nTo drop an order: %s",
+	advice := fleet.Advicef("the missing servers are not ordered until you choose.\nTo try again: %s\nFor another type or location: %s\nTo cancel an order: %s",
 		operation.RetryCommand(run), createCommand(c, first.Role, len(sameRole), "TYPE", "LOCATION"),
 		fleet.Command("server orders", "", "--drop", first.Name))
 	if i := slices.IndexFunc(orders, isSecondControlPlane); i >= 0 {

@@ -169,5 +169,5 @@ func explainPreflight(p manage.Purchase, err error) error {
 		hint = fleet.Advicef("%s.\nIf the patch is only for dedicated servers: %s", hint,
 			fleet.Command("patch update", at[0].Layer.Name(), at[0].Patch, "--provider", string(fleet.HetznerRobot)))
 	}
-	return fleet.Errorf(fleet.KindOf(err), "no %s is ordered, because its install would fail: %w", p.Type, err).WithHint("%s", hint)
+	return fleet.Errorf(fleet.KindOf(err), "cannot order a %s, because its install would fail: %w", p.Type, err).WithHint("%s", hint)
 }

@@ -90,13 +90,13 @@ func (o *Operations) quote(ctx context.Context, n client.NewServers) (q quote, e
 func checkCounts(n client.NewServers) error {
 	switch total := n.ControlPlanes + n.Workers; {
 	case min(n.ControlPlanes, n.Workers) < 0 || total < 1 || max(n.ControlPlanes, n.Workers, total) > MaxServers:
-		return fleet.Errorf(fleet.Invalid, "one request creates 1 to %d servers", MaxServers)
+		return fleet.Errorf(fleet.Invalid, "a request can create 1 to %d servers", MaxServers)
 	case n.Name != "" && n.ControlPlanes > 0 && n.Workers > 0:
-		return fleet.Errorf(fleet.Invalid, "control planes and workers cannot share the name %q", n.Name).WithHint("leave out the name, or create each role by itself")
+		return fleet.Errorf(fleet.Invalid, "control planes and workers cannot share the name %q", n.Name).WithHint("omit the name, or create each role separately")
 	case n.NewCluster != nil && n.Cluster != "":
 		return fleet.Errorf(fleet.Invalid, "the servers cannot join both cluster %s and a new one", n.Cluster)
 	case n.NewCluster != nil && n.NewCluster.Secrets != "":
-		return fleet.Errorf(fleet.Invalid, "cluster %s comes with its secrets, so it is not new", n.NewCluster.Name).WithHint("create the cluster first, and then its servers")
+		return fleet.Errorf(fleet.Invalid, "cluster %s has existing secrets, so it is not new", n.NewCluster.Name).WithHint("create the cluster first, and then its servers")
 	case n.NewCluster != nil && n.NewCluster.Endpoint == "" && n.ControlPlanes == 0:
 		return fleet.Errorf(fleet.Invalid, "the new cluster %s needs a control plane", n.NewCluster.Name)
 	}
@@ -113,7 +113,7 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	case err != nil:
 		return fleet.Cluster{}, err
 	case n.NewCluster != nil && slices.ContainsFunc(all, func(c fleet.Cluster) bool { return c.Name == n.NewCluster.Name }):
-		return fleet.Cluster{}, fleet.Errorf(fleet.Conflict, "there is a cluster %q already", n.NewCluster.Name).WithHint("choose another name")
+		return fleet.Cluster{}, fleet.Errorf(fleet.Conflict, "cluster %q already exists", n.NewCluster.Name).WithHint("choose another name")
 	case n.NewCluster != nil:
 		newCluster := *n.NewCluster
 		newCluster.Endpoint = cmp.Or(newCluster.Endpoint, fleet.PendingEndpoint)
@@ -121,9 +121,9 @@ func (o *Operations) clusterFor(ctx context.Context, n client.NewServers) (fleet
 	case len(all) == 1:
 		return all[0], nil
 	case len(all) == 0:
-		return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there is no cluster that the servers could join").WithHint("create a cluster with its servers: %s", fleet.Command("up", ""))
+		return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there is no cluster for the servers to join").WithHint("create a cluster with its servers: %s", fleet.Command("up", ""))
 	}
-	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("name one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
+	return fleet.Cluster{}, fleet.Errorf(fleet.Invalid, "there are %d clusters", len(all)).WithHint("specify one: --cluster %s", all[0].Name).WithSuggestedField("cluster")
 }
 
 func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase, b Batch) error {
@@ -163,7 +163,7 @@ func (o *Operations) addToQuote(ctx context.Context, q *quote, p manage.Purchase
 			soldOut = append(soldOut, offer.Location)
 		}
 	}
-	note := fmt.Sprintf("Hetzner says that %s is sold out in %s. Orders often work all the same.", b.Type, strings.Join(soldOut, ", "))
+	note := fmt.Sprintf("Hetzner reports %s as sold out in %s. Orders often succeed anyway.", b.Type, strings.Join(soldOut, ", "))
 	if len(soldOut) > 0 && !slices.Contains(q.Notes, note) {
 		q.Notes = append(q.Notes, note)
 	}
@@ -179,7 +179,7 @@ func (o *Operations) controlPlaneNotes(ctx context.Context, c fleet.Cluster, add
 	}
 	total := planes.expected() + added
 	if total%2 == 0 {
-		notes = append(notes, fmt.Sprintf("Cluster %s will have %d control planes. They survive no more failures than %d do.", c.Name, total, total-1))
+		notes = append(notes, fmt.Sprintf("Cluster %s will have %d control planes, which tolerate no more failures than %d.", c.Name, total, total-1))
 	}
 	if total >= 3 && c.HasSingleEndpoint(planes.assigned) {
 		notes = append(notes, fleet.SingleEndpointWarning(c.Name))
@@ -206,8 +206,8 @@ func describeLimits(catalog provider.Catalog, servers []client.QuotedServer) str
 		}
 	}
 	add(len(servers), "server", "servers")
-	add(shared, "shared core", "shared cores")
-	add(dedicated, "dedicated core", "dedicated cores")
+	add(shared, "shared vCPU", "shared vCPUs")
+	add(dedicated, "dedicated vCPU", "dedicated vCPUs")
 	add(len(servers), "IPv4 address", "IPv4 addresses")
-	return "Your limits at Hetzner must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
+	return "Your Hetzner limits must leave room for " + strings.Join(parts, ", ") + ": " + manage.LimitsURL
 }

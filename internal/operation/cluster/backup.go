@@ -49,15 +49,15 @@ func (o *Operations) checkBackup(ctx context.Context, req operation.Request) err
 		return err
 	}
 	if p.Destination == "" {
-		return fleet.Errorf(fleet.Refused, "cluster %s has no backup plan", req.Cluster.Name).
-			WithHint("say it: %s", fleet.Command("cluster backup plan", req.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
+		return fleet.Errorf(fleet.Refused, "cluster %s has no backup schedule", req.Cluster.Name).
+			WithHint("create one: %s", fleet.Command("cluster backup plan", req.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
 	}
 	if req.Cluster.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", req.Cluster.Name).WithHint("back it up when it does")
+		return fleet.Errorf(fleet.Refused, "cluster %s is not running yet", req.Cluster.Name).WithHint("back it up once it is running")
 	}
 	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: verb.Backup.Kind, Active: true})
 	if err == nil && len(active) > 0 {
-		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is being made", req.Cluster.Name).WithHint("follow it: %s", fleet.Command("operation logs", active[0].ID, "--follow"))
+		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is in progress", req.Cluster.Name).WithHint("follow it: %s", fleet.Command("operation logs", active[0].ID, "--follow"))
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run, req ope
 	if err := storage.Put(ctx, b.Name, sealed.file, b.Size); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.Destination, b.Revision, b.Source, formatMegabytes(b.Size))
+	run.Log(ctx, "stored %s in %s: etcd revision %d from %s, %s", b.Name, p.Destination, b.Revision, b.Source, formatMegabytes(b.Size))
 	return o.Store.AddBackup(ctx, b)
 }
 
@@ -125,7 +125,7 @@ func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c flee
 		}
 		return int(min(a.Behind, 1<<30)) - int(min(b.Behind, 1<<30)) //nolint:gosec // bounded just before
 	})
-	why := "no member of it runs"
+	why := "no etcd member is running"
 	for _, m := range members {
 		snap, facts, err := o.readSnapshot(ctx, c, m)
 		if err == nil {
@@ -135,10 +135,10 @@ func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c flee
 			return nil, facts, err
 		}
 		why = m.Name() + ": " + talos.ErrorText(err)
-		run.Warn(ctx, "%s returns no etcd snapshot: %s", m.Name(), talos.ErrorText(err))
+		run.Warn(ctx, "%s returned no etcd snapshot: %s", m.Name(), talos.ErrorText(err))
 	}
-	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s returns an etcd snapshot: %s", c.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", c.Name))
+	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s returned an etcd snapshot: %s", c.Name, why).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s", fleet.Command("etcd status", c.Name))
 }
 
 func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.Member) (_ *tempSnapshot, facts snapshot.Facts, err error) {
@@ -164,12 +164,12 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 		facts, err = s.inspect()
 	}
 	if err == nil && !facts.HasChecksum {
-		err = fleet.Errorf(fleet.Invalid, "the snapshot ended early")
+		err = fleet.Errorf(fleet.Invalid, "the snapshot is truncated")
 	}
 	if err == nil {
 		var caBundle []byte
 		if caBundle, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.CACertificates) > 0 && !facts.MatchesCA(caBundle) {
-			err = fleet.Errorf(fleet.Invalid, "the snapshot is of another cluster")
+			err = fleet.Errorf(fleet.Invalid, "the snapshot belongs to another cluster")
 		}
 	}
 	if err != nil {
@@ -190,8 +190,8 @@ func wrapDiskFullError(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
-	return fleet.Errorf(fleet.Exhausted, "the folder %s of the manager is full: %w", os.TempDir(), err).
-		WithHint("make room there, or start the manager with TMPDIR=FOLDER for one on another disk: it needs twice the size of the etcd snapshot")
+	return fleet.Errorf(fleet.Exhausted, "the manager's directory %s is full: %w", os.TempDir(), err).
+		WithHint("free up space, or start the manager with TMPDIR set to a directory on another disk: it needs twice the size of the etcd snapshot")
 }
 
 // backupFiles returns the files needed to restore the cluster. A snapshot alone is not enough, because the secrets in it are encrypted.
@@ -239,16 +239,16 @@ func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run, re
 	for _, b := range p.BackupsToDelete(all, drills, o.Now()) {
 		storage, err := backup.OpenDestinationOf(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
-			run.Warn(ctx, "%s is no longer listed, but its file stays: %s", b.Name, talos.ErrorText(err))
+			run.Warn(ctx, "%s is no longer listed, but its file remains: %s", b.Name, talos.ErrorText(err))
 		} else if err != nil {
 			return err
 		} else if err := storage.Remove(ctx, b.Name); errors.Is(err, backup.ErrLocked) {
-			run.Log(ctx, "%s stays until its retention in the storage ends", b.Name)
+			run.Log(ctx, "%s is kept until its storage retention period ends", b.Name)
 			continue
 		} else if err != nil {
 			return err
 		} else {
-			run.Log(ctx, "%s of %s is deleted", b.Name, b.At.Format(time.DateTime))
+			run.Log(ctx, "deleted %s from %s", b.Name, b.At.Format(time.DateTime))
 		}
 		if err := o.Store.RemoveBackup(ctx, b); err != nil {
 			return err

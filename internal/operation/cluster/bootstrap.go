@@ -25,7 +25,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 	}
 	if !cluster.BootstrappedAt.IsZero() {
 		return fleet.Operation{}, fleet.Errorf(fleet.Refused, "cluster %s was bootstrapped on %s; a second bootstrap would split its etcd", cluster.Name, cluster.BootstrappedAt.Format(time.DateTime)).
-			WithHint("a control plane that was wiped joins by itself. If etcd has lost its quorum for good: %s", fleet.Command("cluster recover", cluster.Name))
+			WithHint("a wiped control plane rejoins automatically. If etcd has permanently lost quorum: %s", fleet.Command("cluster recover", cluster.Name))
 	}
 	op, err := o.Enqueue(ctx, workflow.Request{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
 	if err != nil {
@@ -91,7 +91,7 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run, 
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "chosen: %s (%s)", report.server.Name, chosen)
+		run.Log(ctx, "selected %s (%s)", report.server.Name, chosen)
 		return nil
 	}
 
@@ -133,8 +133,8 @@ func (o *Operations) confirmNewBootstrapServer(ctx context.Context, run *workflo
 	if answer, ok := run.Answer(); ok && strings.TrimSpace(answer) == name {
 		return nil
 	}
-	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Did server %s leave cluster %s for good?", name, cluster.Name), Answers: []string{name}, Text: fmt.Sprintf("Server %s was asked to bootstrap the etcd of cluster %s and was taken out of the cluster then. If it still runs, another bootstrap "+
-		"splits the cluster. Wipe it or switch it off for good; then answer with %s", name, cluster.Name, name)})
+	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Has server %s permanently left cluster %s?", name, cluster.Name), Answers: []string{name}, Text: fmt.Sprintf("Server %s was asked to bootstrap etcd for cluster %s and was then detached. If it is still running, another bootstrap "+
+		"splits the cluster. Wipe it or power it off permanently, then answer %s", name, cluster.Name, name)})
 }
 
 // bootstrapCalledKey is the setting that holds the server on which the bootstrap was called, or was about to be.
@@ -160,8 +160,8 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run, clust
 	}
 
 	if s.Assignment.ClusterID != cluster.ID {
-		return fleet.Errorf(fleet.Refused, "server %s was chosen to bootstrap cluster %s, and taken out of it", s.Name, cluster.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "server %s was selected to bootstrap cluster %s, but has been detached", s.Name, cluster.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("to select another: %s", operation.RetryCommand(run))
 	}
 	running, err := o.findRunningEtcd(ctx, run, cluster, s)
 	if err != nil {
@@ -188,27 +188,27 @@ func (o *Operations) confirmImportedClusterIsGone(ctx context.Context, run *work
 	if answer, ok := run.Answer(); ok && strings.TrimSpace(answer) == cluster.Name {
 		return o.Store.SetSetting(ctx, manage.RanElsewhereKey(cluster), "")
 	}
-	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Start cluster %s again, empty?", cluster.Name), Answers: []string{cluster.Name}, Text: fmt.Sprintf(
-		"Cluster %s had nodes before its import, and none of its old control planes answers. If one still runs, a bootstrap splits the cluster: cancel this, "+
-			"and take that one over. If all are wiped or off for good, answer with %[1]s", cluster.Name)})
+	return workflow.Ask(fleet.Question{Title: fmt.Sprintf("Bootstrap cluster %s again with no data?", cluster.Name), Answers: []string{cluster.Name}, Text: fmt.Sprintf(
+		"Cluster %s had nodes before it was imported, and none of its old control planes is reachable. If one is still running, a bootstrap splits the cluster: cancel "+
+			"and adopt that server. If all are wiped or permanently powered off, answer %[1]s", cluster.Name)})
 }
 
 // startEtcd calls the bootstrap once per boot, and again if etcd has failed since, for example to pull its image.
 func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) error {
 	bootID, err := o.BootID(ctx, s)
 	if err != nil {
-		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to answer", s)
+		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to respond", s)
 	}
 	state, err := o.Etcd.Service(ctx, &cluster, s)
 	if err != nil {
-		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to answer", s)
+		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to respond", s)
 	}
 	acceptedIn, err := o.Store.Setting(ctx, bootstrapAcceptedKey(cluster))
 	if err != nil {
 		return err
 	}
 
-	waitingFor := fmt.Sprintf("etcd on %s to wait for its bootstrap (it is %s)", s.Name, state.State)
+	waitingFor := fmt.Sprintf("etcd on %s to be ready for bootstrap (it is %s)", s.Name, state.State)
 	if acceptedIn == bootID {
 		waitingFor = fmt.Sprintf("etcd on %s to start (it is %s: %s)", s.Name, state.State, state.Message)
 	}
@@ -220,12 +220,12 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 			return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to accept the bootstrap", s)
 		}
 		if acceptedIn != bootID {
-			run.Log(ctx, "%s bootstraps etcd", s.Name)
+			run.Log(ctx, "bootstrapping etcd on %s", s.Name)
 			waitingFor = "etcd on " + s.Name + " to start"
 		}
 	}
 	return o.WaitAtMost(waitingFor, bootstrapPollInterval, etcdStartTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("check its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 // findRunningEtcd describes where the cluster already runs, or returns "". An unreachable control plane may have the data, so it
@@ -248,12 +248,12 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 		case report.etcd.HasData && called == "":
 			return "etcd has data on " + report.server.Name + ": there is nothing to bootstrap", nil
 		case report.etcd.HasData:
-			return "etcd runs on " + report.server.Name, nil
+			return "etcd is running on " + report.server.Name, nil
 		case report.err == nil && report.server.ID != chosen.ID && slices.Contains([]string{"Initialized", "Starting", "Waiting"}, report.etcd.State):
 			if !report.server.IsNode() && o.RunsStandalone(ctx, report.server) { // its etcd has never started
 				continue
 			}
-			report.err = fleet.Errorf(fleet.Unavailable, "etcd there is %s", report.etcd.State) // its disk may not be mounted yet
+			report.err = fleet.Errorf(fleet.Unavailable, "its etcd is %s", report.etcd.State) // its disk may not be mounted yet
 		}
 		if report.err != nil && mustAnswer && unreachable == nil {
 			unreachable = &report
@@ -261,12 +261,12 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 	}
 
 	if unreachable != nil {
-		return "", o.waitIfUnreachable(run, unreachable.err, "control plane "+unreachable.server.Name+" to say whether its etcd has data", unreachable.server)
+		return "", o.waitIfUnreachable(run, unreachable.err, "control plane "+unreachable.server.Name+" to report whether it has etcd data", unreachable.server)
 	}
 
 	// The secrets may have been imported from a cluster whose control planes are not in our records.
 	if version := o.probeKubernetesVersion(ctx, cluster); version != "" {
-		return "Kubernetes " + version + " answers at " + cluster.Endpoint + " with the cluster's certificates: there is nothing to bootstrap", nil
+		return "Kubernetes " + version + " responds at " + cluster.Endpoint + " with the cluster's certificates: there is nothing to bootstrap", nil
 	}
 	return "", nil
 }
@@ -317,7 +317,7 @@ func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, waitingFor 
 	}
 	return o.WaitAtMost(waitingFor, bootstrapPollInterval, controlPlaneTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
-		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
+		WithHint("%v. If %s is permanently lost: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }
 
 // waitForEtcdHealthy waits for the etcd of the chosen server.
@@ -335,20 +335,20 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run, 
 	case err != nil && fleet.KindOf(err) != fleet.Unavailable:
 		return err
 	case err != nil:
-		waitingFor = "Talos on " + s.Name + " to answer"
+		waitingFor = "Talos on " + s.Name + " to respond"
 	case state.State == "Running" && state.Healthy:
 		return nil
 	}
 	return o.WaitAtMost(waitingFor, bootstrapPollInterval, controlPlaneTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("check its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	version, err := o.fetchKubernetesVersion(ctx, cluster)
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
-		return o.WaitAtMost("the Kubernetes API of "+cluster.Name+" to answer", bootstrapPollInterval, controlPlaneTimeout).
+		return o.WaitAtMost("the Kubernetes API of "+cluster.Name+" to respond", bootstrapPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
-			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s shows the state of the nodes. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
+			WithHint("%v. The endpoint %s and the control planes are unreachable. Check the nodes: %s. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
 
 	if err != nil {
@@ -361,12 +361,12 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster 
 			return err
 		}
 		if !lost && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(endpointGracePeriod) { // the endpoint may be a control plane that joins later
-			return o.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane",
+			return o.Wait("the Kubernetes API to respond at "+cluster.Endpoint+", as it does on a control plane",
 				bootstrapPollInterval)
 		}
 		run.Warn(ctx, "%s", why)
 	}
-	run.Log(ctx, "Kubernetes %s answers", version)
+	run.Log(ctx, "Kubernetes %s is reachable", version)
 
 	return o.RecordKubernetesVersion(ctx, cluster.ID, version)
 }
@@ -374,7 +374,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run, cluster 
 // bootstrapSkipRules allows skipping only the last step, when etcd is known to run.
 func bootstrapSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{"wait for the Kubernetes API": {
-		Consequence: "The manager does not wait for the Kubernetes API to answer at the cluster's endpoint. The Kubernetes version is recorded once one of its nodes is Ready.",
+		Consequence: "The manager does not wait for the Kubernetes API to respond at the cluster endpoint. The Kubernetes version is recorded once a node is Ready.",
 	}}
 }
 

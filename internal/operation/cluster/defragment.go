@@ -47,7 +47,7 @@ func (o *Operations) membersToDefragment(ctx context.Context, req defragmentRequ
 		chosen = []etcd.Member{m}
 	}
 	if why := status.UnhealthyReason(); why != "" {
-		return nil, status.RefusedError("databases of etcd", "a member is defragmented only while all others are healthy, but "+why)
+		return nil, status.RefusedError("etcd databases", "defragmenting a member requires all others to be healthy, but "+why)
 	}
 
 	var all, leader []etcd.Member
@@ -63,7 +63,7 @@ func (o *Operations) membersToDefragment(ctx context.Context, req defragmentRequ
 	if all = append(all, leader...); len(all) == 0 {
 		flags := append(verb.Defragment.FormatArgs(req.Options), "--always")
 		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", req.Cluster.Name).
-			WithHint("to do it anyway: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
+			WithHint("to defragment anyway: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
 	}
 	return all, nil
 }
@@ -112,7 +112,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run, req 
 		if why := status.UnhealthyReason(); why != "" {
 			return o.WaitAtMost("etcd of "+req.Cluster.Name+" to be healthy: "+why,
 				defragmentPollInterval, 2*defragmentTimeout).
-				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(state.Remaining) == 0 {
 			if status.Alarmed {
@@ -135,7 +135,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run, req 
 
 // defragmentMember sends the request only once, because the member keeps working even if the call is cut off.
 func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, status etcd.Status, m etcd.Member, state *defragmentState) error {
-	busy := o.Wait(m.Name()+" to be done", defragmentPollInterval)
+	busy := o.Wait(m.Name()+" to finish", defragmentPollInterval)
 
 	if state.RequestedAt.IsZero() {
 		state.RequestedAt, state.SizeBefore = o.Now(), m.Size
@@ -149,17 +149,17 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, st
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "%s is done: %s of its %s were in use", m.Name(), formatMegabytes(m.InUse), formatMegabytes(state.SizeBefore))
+		run.Log(ctx, "defragmented %s: %s of %s were in use", m.Name(), formatMegabytes(m.InUse), formatMegabytes(state.SizeBefore))
 		return nil
 	}
 
 	switch {
 	case m.Size < state.SizeBefore:
-		run.Log(ctx, "%s is done: its database had %s, and has %s now", m.Name(), formatMegabytes(state.SizeBefore), formatMegabytes(m.Size))
+		run.Log(ctx, "defragmented %s: its database shrank from %s to %s", m.Name(), formatMegabytes(state.SizeBefore), formatMegabytes(m.Size))
 	case o.Now().Before(state.RequestedAt.Add(o.Paced(defragmentTimeout))):
 		return busy
 	default:
-		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTimeout))
+		run.Warn(ctx, "the database of %s did not shrink within %s", m.Name(), fleet.FormatDuration(defragmentTimeout))
 		run.SetOutcome("Defragmentation not confirmed")
 	}
 	return nil

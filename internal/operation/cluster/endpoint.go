@@ -72,7 +72,7 @@ func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run)
 		return err // no pod has a token yet
 	}
 
-	why := "none runs"
+	why := "none is running"
 	for _, n := range nodes {
 		switch {
 		case n.server.Assignment.Role != fleet.ControlPlane:
@@ -87,8 +87,8 @@ func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run)
 		}
 	}
 
-	return o.WaitAtMost("a control plane of "+cluster.Name+" to answer ("+why+")", endpointPollInterval, controlPlaneTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
+	return o.WaitAtMost("a control plane of "+cluster.Name+" to respond ("+why+")", endpointPollInterval, controlPlaneTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("at least one must be running (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 }
 
 func (o *Operations) loadEndpointInput(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
@@ -115,9 +115,9 @@ func readSettledConfig(ctx context.Context, node *talos.Node, s fleet.Server) ([
 		return nil, err
 	}
 	if !bytes.Equal(running, persistent) {
-		return nil, fleet.Errorf(fleet.Refused, "node %s has a staged machine config, or one on trial", s.Hostname()).
+		return nil, fleet.Errorf(fleet.Refused, "node %s has a machine config that is staged or in try mode", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Ref()))
+			WithHint("try mode ends after a minute. If the error persists, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Ref()))
 	}
 	return running, nil
 }
@@ -141,7 +141,7 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if cluster.Endpoint == options.Endpoint && cluster.Issuer == issuer {
 		return nil
 	}
-	run.Log(ctx, "endpoint: %s, it was %s", options.Endpoint, cluster.Endpoint)
+	run.Log(ctx, "endpoint: %s (was %s)", options.Endpoint, cluster.Endpoint)
 	updated := cluster
 	updated.Endpoint, updated.Issuer = options.Endpoint, issuer
 	return o.Store.PatchCluster(ctx, cluster, updated)
@@ -170,7 +170,7 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 			return err
 		}
 		if changed {
-			run.Log(ctx, "%s knows it", s.Name)
+			run.Log(ctx, "%s has the new endpoint", s.Name)
 			if err := lastUpdateKey.Set(ctx, run, o.Now()); err != nil {
 				return err
 			}
@@ -181,9 +181,9 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 		if why, err := o.apiServerPendingReason(ctx, run, cluster, s); err != nil {
 			return err
 		} else if why != "" {
-			return o.WaitAtMost("the API server of "+s.Name+" to be back: "+why, endpointPollInterval, controlPlaneTimeout).
+			return o.WaitAtMost("the API server of "+s.Name+" to come back: "+why, endpointPollInterval, controlPlaneTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
-				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
+				WithHint("check the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 		}
 	}
 
@@ -232,7 +232,7 @@ func (o *Operations) setEndpointOnWorkers(ctx context.Context, run *workflow.Run
 	if err := o.waitThenSkipUnreachable(ctx, run, unreachable); err != nil {
 		return err
 	}
-	run.Log(ctx, "%d of %d workers have it", len(workers)-len(unreachable), len(workers))
+	run.Log(ctx, "%d of %d workers have the new endpoint", len(workers)-len(unreachable), len(workers))
 	return nil
 }
 
@@ -245,9 +245,9 @@ func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.
 	slices.SortFunc(names, fleet.CompareNames)
 	list := strings.Join(names, ", ")
 	if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(unreachableNodeTimeout) {
-		return o.Wait("Talos on "+list+" to answer", endpointPollInterval)
+		return o.Wait("Talos on "+list+" to respond", endpointPollInterval)
 	}
-	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)
+	run.Warn(ctx, "unreachable and still using the old endpoint: %s. When they are back, set the same endpoint again", list)
 	run.SetOutcome("Endpoint changed, some nodes skipped")
 	return nil
 }
@@ -287,11 +287,11 @@ func (o *Operations) waitForEndpoint(ctx context.Context, run *workflow.Run) err
 		}
 	}
 	if err != nil {
-		return o.WaitAtMost("the Kubernetes API to answer at "+cluster.Endpoint, endpointPollInterval, controlPlaneTimeout).
+		return o.WaitAtMost("the Kubernetes API to respond at "+cluster.Endpoint, endpointPollInterval, controlPlaneTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
-			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
+			WithHint("%v. It must forward to port %s on the control planes. Then: %s. Or set another endpoint: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}
-	run.Log(ctx, "Kubernetes %s answers at %s", version, cluster.Endpoint)
+	run.Log(ctx, "Kubernetes %s responds at %s", version, cluster.Endpoint)
 	return nil
 }
 

@@ -41,7 +41,7 @@ func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster
 		return q, err
 	}
 	if len(nodes) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("No node of %s runs: only its record changes.", cluster.Name)}, nil
+		return fleet.Question{Title: fmt.Sprintf("%s has no running nodes: only its record changes.", cluster.Name)}, nil
 	}
 
 	var planes, unreachable []string
@@ -70,13 +70,13 @@ func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster
 	q = fleet.Question{Title: fmt.Sprintf("Change the endpoint of %s from %s to %s?", cluster.Name, cluster.Endpoint, options.Endpoint), Answers: []string{cluster.Name}}
 	q.Text = q.Title + " No node reboots."
 	if len(planes) > 0 {
-		q.Text += fmt.Sprintf(" The API servers restart one after the other: %s.", fleet.JoinTruncated(planes, 5))
+		q.Text += fmt.Sprintf(" The API servers restart one at a time: %s.", fleet.JoinTruncated(planes, 5))
 	}
 	if losesTokens {
 		q.Text += " Pods cannot use the Kubernetes API until you restart them."
 	}
 	if len(unreachable) > 0 {
-		q.Text += fmt.Sprintf(" These do not answer, and keep their current endpoint: %s.", fleet.JoinTruncated(unreachable, 5))
+		q.Text += fmt.Sprintf(" Unreachable nodes keep their current endpoint: %s.", fleet.JoinTruncated(unreachable, 5))
 	}
 	return q, nil
 }
@@ -115,8 +115,8 @@ func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions)
 	if err != nil || issuer != "" || options.InvalidateTokens {
 		return issuer, err
 	}
-	return "", fleet.Errorf(fleet.Refused, "cluster %s: its control planes use the endpoint as the issuer of tokens for pods. With another endpoint, pods cannot use Kubernetes until they restart", cluster.Name).
+	return "", fleet.Errorf(fleet.Refused, "cluster %s uses its endpoint as the service account token issuer. If it changes, pods cannot use the Kubernetes API until they restart", cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeTokens}).
-		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and let its name or address point to the new server",
+		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and point its DNS name or address to the new server",
 			fleet.Command("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
 }

@@ -99,17 +99,17 @@ func (o *Operations) recoverQuestion(ctx context.Context, req recoverRequest) (f
 		all = append(all, report.server.Name)
 	}
 
-	from := "what " + strings.Join(withData, " or ") + " has"
+	from := "the data on " + strings.Join(withData, " or ")
 	requested, err := o.requestedSnapshot(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
 	if requested.ID != "" {
-		from = fmt.Sprintf("revision %d, as %s had it", requested.Revision, requested.Source)
+		from = fmt.Sprintf("revision %d, taken from %s", requested.Revision, requested.Source)
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Recover etcd of cluster %s from %s?", req.Cluster.Name, from), Answers: []string{req.Cluster.Name}}
-	q.Text = fmt.Sprintf("%s What Kubernetes changed later is lost. Talos deletes the data of etcd on %s, with what pods keep there outside of volumes of their own, and reboots them.", q.Title, strings.Join(all, ", "))
+	q.Text = fmt.Sprintf("%s Later changes in Kubernetes are lost. Talos deletes the etcd data on %s, along with pod data outside dedicated volumes, and reboots them.", q.Title, strings.Join(all, ", "))
 	if lost := req.Options.LostServers(); len(lost) > 0 {
 		q.Text += fmt.Sprintf(" Never start %s again with the old disks: there would be two etcd clusters.", strings.Join(lost, ", "))
 	}
@@ -204,22 +204,22 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 		return report.server.ID == r.FirstServerID || r.RestoreRequestedAt.IsZero() && report.err == nil && isAwaitingBootstrap(report.etcd)
 	})
 	if first < 0 || reports[first].err != nil {
-		return o.recoveryPause(run, r, "a control plane to answer, so that etcd can start there")
+		return o.recoveryPause(run, r, "a reachable control plane to start etcd on")
 	}
 	report := reports[first]
 	switch {
 	case etcd.HasData(report.etcd): // it got the request before this program restarted
 		return nil
 	case o.Now().Before(r.RestoreRequestedAt.Add(o.Paced(restoreGracePeriod))):
-		return o.recoveryPause(run, r, "a sign that etcd on "+report.server.Name+" was started before the manager stopped")
+		return o.recoveryPause(run, r, "evidence that etcd on "+report.server.Name+" was started before the manager stopped")
 	case !isAwaitingBootstrap(report.etcd):
-		return o.recoveryPause(run, r, fmt.Sprintf("etcd on %s to wait for its data (it is %s)", report.server.Name, report.etcd.State))
+		return o.recoveryPause(run, r, fmt.Sprintf("etcd on %s to be ready for the snapshot (it is %s)", report.server.Name, report.etcd.State))
 	}
 
 	if err := o.recheckBeforeWipe(ctx, run, true); err != nil { // the lost ones may be back with the old etcd's quorum
 		return err
 	}
-	run.Log(ctx, "etcd starts on %s from revision %d, as %s had it", report.server.Name, snapshot.Revision, snapshot.Source)
+	run.Log(ctx, "starting etcd on %s at revision %d, taken from %s", report.server.Name, snapshot.Revision, snapshot.Source)
 	r.FirstServerID, r.RestoreRequestedAt = report.server.ID, o.Now()
 	if err := recoveryKey.Set(ctx, run, r); err != nil {
 		return err
@@ -259,16 +259,16 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		}
 	}
 	if why == "" {
-		run.Log(ctx, "etcd runs with %d members", len(view.Members))
+		run.Log(ctx, "etcd is running with %d members", len(view.Members))
 		if err := o.clearLostMarks(ctx, planes); err != nil {
 			return err
 		}
 		return o.Etcd.RecordMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
 	}
-	return o.WaitAtMost("etcd of "+cluster.Name+" to run on all control planes that are left: "+why,
+	return o.WaitAtMost("etcd of "+cluster.Name+" to run on all remaining control planes: "+why,
 		recoverPollInterval, joinTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
-		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
+		WithHint("check etcd: %s. If a member is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 // waitForRecoveredNodes waits until the control planes are Ready, restores the cordons, and logs what is left for a person to do.
@@ -331,10 +331,10 @@ func (o *Operations) warnAboutLost(ctx context.Context, run *workflow.Run, clust
 		}
 		s := servers[i]
 		if _, err := o.BootID(ctx, s); err == nil {
-			run.Warn(ctx, "%s was declared lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", s.Ref()))
+			run.Warn(ctx, "%s was declared lost but is reachable, and still has the old etcd data. To rejoin it: %s", name, fleet.Command("server renew-etcd", s.Ref()))
 			continue
 		}
-		run.Warn(ctx, "%s is lost. Another server takes its place: %s. Without another one: %s", name,
+		run.Warn(ctx, "%s is lost. To replace it: %s. To remove it without a replacement: %s", name,
 			fleet.Command("server replace", s.Ref(), "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", s.Ref(), "--lost"))
 	}
 	return nil

@@ -33,10 +33,10 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run, clu
 	})
 	for i, err := range errs {
 		if err != nil {
-			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.UnwrapCallError(err)), fleet.Command("server reboot", workers[i].Ref()))
+			run.Warn(ctx, "the kubelet on %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.UnwrapCallError(err)), fleet.Command("server reboot", workers[i].Ref()))
 			run.SetOutcome("Recovered, not all kubelets restarted")
 		} else {
-			run.Log(ctx, "the kubelet of %s restarts", workers[i].Name)
+			run.Log(ctx, "restarting the kubelet on %s", workers[i].Name)
 		}
 	}
 	return ctx.Err()
@@ -59,16 +59,16 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	manual, err := o.restartNamespacePods(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
 	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(controlPlaneTimeout):
-		return o.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), recoverPollInterval)
+		return o.Wait("the Kubernetes API to restart the kube-system pods: "+talos.ErrorText(err), recoverPollInterval)
 	case err != nil:
-		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
+		run.Warn(ctx, "the kube-system pods were not restarted: %s. Until they are, Services may route to deleted pods", talos.ErrorText(err))
 		run.SetOutcome("Recovered, kube-system not restarted")
 	case len(manual) > 0:
-		run.Warn(ctx, "the pods of kube-system restart, except these, whose pods you must delete: %s", strings.Join(manual, ", "))
+		run.Warn(ctx, "restarting the kube-system pods; you must delete the pods of these workloads yourself: %s", strings.Join(manual, ", "))
 	default:
-		run.Log(ctx, "the pods of kube-system restart")
+		run.Log(ctx, "restarting the kube-system pods")
 	}
-	run.Warn(ctx, "programs in other namespaces that watch Kubernetes, such as a CNI, ingress controllers and operators, may miss changes until you restart them: %s",
+	run.Warn(ctx, "workloads in other namespaces that watch Kubernetes, such as a CNI, ingress controllers and operators, may miss changes until you restart them: %s",
 		fleet.ExternalCommand("kubectl rollout restart deployment,daemonset,statefulset -n NAMESPACE"))
 	return ctx.Err()
 }

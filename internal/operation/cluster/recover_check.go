@@ -49,7 +49,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 	if err := survey.checkQuorumLost(); err != nil && (requested.ID == "" || !options.RollBack) {
 		if requested.ID != "" {
 			options.RollBack = true
-			err = err.WithHint("check its state: %s. To restore the snapshot anyway, and lose what etcd has now: %s",
+			err = err.WithHint("check its state: %s. To restore the snapshot anyway and lose the current etcd data: %s",
 				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.FormatArgs(options)...))
 		}
 		return survey, err
@@ -58,9 +58,9 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 		return survey, err
 	}
 	if len(survey.reachable) == 0 {
-		return survey, fleet.Errorf(fleet.Refused, "no control plane of cluster %s answers, and etcd needs one to start on", req.Cluster.Name).
+		return survey, fleet.Errorf(fleet.Refused, "cluster %s has no reachable control plane to start etcd on", req.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("look at its control planes, and bring one back: %s. If none can come back, see \"All control planes are lost\" in docs/guides/disaster-recovery.md", fleet.Command("cluster health", req.Cluster.Name))
+			WithHint("check its control planes and bring one back: %s. If none can come back, see \"All control planes are lost\" in docs/guides/disaster-recovery.md", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	if savedSnapshotID == "" && requested.ID == "" && len(survey.reachableWithData()) == 0 {
 		return survey, o.noDataError(ctx, req)
@@ -70,17 +70,17 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req recoverRequest, sav
 
 // noDataError returns the refusal to recover without data. Its hint names a stored snapshot, if there is one.
 func (o *Operations) noDataError(ctx context.Context, req recoverRequest) error {
-	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has etcd data", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
+	refused := fleet.Errorf(fleet.Refused, "no reachable control plane of cluster %s has etcd data", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	stored, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	if len(stored) == 0 {
-		return refused.WithHint("bring back one that has: %s", fleet.Command("cluster health", req.Cluster.Name))
+		return refused.WithHint("bring back one that has the data: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	options := req.Options
 	options.Snapshot = stored[0].ID
-	return refused.WithHint("the manager keeps a snapshot of %s: %s", stored[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
+	return refused.WithHint("the manager has a snapshot from %s: %s", stored[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
@@ -90,7 +90,7 @@ func (o *Operations) requestedSnapshot(ctx context.Context, req recoverRequest) 
 		return s, nil
 	}
 	if s, err = o.Store.EtcdSnapshot(ctx, id); err == nil && s.ClusterID != req.Cluster.ID {
-		err = fleet.Errorf(fleet.Refused, "snapshot %s is of another cluster than %s", id, req.Cluster.Name)
+		err = fleet.Errorf(fleet.Refused, "snapshot %s does not belong to cluster %s", id, req.Cluster.Name)
 	}
 	return s, err
 }
@@ -149,10 +149,10 @@ func (survey memberSurvey) checkQuorumLost() *fleet.Error {
 	_, hasLeader := survey.Leader()
 	switch {
 	case hasLeader || survey.Problem == "" || survey.Alarmed:
-		return refused("has its quorum: there is nothing to recover").WithHint("check its state: %s", fleet.Command("etcd status", name))
+		return refused("has quorum: there is nothing to recover").WithHint("check its state: %s", fleet.Command("etcd status", name))
 	case running >= needed:
-		return refused("has no leader, but %d of %d members run and %d are needed: they elect one as soon as they reach each other", running, voters, needed).
-			WithHint("look at the network between the control planes, and again in a minute: %s", fleet.Command("etcd status", name))
+		return refused("has no leader, but %d of %d members are running and %d are needed: they elect one once they can reach each other", running, voters, needed).
+			WithHint("check the network between the control planes, then check etcd in a minute: %s", fleet.Command("etcd status", name))
 	}
 	return nil
 }
@@ -187,9 +187,9 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 	}
 	name := lost[i]
 	options.Lost = survey.joinRefs(slices.DeleteFunc(lost, isReachable))
-	return fleet.Errorf(fleet.Refused, "%s was declared lost, and answers again: its etcd data may be the newest", name).
+	return fleet.Errorf(fleet.Refused, "%s was declared lost but is reachable again: its etcd data may be the newest", name).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
-		WithHint("nothing is deleted yet. If etcd does not recover by itself, start over: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
+		WithHint("nothing has been deleted. If etcd does not recover on its own, start over: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
@@ -198,8 +198,8 @@ func (survey memberSurvey) checkDeclaredLost(req recoverRequest) error {
 	declared := options.LostServers()
 	for _, name := range declared {
 		if _, unreachable := survey.unreachable[name]; !unreachable {
-			return fleet.Errorf(fleet.Invalid, "%s is not a lost control plane of cluster %s: it answers, or none has this name", name, req.Cluster.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("see which ones answer: %s", fleet.Command("cluster health", req.Cluster.Name))
+			return fleet.Errorf(fleet.Invalid, "%s is not a lost control plane of cluster %s: it is reachable, or the name is unknown", name, req.Cluster.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("see which ones are reachable: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
 	}
 
@@ -216,15 +216,15 @@ func (survey memberSurvey) checkDeclaredLost(req recoverRequest) error {
 	slices.SortFunc(undeclared, fleet.CompareNames)
 	options.Lost = survey.joinRefs(slices.SortedFunc(slices.Values(append(declared, undeclared...)), fleet.CompareNames))
 	v := verb.ByKind(req.Kind)
-	return fleet.Errorf(fleet.Refused, "%s may still have etcd data of cluster %s, and does not answer (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
+	return fleet.Errorf(fleet.Refused, "%s may still have etcd data of cluster %s, but is unreachable (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: undeclared}).
-		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(undeclared[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
+		WithHint("bring it back first: %s. As a last resort: %s", survey.powerOnHint(undeclared[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
 }
 
 func (survey memberSurvey) powerOnHint(name string) fleet.Advice {
 	rented := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Name == name && s.Provider != fleet.Manual })
 	if !rented {
-		return fleet.Advicef("switch it on")
+		return fleet.Advicef("power it on")
 	}
 	return fleet.Advicef("%s", fleet.Command("server power", survey.joinRefs([]string{name}), "on"))
 }
@@ -255,10 +255,10 @@ func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSur
 		hint := fleet.Advicef("cancel it, so that it does not continue during the recovery: %s", fleet.Command("operation cancel", op.ID))
 		isJoining := op.Kind == verb.Install.Kind && op.Step == operation.WaitForKubernetesStep
 		if isJoining && survey.checkQuorumLost() != nil { // etcd runs, so the install can end. A cancel would leave no node
-			hint = fleet.Advicef("if its node cannot become Ready without the snapshot, end its wait: %s",
+			hint = fleet.Advicef("if its node cannot become Ready without the snapshot, skip the wait: %s",
 				fleet.Command("operation skip", op.ID, "--step", strconv.Quote(op.Step)))
 		}
-		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).
+		return fleet.Errorf(fleet.Refused, "another operation is running on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("%s", hint)
 	}
 	return nil

@@ -21,9 +21,9 @@ func (o *Operations) markLost(ctx context.Context, run *workflow.Run, survey mem
 			return err
 		}
 		if len(busy) > 0 { // the operation may be powering it on
-			return fleet.Errorf(fleet.Refused, "%s was declared lost, and another operation works on it: %s", s.Name, verb.ByKind(busy[0].Kind).Noun).
+			return fleet.Errorf(fleet.Refused, "%s was declared lost, but has another active operation: %s", s.Name, verb.ByKind(busy[0].Kind).Noun).
 				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
-				WithHint("nothing is deleted yet. See whether it comes back: %s. If not, cancel that, then: %s", fleet.Command("operation show", busy[0].ID), operation.RetryCommand(run))
+				WithHint("nothing has been deleted. See whether it comes back: %s. If not, cancel that operation, then: %s", fleet.Command("operation show", busy[0].ID), operation.RetryCommand(run))
 		}
 	}
 
@@ -31,7 +31,7 @@ func (o *Operations) markLost(ctx context.Context, run *workflow.Run, survey mem
 		if err := o.Store.SetLost(ctx, s.ID, s.NewLostRecord(o.Now())); err != nil {
 			return err
 		}
-		run.Log(ctx, "%s is given up as lost", s.Name)
+		run.Log(ctx, "marked %s as lost", s.Name)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (o *Operations) resumeIfEtcdRunning(
 	if err := o.markLost(ctx, run, survey, nonMembers); err != nil {
 		return false, err
 	}
-	run.Warn(ctx, "etcd of %s runs again: it keeps the data that it has, no snapshot is restored, and only the last steps are done", req.Cluster.Name)
+	run.Warn(ctx, "etcd of %s is running again: it keeps its data, no snapshot is restored, and only the final steps run", req.Cluster.Name)
 	return true, recoveryKey.Set(ctx, run, next)
 }
 

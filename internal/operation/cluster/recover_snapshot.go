@@ -60,7 +60,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run, req 
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "the snapshot of %s is kept as %s: %s, revision %d", stored.Source, stored.ID, formatMegabytes(stored.Size), stored.Revision)
+		run.Log(ctx, "saved the snapshot from %s as %s: %s, revision %d", stored.Source, stored.ID, formatMegabytes(stored.Size), stored.Revision)
 		if requested.ID == "" || r.EtcdRanSince {
 			source = stored
 		}
@@ -73,7 +73,7 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run, req 
 	default:
 		return o.noDataError(ctx, req)
 	}
-	run.Log(ctx, "etcd will start from revision %d, as %s had it", source.Revision, source.Source)
+	run.Log(ctx, "etcd will start at revision %d, taken from %s", source.Revision, source.Source)
 	r.SnapshotID, r.DataCollected, r.EtcdRanSince = source.ID, true, false
 	return recoveryKey.Set(ctx, run, r)
 }
@@ -99,11 +99,11 @@ func confirmUnreadableData(ctx context.Context, run *workflow.Run, unreadable []
 	}
 	names := strings.Join(q.Answers, ", ")
 	if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
-		run.Warn(ctx, "the data of etcd on %s is given up", names)
+		run.Warn(ctx, "discarding the etcd data on %s", names)
 		return nil
 	}
-	q.Title = fmt.Sprintf("Continue without the data of etcd on %s?", names)
-	q.Text = fmt.Sprintf("%s It cannot be read (%s), may be the newest, and is deleted next. To continue with what the others have, answer %s", q.Title, strings.Join(why, "; "), q.ExampleAnswer())
+	q.Title = fmt.Sprintf("Continue without the etcd data on %s?", names)
+	q.Text = fmt.Sprintf("%s It is unreadable (%s), may be the newest, and is deleted next. To continue with the other members' data, answer %s", q.Title, strings.Join(why, "; "), q.ExampleAnswer())
 	return workflow.Ask(q)
 }
 
@@ -116,9 +116,9 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 	reports := o.queryEtcdServices(ctx, &cluster, planes)
 	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
-		return o.WaitAtMost(report.server.Name+" to answer, so that its etcd data can be kept",
+		return o.WaitAtMost(report.server.Name+" to respond, so that its etcd data can be saved",
 			recoverPollInterval, controlPlaneTimeout).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing has been deleted. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, report := range reports {
 		if report.err != nil {
@@ -144,7 +144,7 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.PacedTimeout(dataFetchTimeout):
 			return newest, nil, wait(report)
 		case err != nil && (etcd.HasData(report.etcd) || talos.IsTransportError(err)): // an etcd that has just started may have data too
-			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", report.server.Name, err)
+			run.Warn(ctx, "the etcd data on %s is unusable: %s", report.server.Name, err)
 			report.err = err
 			unreadable = append(unreadable, report)
 			continue
@@ -190,14 +190,14 @@ func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name
 		return stored, err
 	}
 	if !facts.MatchesCA(ca) {
-		return stored, fleet.Errorf(fleet.Refused, "%s is not a snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
-			WithHint("take a snapshot of this cluster")
+		return stored, fleet.Errorf(fleet.Refused, "%s is not a snapshot of cluster %s: it has a different Kubernetes CA", s.Source, cluster.Name).
+			WithHint("use a snapshot of this cluster")
 	}
 
 	if stored, err = o.saveSnapshot(ctx, s); err != nil {
 		return stored, err
 	}
-	return stored, o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", cluster.ID, fmt.Sprintf("%s: snapshot %s of etcd taken from %s", cluster.Name, stored.ID, stored.Source))
+	return stored, o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", cluster.ID, fmt.Sprintf("%s: etcd snapshot %s taken from %s", cluster.Name, stored.ID, stored.Source))
 }
 
 // ReadSnapshot opens a stored etcd snapshot. It audits the access, because the snapshot contains the cluster's secrets.
@@ -212,7 +212,7 @@ func (o *Operations) ReadSnapshot(ctx context.Context, actor, clusterRef, id str
 	if err != nil {
 		return stored, nil, err
 	}
-	return stored, o.Store.OpenEtcdSnapshot(ctx, stored), o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", c.ID, c.Name+": snapshot "+stored.ID+" of etcd read")
+	return stored, o.Store.OpenEtcdSnapshot(ctx, stored), o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", c.ID, c.Name+": etcd snapshot "+stored.ID+" downloaded")
 }
 
 // findIdenticalSnapshot returns the stored snapshot with the same content, or the zero value. A user who does a dry run first
@@ -258,7 +258,7 @@ type tempSnapshot struct {
 func newTempSnapshot() (*tempSnapshot, error) {
 	file, err := os.CreateTemp("", "talos-manager-etcd-")
 	if err != nil {
-		return nil, fmt.Errorf("make a file for a snapshot of etcd: %w", wrapDiskFullError(err))
+		return nil, fmt.Errorf("create a file for the etcd snapshot: %w", wrapDiskFullError(err))
 	}
 	_ = os.Remove(file.Name()) // leaves no secrets behind after a crash; Windows keeps it until it is closed
 	return &tempSnapshot{file: file}, nil

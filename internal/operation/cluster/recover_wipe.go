@@ -72,7 +72,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 		next := p.nextAction(observed, o.Now().Before(p.RequestedAt.Add(o.Paced(resetGracePeriod))))
 		if next == wipeDone {
 			if !p.Wiped {
-				run.Log(ctx, "%s has no etcd data any more", name)
+				run.Log(ctx, "%s no longer has etcd data", name)
 			}
 			p.Wiped = true
 			continue
@@ -80,7 +80,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 		pending = append(pending, name)
 		if next == wipeRequest {
 			if p.BootID != "" {
-				run.Warn(ctx, "%s still has its etcd data: the order is repeated", name)
+				run.Warn(ctx, "%s still has its etcd data: repeating the request", name)
 			}
 			p.BootID, p.VolumeFingerprint, p.RequestedAt = observed.bootID, observed.volume.Fingerprint(), o.Now()
 			toWipe = append(toWipe, observed.server)
@@ -105,7 +105,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 	}
 	return o.WaitAtMost(strings.Join(pending, ", ")+" to come back without etcd data", recoverPollInterval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: pending}).
-		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.SnapshotID, pending[0], operation.RetryCommand(run))
+		WithHint("the snapshot %s is kept. Check the screen of %s. When it is back: %s", r.SnapshotID, pending[0], operation.RetryCommand(run))
 }
 
 func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, planes []fleet.Server) []wipeObservation {
@@ -144,9 +144,9 @@ func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, clu
 	})
 	for i, s := range planes {
 		if errs[i] == nil {
-			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
+			run.Log(ctx, "asked %s to delete its etcd data and reboot", s.Name)
 		} else {
-			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.UnwrapCallError(errs[i])))
+			run.Warn(ctx, "%s rejected the request to delete its etcd data: %s", s.Name, talos.ErrorText(talos.UnwrapCallError(errs[i])))
 		}
 	}
 	return cmp.Or(errs...)

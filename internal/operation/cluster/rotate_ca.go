@@ -30,7 +30,7 @@ func (o *Operations) rotateCADefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.RotateCA, Precheck: operation.TypedCheck(o.checkRotate),
 		Confirmation: operation.TypedPreview(o.rotateQuestion), RetryPoint: o.rotateRetryPoint,
-		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may still use the old CA: then they cannot use the Kubernetes API until they restart."}},
+		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may still use the old CA, and cannot use the Kubernetes API until they restart."}},
 		Steps: operation.FixedSteps(
 			workflow.Step{Name: "look at the nodes", Do: operation.TypedStep(o.Runner, o.lockAndCheckRotate)},
 			workflow.Step{Name: generateCAsStep, Do: operation.TypedStep(o.Runner, o.generateCAs)},
@@ -66,7 +66,7 @@ func issuingSinceKey(c fleet.Cluster) string { return "authorities.issued." + c.
 func (o *Operations) checkRotate(ctx context.Context, req rotateCARequest) error {
 	c := req.Cluster
 	if c.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("rotate its CAs when it does")
+		return fleet.Errorf(fleet.Refused, "cluster %s is not running yet", c.Name).WithHint("rotate its CAs once it is running")
 	}
 	if fleet.IsNewerMinor("v1.7.0", c.TalosVersion) {
 		return fleet.Errorf(fleet.Refused, "Talos %s cannot trust two CAs at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
@@ -76,8 +76,8 @@ func (o *Operations) checkRotate(ctx context.Context, req rotateCARequest) error
 		return err
 	}
 	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.APIs()) {
-		return fleet.Errorf(fleet.Refused, "cluster %s is in the middle of another CA rotation", c.Name).
-			WithHint("finish that first: %s", operation.FinishRotationCommand(c, unfinished))
+		return fleet.Errorf(fleet.Refused, "cluster %s has an unfinished CA rotation", c.Name).
+			WithHint("finish it first: %s", operation.FinishRotationCommand(c, unfinished))
 	}
 	return o.checkAllNodesReachable(ctx, c)
 }
@@ -98,7 +98,7 @@ func (o *Operations) rotateRetryPoint(
 			return "", nil, err
 		}
 		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == generateCAsStep && s.State != fleet.Pending }) {
-			return "", nil, fleet.Errorf(fleet.Refused, "a later CA rotation has replaced it: operation %s", later.ID).
+			return "", nil, fleet.Errorf(fleet.Refused, "it was superseded by a later CA rotation: operation %s", later.ID).
 				WithHint("if that one has stopped, continue it: %s", fleet.Command("operation retry", later.ID))
 		}
 	}
@@ -115,7 +115,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 	for _, s := range servers {
 		if s.State == fleet.Installing {
 			return fleet.Errorf(fleet.Refused, "%s is being installed: it would get the old CA", s.Name).WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
-				WithHint("let it end first: %s", fleet.Command("cluster health", c.Name))
+				WithHint("wait for the install to finish: %s", fleet.Command("cluster health", c.Name))
 		}
 	}
 	s, finish, err := o.findHalfInstalledNode(ctx, servers)
@@ -123,7 +123,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 		return err
 	}
 	if s.ID != "" {
-		return fleet.Errorf(fleet.Refused, "%s runs as a node, though its install has stopped: it would be locked out", s.Name).
+		return fleet.Errorf(fleet.Refused, "%s is running as a node, but its install is unfinished: it would be locked out", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("finish the install first: %s", finish)
 	}
 	nodes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return !s.IsNode() })
@@ -132,9 +132,9 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 	for i, err := range errs {
 		if fleet.KindOf(err) == fleet.Unavailable {
 			s := nodes[i]
-			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
+			return fleet.Errorf(fleet.Refused, "%s is unreachable (%s): it would be locked out", s.Name, talos.ErrorText(err)).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-				WithHint("bring it back, or take it out of the cluster: %s", fleet.UnassignCommand(s.Ref()))
+				WithHint("bring it back, or detach it from the cluster: %s", fleet.UnassignCommand(s.Ref()))
 		}
 		if err != nil {
 			return err
@@ -177,24 +177,24 @@ func (o *Operations) rotateQuestion(ctx context.Context, req rotateCARequest) (q
 			files++
 		}
 	}
-	q = fleet.Question{Title: fmt.Sprintf("Rotate the certificate authority of %s of cluster %s?", strings.Join(apiNames, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
-	q.Text = fmt.Sprintf("%s Halfway, when the new CA begins to issue certificates, today's talosconfigs and kubeconfigs for it stop working: %d that the manager has handed out, and all others. "+
-		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
+	q = fleet.Question{Title: fmt.Sprintf("Rotate the CA of %s in cluster %s?", strings.Join(apiNames, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
+	q.Text = fmt.Sprintf("%s Halfway through, when the new CA starts issuing certificates, existing talosconfigs and kubeconfigs for it stop working: %d issued by the manager, and all others. "+
+		"Then fetch new ones, which work immediately: %s. Nodes accept the old keys until the rotation ends.", q.Title, files, newCredentialsCommands(req))
 	if slices.Contains(options.APIs(), fleet.KubernetesAPI) {
 		q.Text += " Kubeconfigs from --login need the new CA too: fetch them again. " + rotationLimits + " The API servers and the kubelets restart three times."
 		switch options.Restart {
 		case "all":
 			q.Text += " All pods of Deployments, DaemonSets and StatefulSets restart."
 		case "system":
-			q.Text += " Pods of kube-system restart. Others that still use the old CA cannot use the Kubernetes API until they restart."
+			q.Text += " The kube-system pods restart. Other pods that still use the old CA cannot use the Kubernetes API until they restart."
 		}
 	}
 	return q, nil
 }
 
 // rotationLimits names the access that does not depend on a CA.
-const rotationLimits = "The rotation does not end what somebody has left in the cluster: service account tokens, bindings, pods. " +
-	"Watches and exec sessions end only as each API server restarts. The service account key and the CA of etcd stay."
+const rotationLimits = "The rotation does not remove existing service account tokens, bindings or pods. " +
+	"Watches and exec sessions end only as each API server restarts. The service account key and the etcd CA are not rotated."
 
 // newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
 func newCredentialsCommands(req rotateCARequest) string {
@@ -220,7 +220,7 @@ func (o *Operations) lockAndCheckRotate(ctx context.Context, run *workflow.Run, 
 func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run, req rotateCARequest) error {
 	previous := req.Cluster
 	if len(previous.AcceptedSecrets) > 0 {
-		run.Log(ctx, "it continues with the CAs that were created for it earlier")
+		run.Log(ctx, "continuing with the CAs that were generated earlier")
 		return nil
 	}
 	secrets, err := machineconfig.SecretsWithNewCAs(&previous, req.Options.APIs(), o.Now())
@@ -251,8 +251,8 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run,
 	if hasNewCA, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
 		return err
 	} else if !hasNewCA {
-		return o.rotationPause(run, "Kubernetes to give pods the new CA", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
+		return o.rotationPause(run, "Kubernetes to publish the new CA to pods", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
+			WithHint("check the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
 	since, err := restartKey.Get(run)
 	if err != nil {
@@ -274,10 +274,10 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run,
 	}
 	if len(pending) > 0 {
 		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(pending, 5), podRestartTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
+			WithHint("check the pods: %s. Then: %s. Or skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
 	}
 	if len(manual) > 0 {
-		run.Warn(ctx, "these restart only when their pods are deleted, and may lose the Kubernetes API until then: %s", strings.Join(manual, ", "))
+		run.Warn(ctx, "these workloads restart only when their pods are deleted, and may lose API access until then: %s", strings.Join(manual, ", "))
 	}
 	return nil
 }
@@ -308,8 +308,8 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run, req rota
 	if unfinished, newCAIssues, err := machineconfig.CARotationState(&previous); err != nil {
 		return err
 	} else if len(unfinished) > 0 && !newCAIssues {
-		return fleet.Errorf(fleet.Refused, "another CA rotation has begun since, and its CAs issue no certificates yet").
-			WithHint("finish that: %s", operation.FinishRotationCommand(previous, unfinished))
+		return fleet.Errorf(fleet.Refused, "another CA rotation has started since, and its CAs do not issue certificates yet").
+			WithHint("finish it: %s", operation.FinishRotationCommand(previous, unfinished))
 	}
 	if err := o.dropOldCAsOnWorkers(ctx, run, req); err != nil {
 		return err
@@ -336,7 +336,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run, req rota
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "the old CAs are no longer trusted. Files from the manager that no longer work: %d. For new ones: %s", expired, newCredentialsCommands(req))
+	run.Log(ctx, "the old CAs are no longer trusted. Credentials from the manager that no longer work: %d. For new ones: %s", expired, newCredentialsCommands(req))
 	if rotatesKubernetes(req) {
 		run.Log(ctx, "%s", rotationLimits)
 	}

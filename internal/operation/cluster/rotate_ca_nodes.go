@@ -59,7 +59,7 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 		if err := o.waitForKubeletHeartbeats(ctx, run, req.Cluster, "workers told", workers); err != nil {
 			return err
 		}
-		run.Log(ctx, "the kubelets of all workers authenticate with the new CA: the control planes follow")
+		run.Log(ctx, "all worker kubelets authenticate with the new CA: the control planes are next")
 	}
 	return workersDroppedCAKey.Set(ctx, run, true)
 }
@@ -79,8 +79,8 @@ func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.R
 	}
 	for _, s := range servers {
 		if s.State == fleet.Installing { // it may have the previous config
-			return o.rotationPause(run, "the install of "+s.Name+" to end", rotateNodeTimeout).
-				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.RetryCommand(run))
+			return o.rotationPause(run, "the install of "+s.Name+" to finish", rotateNodeTimeout).
+				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("finish or cancel it. Then: %s", operation.RetryCommand(run))
 		}
 	}
 
@@ -89,7 +89,7 @@ func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.R
 		return err
 	}
 	if s.ID != "" { // its install was stopped after the rotation began
-		return o.rotationPause(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotateNodeTimeout).
+		return o.rotationPause(run, "the install of "+s.Name+", which already runs as a node, to finish", rotateNodeTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.RetryCommand(run))
 	}
 	return nil
@@ -140,9 +140,9 @@ func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c
 // nodeCAsPause returns the pause for a node that does not work with the CAs yet. It is long enough for a person to bring the
 // node back, because the rotation cannot continue without it.
 func (o *Operations) nodeCAsPause(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
-	return o.rotationPause(run, s.Name+" to work with the CAs: "+why, rotateNodeTimeout).
+	return o.rotationPause(run, s.Name+" to use the updated CAs: "+why, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
+		WithHint("check the node: %s. Bring it back, or detach it from the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }
 
 // rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers
@@ -175,7 +175,7 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 	}
 	switch {
 	case talos.IsUnknownCA(err):
-		return "its Talos does not know the new one yet", nil
+		return "Talos has not loaded the new CA yet", nil
 	case fleet.KindOf(err) == fleet.Unavailable:
 		return talos.ErrorText(talos.UnwrapCallError(err)), nil
 	}
@@ -286,7 +286,7 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	for _, s := range nodes {
 		unreachable = append(unreachable, s.Name)
 	}
-	waitingFor := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailureSuffix(ctx, nodes[0]) // query only one; there may be hundreds
+	waitingFor := "the kubelets on " + fleet.JoinTruncated(unreachable, 5) + " to reauthenticate" + o.KubeletFailureSuffix(ctx, nodes[0]) // query only one; there may be hundreds
 	return o.rotationPause(run, waitingFor, rotateNodeTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("check the nodes: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

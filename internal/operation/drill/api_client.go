@@ -21,7 +21,7 @@ import (
 )
 
 // errNotReady means that a program is still starting.
-var errNotReady = errors.New("not yet")
+var errNotReady = errors.New("not ready")
 
 const (
 	requestTimeout     = time.Minute
@@ -80,7 +80,7 @@ func (c apiClient) call(ctx context.Context, path string, body, result any) erro
 	case resp.StatusCode == http.StatusInternalServerError:
 		return fleet.Errorf(fleet.Invalid, "%s", errorMessage(output))
 	}
-	return fmt.Errorf("%w: it answers %s: %s", errNotReady, resp.Status, errorMessage(output))
+	return fmt.Errorf("%w: it returned %s: %s", errNotReady, resp.Status, errorMessage(output))
 }
 
 // errorMessage extracts the message from a Kubernetes error response.
@@ -120,8 +120,8 @@ func explainListError(kind string, err error) error {
 		return err
 	}
 	if strings.Contains(err.Error(), "transform") || strings.Contains(err.Error(), "decrypt") {
-		return fleet.Errorf(fleet.Invalid, "the %s in the snapshot do not open with the keys in the backup: %w", kind, err).
-			WithHint("compare them with those of the cluster, and take another backup once they are right: without them these %s cannot be read", kind)
+		return fleet.Errorf(fleet.Invalid, "the keys in the backup cannot decrypt the %s in the snapshot: %w", kind, err).
+			WithHint("compare them with the cluster's keys, and take another backup once they match: without them these %s are unreadable", kind)
 	}
-	return fleet.Errorf(fleet.Invalid, "Kubernetes cannot read the %s in the snapshot: %w", kind, err).WithHint("take another backup, and try that one")
+	return fleet.Errorf(fleet.Invalid, "Kubernetes cannot read the %s in the snapshot: %w", kind, err).WithHint("take another backup and test it")
 }

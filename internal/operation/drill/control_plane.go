@@ -45,7 +45,7 @@ func ParseControlPlane(text []byte, versions Versions) (p ControlPlane, err erro
 	}
 	ca, accounts := c.K8sAPIServerCAConfig(), c.K8sServiceAccountConfig()
 	if c.Cluster() == nil || c.Cluster().Etcd() == nil || c.Cluster().Etcd().CA() == nil || ca == nil || ca.IssuingCA() == nil || accounts == nil || accounts.IssuingKey() == nil {
-		return p, invalidConfigError("it is not that of a control plane")
+		return p, invalidConfigError("it is not a control plane config")
 	}
 	p.etcdCA, p.kubernetesCA, p.serviceAccountKey = c.Cluster().Etcd().CA(), ca.IssuingCA(), accounts.IssuingKey().Key
 	p.Etcd, p.APIServer = imageRefs(c, versions)

@@ -47,7 +47,7 @@ func Open(dir string) (*Workspace, error) {
 		return nil, wrapDiskError(dir, err)
 	}
 	if !locked {
-		return nil, fleet.Errorf(fleet.Conflict, "another restore test runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
+		return nil, fleet.Errorf(fleet.Conflict, "another restore test is running in %s", dir).WithHint("wait for it to finish, or set another directory with --cache-dir")
 	}
 	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, runFolder), lock: lock, ports: freePorts}
 	if err := errors.Join(os.RemoveAll(w.runDir), os.Mkdir(w.runDir, 0o700)); err != nil {
@@ -107,7 +107,7 @@ type Result struct {
 // backup. All other errors are faults of this machine.
 func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapshot string) (result Result, err error) {
 	if runtime.GOOS != "linux" {
-		return result, fleet.Errorf(fleet.Unavailable, "a restore test needs Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
+		return result, fleet.Errorf(fleet.Unavailable, "a restore test requires Linux, not %s", runtime.GOOS).WithHint("run it on a Linux machine")
 	}
 	etcd, err := w.ensureBinaries(ctx, p.Etcd, "etcd", "etcdutl")
 	if err != nil {
@@ -117,7 +117,7 @@ func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapsho
 	if err != nil {
 		return result, err
 	}
-	w.Logf("start etcd and the Kubernetes API from it, on this machine alone")
+	w.Logf("starting etcd and the Kubernetes API from the backup, locally only")
 
 	for attempt := 1; ; attempt++ { // a free port may be taken before it is used
 		err = w.restoreAndCountOnce(ctx, p, snapshot, etcd, api, &result)
@@ -136,12 +136,12 @@ func wrapDiskError(dir string, err error) error {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return diskFullError(dir)
 	case errors.Is(err, fs.ErrPermission):
-		return fleet.Errorf(fleet.Forbidden, "%w", err).WithHint("name a folder that you may write to with --cache-dir")
+		return fleet.Errorf(fleet.Forbidden, "%w", err).WithHint("set a writable directory with --cache-dir")
 	}
 	return fmt.Errorf("restore test: %w", err)
 }
 
 func diskFullError(dir string) error {
 	return fleet.Errorf(fleet.Exhausted, "the disk of %s is full", dir).
-		WithHint("make room there, or name a folder on another disk with --cache-dir: a restore test needs 300 MB, plus twice the size of the snapshot")
+		WithHint("free up space, or set --cache-dir to a directory on another disk: a restore test needs 300 MB, plus twice the snapshot size")
 }

@@ -54,7 +54,7 @@ func (w *Workspace) ensureBinaries(ctx context.Context, imageRef string, names .
 		return cached, wrapDiskError(w.dir, err)
 	}
 
-	w.Logf("fetch %s", imageRef)
+	w.Logf("pulling %s", imageRef)
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	img, err := pullImage(ctx, imageRef)
@@ -97,7 +97,7 @@ func (b *binaries) verifyCache(names []string) bool {
 func pullImage(ctx context.Context, imageRef string) (v1.Image, error) {
 	ref, err := name.ParseReference(imageRef)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the machine config in the backup names no image: %w", err).WithHint("correct it with a patch, and take another backup")
+		return nil, fleet.Errorf(fleet.Invalid, "the machine config in the backup has no valid image: %w", err).WithHint("correct it with a patch, and take another backup")
 	}
 	base := remote.DefaultTransport.(*http.Transport).Clone()
 	base.ResponseHeaderTimeout = time.Minute
@@ -111,14 +111,14 @@ func pullImage(ctx context.Context, imageRef string) (v1.Image, error) {
 		return nil, pullError(imageRef, err)
 	}
 	if configFile.Architecture != "" && configFile.Architecture != runtime.GOARCH {
-		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, and this machine is %s", imageRef, configFile.Architecture, runtime.GOARCH).WithHint("try it on such a machine")
+		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, but this machine is %s", imageRef, configFile.Architecture, runtime.GOARCH).WithHint("run it on that architecture")
 	}
 	return img, nil
 }
 
 // pullError explains why an image could not be fetched.
 func pullError(imageRef string, err error) error {
-	hint := "does this machine reach the registry?"
+	hint := "check that this machine can reach the registry"
 	registryErr, ok := errors.AsType[*transport.Error](err)
 	switch text := err.Error(); {
 	case errors.Is(err, context.Canceled):
@@ -127,13 +127,13 @@ func pullError(imageRef string, err error) error {
 		return fleet.Errorf(fleet.Unavailable, "image %s does not match its digest, and was not run: %w", imageRef, err).
 			WithHint("try again. If it happens again, images are being altered in transit or in the registry")
 	case strings.Contains(text, "no child with platform"):
-		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("try it on a machine with another architecture")
+		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("run it on another architecture")
 	case ok && (registryErr.StatusCode == http.StatusUnauthorized || registryErr.StatusCode == http.StatusForbidden):
-		hint = "log in to the registry first, as for docker pull: docker login"
+		hint = "log in to the registry first: docker login"
 	case ok && registryErr.StatusCode == http.StatusNotFound:
-		hint = "the registry does not have it (any more): look at the images in the machine config"
+		hint = "the registry does not have it: check the images in the machine config"
 	}
-	return fleet.Errorf(fleet.Unavailable, "%s cannot be fetched: %w", imageRef, err).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Unavailable, "cannot pull %s: %w", imageRef, err).WithHint("%s", hint)
 }
 
 // extract writes the named programs of an image to the folder. Later layers win, so it reads them in reverse.
@@ -155,7 +155,7 @@ func (b *binaries) extract(img v1.Image, names []string) error {
 	}
 	for _, name := range names {
 		if b.Sums[name] == "" {
-			return fleet.Errorf(fleet.Unavailable, "%s has no program %s", b.Image, name).WithHint("a restore test works only with the images that Talos uses by default")
+			return fleet.Errorf(fleet.Unavailable, "%s has no binary %s", b.Image, name).WithHint("a restore test only works with the default Talos images")
 		}
 	}
 	text, err := json.Marshal(b)

@@ -68,7 +68,7 @@ func (p *process) stop() {
 func startError(dir, name string, err error) error {
 	hint := "try it on another machine"
 	if errors.Is(err, fs.ErrPermission) {
-		hint = "if no program may run in " + dir + ", name a folder on another disk with --cache-dir"
+		hint = "if binaries cannot run in " + dir + ", set --cache-dir to a directory on another disk"
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s does not run on this machine: %w", name, err).WithHint("%s", hint)
 }
@@ -97,9 +97,9 @@ func (p *process) exitError(dir string) error {
 	case bytes.Contains(text, []byte("no space left on device")), bytes.Contains(text, []byte("disk quota exceeded")):
 		return diskFullError(dir)
 	case errors.As(p.err, &exit) && wasSignalled(exit):
-		return fleet.Errorf(fleet.Exhausted, "something on this machine has killed %s", p.name).WithHint("a restore test needs 1 GB of memory: make room, or try it on another machine")
+		return fleet.Errorf(fleet.Exhausted, "%s was killed on this machine", p.name).WithHint("a restore test needs 1 GB of memory: free some, or use another machine")
 	}
-	return fleet.Errorf(fleet.Invalid, "%s does not start from the backup: %s", p.name, lastLine(text)).WithHint("take another backup, and try that one")
+	return fleet.Errorf(fleet.Invalid, "%s failed to start from the backup: %s", p.name, lastLine(text)).WithHint("take another backup and test it")
 }
 
 func wasSignalled(exit *exec.ExitError) bool {

@@ -122,7 +122,7 @@ func (w *Workspace) waitUntilReady(ctx context.Context, p *process, probe func(c
 		}
 	}()
 	var last error
-	err := wait.Until(limited, p.name+" to answer", pollInterval, func(ctx context.Context) (bool, error) {
+	err := wait.Until(limited, p.name+" to respond", pollInterval, func(ctx context.Context) (bool, error) {
 		err := probe(ctx)
 		if errors.Is(err, errNotReady) {
 			last = err
@@ -183,7 +183,7 @@ func issueCertificate(issuer *x509.PEMEncodedCertificateAndKey, name string, gro
 			return x509.NewCertificateAndKeyFromKeyPair(pair), nil
 		}
 	}
-	return nil, invalidConfigError("a certificate authority in it signs nothing: " + err.Error())
+	return nil, invalidConfigError("one of its CAs cannot sign: " + err.Error())
 }
 
 // freePorts returns n loopback ports that are currently unused.
@@ -191,7 +191,7 @@ func freePorts(n int) (all []string, err error) {
 	for range n {
 		l, err := net.Listen("tcp", net.JoinHostPort(loopback, "0"))
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Unavailable, "there is no free port of %s: %w", loopback, err).WithHint("try it on another machine")
+			return nil, fleet.Errorf(fleet.Unavailable, "no free port on %s: %w", loopback, err).WithHint("try it on another machine")
 		}
 		defer l.Close()
 		_, port, _ := net.SplitHostPort(l.Addr().String())

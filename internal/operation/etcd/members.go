@@ -22,9 +22,9 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 
 	planes = slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID })
 	if len(planes) == 0 {
-		return fleet.Errorf(fleet.Refused, "cluster %s has no other control plane than %s: its etcd would be lost", cluster.Name, s.Name).
+		return fleet.Errorf(fleet.Refused, "cluster %s has no control plane other than %s: its etcd would be lost", cluster.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("if it is lost already, create a new cluster: %s. To restore a backup into it, see \"All control planes are lost\" in docs/guides/disaster-recovery.md",
+			WithHint("if it is already lost, create a new cluster: %s. To restore a backup into it, see \"All control planes are lost\" in docs/guides/disaster-recovery.md",
 				fleet.Command("cluster create", fleet.NamePlaceholder))
 	}
 
@@ -46,7 +46,7 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 		return nil
 	}
 
-	return fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s says whether its etcd counts %s as a member", cluster.Name, s.Name).
+	return fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s reports whether %s is an etcd member", cluster.Name, s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: unreachable}).
 		WithHint("repair one of its control planes first: %s", fleet.Command("cluster health", cluster.Name))
 }
@@ -55,9 +55,9 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, memberID uint64) error {
 	hint := removeMemberHint(cluster, memberID)
 	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
-		hint = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
+		hint = fleet.Advicef("it is running, so make it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
 	}
-	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), memberID).
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing quorum", cluster.Name, s.Hostname(), memberID).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", hint)
 }
 
@@ -117,7 +117,7 @@ func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Clust
 	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Leader && m.ID != memberID })
 	if i < 0 {
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader, and cannot remove a member", cluster.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s", fleet.Command("etcd status", cluster.Name))
 	}
 	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveEtcdMember(ctx, memberID) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // not found means that it was already removed
@@ -153,7 +153,7 @@ func (c *Client) MaybeAliveReason(ctx context.Context, cluster fleet.Cluster, m 
 		case errors.Is(err, talos.ErrEtcdNotStarted):
 			return "its node has not started it yet", nil
 		case err == nil && service.State == "Running":
-			return "its node says that it runs", nil
+			return "its node reports it as running", nil
 		case err == nil && !service.IsDown():
 			return fmt.Sprintf("its node is starting it (%s)", service.State), nil
 		case err == nil:
@@ -174,7 +174,7 @@ func (c *Client) MaybeAliveReason(ctx context.Context, cluster fleet.Cluster, m 
 	case fleet.KindOf(err) == fleet.NotFound:
 		return "", nil
 	case err == nil && node.Ready:
-		return "Kubernetes says that its node is Ready. After a power cut it takes a minute to notice: try again then", nil
+		return "Kubernetes reports its node as Ready. A power loss takes a minute to show: try again then", nil
 	}
 	return "", err
 }

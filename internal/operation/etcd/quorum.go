@@ -42,7 +42,7 @@ func (h Health) DescribeRemoval(m Member) string {
 	if !m.Learner {
 		voters--
 	}
-	return fmt.Sprintf("member %s of etcd with its data (of the %d that remain, %d have to run)", m.Name(), voters, voters/2+1)
+	return fmt.Sprintf("etcd member %s with its data (of the remaining %d, %d must be running)", m.Name(), voters, voters/2+1)
 }
 
 // Votes counts the etcd votes that remain while one control plane is down.
@@ -102,9 +102,9 @@ func (v Votes) DescribeRemaining() string {
 		return v.Problem
 	}
 	if v.OtherVoters() == 1 && v.OthersRunning == 1 {
-		return "1 member remains, and runs"
+		return "1 member remains and is running"
 	}
-	return fmt.Sprintf("%d members remain, and %d of them run", v.OtherVoters(), v.OthersRunning)
+	return fmt.Sprintf("%d members remain, %d of them running", v.OtherVoters(), v.OthersRunning)
 }
 
 const maxLag = 1000 // raft entries; members are not queried at the same instant
@@ -118,20 +118,20 @@ func (view View) UnsettledReason(include func(Member) bool) string {
 	case view.Problem != "":
 		return view.Problem
 	case view.Electing:
-		return "it elects a leader"
+		return "a leader election is in progress"
 	case slices.ContainsFunc(view.Members, func(m Member) bool { return len(m.NotSeenBy) > 0 }):
-		return "its members disagree on the list of members"
+		return "its members disagree on the member list"
 	}
 	for _, m := range view.Members {
 		name := cmp.Or(m.Hostname, "a new member")
 		switch {
 		case !include(m):
 		case m.Learner || m.Hostname == "":
-			return name + " has no vote yet"
+			return name + " is still a learner"
 		case !m.Running:
-			return name + " does not run"
+			return name + " is not running"
 		case m.IsLagging():
-			return fmt.Sprintf("%s has %d changes to catch up with", name, m.Behind)
+			return fmt.Sprintf("%s is %d changes behind", name, m.Behind)
 		}
 	}
 	return ""
@@ -187,10 +187,10 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 		isLearner = true
 	}
 	if isLearner {
-		return "etcd has it as a learner, without a vote", nil
+		return "it is a non-voting etcd learner", nil
 	}
 	if known := cluster.Health.Members; alone && len(known) == 1 && known[0].Name == s.Hostname() { // the others are lost
 		return "", nil
 	}
-	return "no control plane reports the voting members of etcd", nil
+	return "no control plane reports the voting etcd members", nil
 }

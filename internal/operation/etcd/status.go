@@ -28,7 +28,7 @@ func (c *Client) Status(ctx context.Context, clusterRef string) (Status, error) 
 		return Status{}, err
 	}
 	if cluster.BootstrappedAt.IsZero() {
-		return Status{}, fleet.Errorf(fleet.Refused, "cluster %s has no etcd yet", cluster.Name).WithHint("start it: %s", fleet.Command("cluster bootstrap", cluster.Name))
+		return Status{}, fleet.Errorf(fleet.Refused, "cluster %s has no etcd yet", cluster.Name).WithHint("bootstrap it: %s", fleet.Command("cluster bootstrap", cluster.Name))
 	}
 	planes, err := c.PossibleMembers(ctx, cluster)
 	if err != nil {
@@ -59,25 +59,25 @@ func (st Status) LooksRemovable(m Member) bool {
 func (st Status) Problems() (all []string) {
 	switch h := st.Health; {
 	case h.Voters == 0, st.Unreachable && h.Running == 0:
-		return []string{fmt.Sprintf("no control plane reports the state of etcd. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
+		return []string{fmt.Sprintf("no control plane reports the state of etcd. Check them: %s. If they are permanently lost: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
 	case slices.ContainsFunc(st.Servers, st.RunsSeparateEtcd):
 		s := st.Servers[slices.IndexFunc(st.Servers, st.RunsSeparateEtcd)]
-		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Ref())))
+		all = append(all, fmt.Sprintf("%s runs a separate etcd cluster, because it was interrupted while joining. To rejoin it: %s", s.Name, fleet.Command("server renew-etcd", s.Ref())))
 	case h.Split:
-		all = append(all, "control planes list different members: etcd may be split. Change nothing before you know why")
+		all = append(all, "control planes list different members: etcd may be split. Find the cause before you change anything")
 	case h.Running < h.Quorum:
-		all = append(all, fmt.Sprintf("there is no quorum: %d of %d members run, %d are needed. Bring back one that is missing: %s. If none comes back: %s", h.Running, h.Voters, h.Quorum, fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name)))
+		all = append(all, fmt.Sprintf("there is no quorum: %d of %d members are running, %d are needed. Bring back a missing member: %s. If none comes back: %s", h.Running, h.Voters, h.Quorum, fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name)))
 	}
 
 	for _, m := range st.Members {
 		server := slices.IndexFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID })
 		switch {
 		case m.Learner && server >= 0 && !MayBeJoining(st.Servers[server], st.At):
-			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Ref())))
+			all = append(all, fmt.Sprintf("%s is a learner. If it joined more than a minute ago, it is stuck and blocks other joins: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Ref())))
 		case !m.Running && st.LooksRemovable(m):
-			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, st.memberRef(m))))
+			all = append(all, fmt.Sprintf("%s is not running%s. If its server is permanently lost: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, st.memberRef(m))))
 		case !m.Running && !m.Learner:
-			all = append(all, m.Name()+" does not run"+downReasonSuffix(m))
+			all = append(all, m.Name()+" is not running"+downReasonSuffix(m))
 		}
 		for _, kind := range m.Alarms {
 			all = append(all, st.describeAlarm(m, kind))
@@ -89,7 +89,7 @@ func (st Status) Problems() (all []string) {
 func downReasonSuffix(m Member) string {
 	switch {
 	case m.Replaced:
-		return ": its node is another member now"
+		return ": its node is now a different member"
 	case m.Problem != "":
 		return " (" + m.Problem + ")"
 	}
@@ -98,9 +98,9 @@ func downReasonSuffix(m Member) string {
 
 func (st Status) describeAlarm(m Member, kind string) string {
 	if kind != "NOSPACE" {
-		return fmt.Sprintf("%s has the alarm %s: its data is damaged", m.Name(), kind)
+		return fmt.Sprintf("%s has the alarm %s: its data is corrupt", m.Name(), kind)
 	}
-	return fmt.Sprintf("%s has the alarm NOSPACE: its database was full, and etcd takes no writes. Make room: %s. Then: %s",
+	return fmt.Sprintf("%s has the alarm NOSPACE: its database was full, and etcd rejects writes. Free up space: %s. Then: %s",
 		m.Name(), fleet.Command("etcd defragment", st.Cluster.Name), fleet.Command("etcd alarms", st.Cluster.Name, "--disarm"))
 }
 
@@ -109,12 +109,12 @@ func (st Status) Notes() (all []string) {
 	for _, m := range st.Members {
 		switch {
 		case m.Learner && (m.ServerID == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && MayBeJoining(s, st.At) })):
-			all = append(all, m.Name()+" is joining: it has no vote yet, which takes up to a minute")
+			all = append(all, m.Name()+" is joining as a learner, which takes up to a minute")
 		case m.ServerID == "":
 			all = append(all, m.Name()+" is not a known server of this cluster")
 		}
 		if m.IsLagging() {
-			all = append(all, fmt.Sprintf("%s has %d changes to catch up with", m.Name(), m.Behind))
+			all = append(all, fmt.Sprintf("%s is %d changes behind", m.Name(), m.Behind))
 		}
 	}
 	return all
@@ -137,7 +137,7 @@ func (st Status) FindMember(name string) (Member, error) {
 	case name == "" || len(found) == 0:
 		return Member{}, fleet.Errorf(fleet.NotFound, "etcd of cluster %s has no member %q", st.Cluster.Name, name).WithHint("%s lists them", list)
 	case len(found) > 1:
-		return Member{}, fleet.Errorf(fleet.Invalid, "etcd of cluster %s has %d members that are called %s", st.Cluster.Name, len(found), name).WithHint("name it by its ID: %s", list)
+		return Member{}, fleet.Errorf(fleet.Invalid, "etcd of cluster %s has %d members named %s", st.Cluster.Name, len(found), name).WithHint("specify its ID: %s", list)
 	}
 	return found[0], nil
 }
@@ -162,7 +162,7 @@ func (st Status) UnhealthyReason() string {
 // RefusedError returns an error that refuses an action on subject because of etcd's current state.
 func (st Status) RefusedError(subject, why string) error {
 	return fleet.Errorf(fleet.Refused, "%s of cluster %s: %s", subject, st.Cluster.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", st.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s", fleet.Command("etcd status", st.Cluster.Name))
 }
 
 // ForfeitLeadership makes the leader hand over to another member, and returns the new status. If name is not "", it does so only
@@ -172,7 +172,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 	if err != nil {
 		return st, err
 	}
-	const what = "leadership in etcd"
+	const what = "etcd leadership"
 	leader, hasLeader := st.Leader()
 	if name != "" {
 		m, err := st.FindMember(name)
@@ -186,11 +186,11 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 
 	switch why := st.UnhealthyReason(); {
 	case !hasLeader:
-		return st, st.RefusedError(what, "nobody leads")
+		return st, st.RefusedError(what, "there is no leader")
 	case len(st.Members) == 1:
 		return st, st.RefusedError(what, leader.Name()+" is its only member")
 	case why != "": // Talos picks the first other member, running or not
-		return st, st.RefusedError(what, "it can be handed over only while all members are healthy, but "+why)
+		return st, st.RefusedError(what, "a transfer requires all members to be healthy, but "+why)
 	}
 
 	newLeader := ""
@@ -201,7 +201,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 	if err != nil {
 		return st, err
 	}
-	if err := c.Store.Audit(ctx, actor, "cluster.etcd-forfeit", "cluster", st.Cluster.ID, fmt.Sprintf("%s: %s gave up the leadership of etcd, %s leads", st.Cluster.Name, leader.Name(), newLeader)); err != nil {
+	if err := c.Store.Audit(ctx, actor, "cluster.etcd-forfeit", "cluster", st.Cluster.ID, fmt.Sprintf("%s: etcd leadership transferred from %s to %s", st.Cluster.Name, leader.Name(), newLeader)); err != nil {
 		return st, err
 	}
 	return c.Status(ctx, clusterRef)
@@ -215,7 +215,7 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	}
 	leader, hasLeader := st.Leader()
 	if !hasLeader {
-		return st, st.RefusedError("alarms of etcd", "etcd has no leader, so nothing can be changed")
+		return st, st.RefusedError("etcd alarms", "etcd has no leader, so nothing can be changed")
 	}
 	if !st.Alarmed {
 		return st, nil
@@ -224,7 +224,7 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	if err := c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error { return n.DisarmEtcdAlarms(ctx) }); err != nil {
 		return st, err
 	}
-	if err := c.Store.Audit(ctx, actor, "cluster.etcd-disarm", "cluster", st.Cluster.ID, st.Cluster.Name+": alarms of etcd disarmed"); err != nil {
+	if err := c.Store.Audit(ctx, actor, "cluster.etcd-disarm", "cluster", st.Cluster.ID, st.Cluster.Name+": etcd alarms disarmed"); err != nil {
 		return st, err
 	}
 	return c.Status(ctx, clusterRef)
@@ -245,7 +245,7 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 	}
 
 	what := fmt.Sprintf("removing member %s (%x) from etcd", m.Name(), m.ID)
-	err = c.WithApproval(ctx, actor, st.Cluster.ID, "remove-etcd-member", what, "Its control plane cannot come back with its data.", func(ctx context.Context) error {
+	err = c.WithApproval(ctx, actor, st.Cluster.ID, "remove-etcd-member", what, "Its control plane cannot rejoin with its data.", func(ctx context.Context) error {
 		if err := c.RemoveMemberUnchecked(ctx, &st.Cluster, st.View, m.ID); err != nil {
 			return err
 		}
@@ -261,15 +261,15 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 func (st Status) leaveHint(m Member) fleet.Advice {
 	for _, s := range st.Servers {
 		if s.ID == m.ServerID && s.IsNode() {
-			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Ref()))
+			return fleet.Advicef("remove its server from the cluster: %s", fleet.Command("server leave", s.Ref()))
 		}
 	}
-	return fleet.Advicef("a control plane leaves etcd by itself when it is reset: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
+	return fleet.Advicef("a control plane leaves etcd automatically when it is reset: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
 }
 
 // checkRemovable refuses to remove a member that is alive or that the quorum needs.
 func (c *Client) checkRemovable(ctx context.Context, st Status, m Member) error {
-	subject := "member " + m.Name() + " of etcd"
+	subject := "etcd member " + m.Name()
 	voters := st.Health.Voters
 	if !m.Learner {
 		voters--
@@ -278,9 +278,9 @@ func (c *Client) checkRemovable(ctx context.Context, st Status, m Member) error 
 	case st.Health.Split:
 		return st.RefusedError(subject, "control planes list different members; it is unclear which ones belong together")
 	case st.Problem != "" && !st.Alarmed:
-		return st.RefusedError(subject, "without a quorum, etcd cannot change its members: "+st.Problem)
+		return st.RefusedError(subject, "etcd cannot change its members without quorum: "+st.Problem)
 	case m.Running:
-		return fleet.Errorf(fleet.Refused, "member %s of etcd of cluster %s runs: only a dead one is removed", m.Name(), st.Cluster.Name).
+		return fleet.Errorf(fleet.Refused, "etcd member %s of cluster %s is running: only a dead member can be removed", m.Name(), st.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 			WithHint("%s", st.leaveHint(m))
 	case st.Health.Running < voters/2+1:

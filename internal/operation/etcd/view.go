@@ -135,7 +135,7 @@ type Answer struct {
 	lost      bool // the cluster has given it up as lost
 }
 
-var errNotQueried = errors.New("not asked")
+var errNotQueried = errors.New("not queried")
 
 // NotQueriedAnswer returns a placeholder answer for a server whose etcd was not queried.
 func NotQueriedAnswer(s fleet.Server) Answer {

@@ -187,22 +187,22 @@ func (c *firewallCheck) addNote(format string, args ...any) {
 func (c *firewallCheck) truncate() {
 	r := &c.result
 	if len(r.Faults) > maxCheckFaults || len(r.Ports) > maxCheckRows || len(r.Paths) > maxCheckRows {
-		c.addNote("Only the first %d faults and %d rows of each table are shown.", maxCheckFaults, maxCheckRows)
+		c.addNote("Only the first %d problems and %d rows of each table are shown.", maxCheckFaults, maxCheckRows)
 	}
 	r.Faults, r.Ports, r.Paths = r.Faults[:min(len(r.Faults), maxCheckFaults)], r.Ports[:min(len(r.Ports), maxCheckRows)], r.Paths[:min(len(r.Paths), maxCheckRows)]
 }
 
 // repairHint returns the advice for nodes or providers that lack their rules.
 func (c *firewallCheck) repairHint() fleet.Advice {
-	return fleet.Advicef("send the rules again: %s", fleet.Command("cluster firewall", c.plan.Cluster.Name, "on"))
+	return fleet.Advicef("reapply the rules: %s", fleet.Command("cluster firewall", c.plan.Cluster.Name, "on"))
 }
 
 // blockedHint returns the advice for packets that the rules let in, and that do not arrive.
 func (c *firewallCheck) blockedHint() fleet.Advice {
 	if !c.result.On {
-		return fleet.Advicef("look for a firewall on the way: at the provider, in a patch, or in front of the manager")
+		return fleet.Advicef("check for another firewall: at the provider, in a patch, or in front of the manager")
 	}
-	return fleet.Advicef("look for another firewall on the way, or %s", c.repairHint())
+	return fleet.Advicef("check for another firewall on the path, or %s", c.repairHint())
 }
 
 // group names distinct nodes.

@@ -163,7 +163,7 @@ func (c *firewallCheck) reportPaths(paths []*checkedPath) {
 	var targets groups[row]
 	for _, p := range paths {
 		if targets.add(row{p.pathResult, p.from}, p.to); p.from.answers && p.basis == client.BasisDerived {
-			c.addNote("The check ran out of time, so some paths from control planes are only derived.")
+			c.addNote("The check timed out, so some paths from control planes are derived, not tested.")
 		}
 	}
 
@@ -210,7 +210,7 @@ func (c *firewallCheck) reportWorkerPaths(controlPlanes []*checkedNode) {
 	}
 	if len(kinds.keys) > maxKindsOfWorkers {
 		kinds.keys = kinds.keys[:maxKindsOfWorkers]
-		c.addNote("The workers differ in so many ways that some paths between them are left out.")
+		c.addNote("The workers differ in too many ways, so some paths between them are omitted.")
 	}
 	for i, from := range kinds.keys {
 		for _, to := range kinds.keys[i:] {
@@ -242,11 +242,11 @@ func (c *firewallCheck) addPathFaults(from, to client.NodeGroup, r pathResult) {
 	case r.tunnelIsDown:
 		c.addFault(fleet.Advicef("open UDP port %d between them, and watch the peers: %s", firewall.KubeSpanPort, fleet.Command("node network", from.Names[0])), "KubeSpan is down %s", between)
 	case r.failure != "":
-		c.addFault(fleet.Advicef("look at the nodes: %s", fleet.Command("cluster health", c.plan.Cluster.Name)), "calls %s fail: %s", between, r.failure)
+		c.addFault(fleet.Advicef("check the nodes: %s", fleet.Command("cluster health", c.plan.Cluster.Name)), "calls %s fail: %s", between, r.failure)
 	case r.isSlow:
-		c.addFault(fleet.Advicef("the nodes or the manager may be under load, so repeat the check"), "no answer in time %s", between)
+		c.addFault(fleet.Advicef("the nodes or the manager may be under load, so repeat the check"), "timeout %s", between)
 	case r.reach == client.ReachNo:
-		c.addFault(c.blockedHint(), "no answer %s", between)
+		c.addFault(c.blockedHint(), "no response %s", between)
 	}
 
 	lost := "may be lost"
@@ -259,22 +259,22 @@ func (c *firewallCheck) addPathFaults(from, to client.NodeGroup, r pathResult) {
 	case r.TunnelLimit > 0:
 		c.addFault(c.mtuHint(r), "large packets %s %s: KubeSpan has an MTU above %d", lost, between, r.TunnelLimit)
 	case r.large == client.LargeLost:
-		c.addFault(fleet.Advicef("if a second check says the same, and no firewall has changed since, the network carries less than the links send. Lower mtu in their patch. To see them: %s", fleet.Command("node network", to.Names[0])),
-			"a connection opens %s, but large packets get no answer", between)
+		c.addFault(fleet.Advicef("if a second check agrees and no firewall has changed, the path MTU is below the link MTU. Lower mtu in the links' patch. To list the links: %s", fleet.Command("node network", to.Names[0])),
+			"a connection opens %s, but large packets get no response", between)
 	}
 }
 
 // mtuHint names the cluster's setting only if that is too large, because patches need not use it.
 func (c *firewallCheck) mtuHint(r pathResult) fleet.Advice {
 	name := c.plan.Cluster.Name
-	change := fleet.Advicef(`write "mtu: %d" in the patch that sets up the link`, r.LinkLimit)
+	change := fleet.Advicef(`set "mtu: %d" in the patch that configures the link`, r.LinkLimit)
 	switch {
 	case r.LinkLimit == 0:
 		change = fleet.Advicef("lower the MTU in your patch, or with %s", fleet.Command("recipe apply", "kubespan", "--layer", "cluster/"+name, "--set", "mtu="+strconv.Itoa(r.TunnelLimit)))
 	case r.Private && c.plan.Cluster.PrivateMTU > r.LinkLimit:
 		change = fleet.Advicef("lower the MTU: %s", fleet.Command("cluster update", name, "--private-mtu", strconv.Itoa(r.LinkLimit)))
 	}
-	return fleet.Advicef("%s. Then bring that MTU to the nodes: %s", change, fleet.Command("cluster apply", name))
+	return fleet.Advicef("%s. Then apply it to the nodes: %s", change, fleet.Command("cluster apply", name))
 }
 
 // podOverhead returns what the CNI's tunnels take off a packet. The CNI is recorded only while the firewall is on.

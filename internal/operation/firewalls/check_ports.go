@@ -36,7 +36,7 @@ func (c *firewallCheck) portsOf(role fleet.Role) (all []checkedPort) {
 			all = append(all, checkedPort{service, protocol, port, client.CheckNotTried})
 		}
 	}
-	add("Talos' API", fleet.TCP, firewall.TalosPort)
+	add("Talos API", fleet.TCP, firewall.TalosPort)
 	add("kubelet", fleet.TCP, firewall.KubeletPort)
 	if role == fleet.ControlPlane {
 		add("Kubernetes API", fleet.TCP, c.apiPort())
@@ -53,7 +53,7 @@ func (c *firewallCheck) portsOf(role fleet.Role) (all []checkedPort) {
 		all = all[:maxPortsPerNode-1]
 		c.addNote("Only %d ports of each node are checked.", maxPortsPerNode)
 	}
-	add("SSH, all else", fleet.TCP, firewall.SSHPort) // Talos has no SSH, so an open port refuses
+	add("SSH, other ports", fleet.TCP, firewall.SSHPort) // Talos has no SSH, so an open port refuses
 	return all
 }
 
@@ -111,9 +111,9 @@ type portFault struct {
 }
 
 const (
-	faultSilent = "no answer at any port"
-	faultOpen   = "the manager gets through to tcp %s, which the rules close"
-	faultClosed = "no answer at tcp %s, which the rules open to the manager"
+	faultSilent = "no response on any port"
+	faultOpen   = "the manager can reach tcp %s, which the rules close"
+	faultClosed = "no response on tcp %s, which the rules open to the manager"
 )
 
 func (c *firewallCheck) reportPortFaults() {
@@ -131,7 +131,7 @@ func (c *firewallCheck) reportPortFaults() {
 			isSilent = isSilent && p.measured != client.PortOpen && p.measured != client.PortRefused
 			switch {
 			case p.protocol == fleet.TCP && p.measured == client.CheckNotTried:
-				c.addNote("Some TCP ports were not tried, for lack of time or of a route.")
+				c.addNote("Some TCP ports were not tested: the check timed out or found no route.")
 			case r.fault && p.measured == client.PortNoAnswer:
 				closed = append(closed, strconv.Itoa(int(p.port)))
 			case r.fault:
@@ -147,14 +147,14 @@ func (c *firewallCheck) reportPortFaults() {
 			faults.add(portFault{faultClosed, strings.Join(closed, ",")}, n)
 		}
 		if n.IPv4 != "" && n.IPv6 != "" {
-			c.addNote("Nodes that have an IPv4 address were tried only there, not over IPv6.")
+			c.addNote("Nodes with an IPv4 address were not tested over IPv6.")
 		}
 	}
 
 	for _, f := range faults.keys {
 		switch label := c.group(faults.nodes[f]).Label; f.text {
 		case faultSilent:
-			c.addFault(fleet.Advicef("see whether they are off or cut off: %s", fleet.Command("cluster health", c.plan.Cluster.Name)), "%s: "+faultSilent, label)
+			c.addFault(fleet.Advicef("check whether they are powered off or disconnected: %s", fleet.Command("cluster health", c.plan.Cluster.Name)), "%s: "+faultSilent, label)
 		case faultOpen:
 			c.addFault(c.repairHint(), "%s: "+faultOpen, label, f.ports)
 		default:
@@ -210,14 +210,14 @@ func (c *firewallCheck) followsFor(n *checkedNode, p checkedPort, from netip.Add
 	case c.refused:
 		return client.CheckUnknown
 	case !c.plan.IsOn() && (n.Running.Blocks || n.Running.OtherRules > 0), !allows && n.Running.OtherRules > 0:
-		c.addNote("Patches give some nodes rules of their own. What follows from those is marked as unknown.")
+		c.addNote("Patches add custom rules to some nodes. Results that depend on them are marked as unknown.")
 		return client.CheckUnknown
 	case allows && c.plan.IsOn() && c.isBehindProvider(n, p, from):
 		return client.CheckUnknown
 	case allows:
 		return client.PortOpen
 	case c.plan.Misfit(n.Member) != "":
-		c.addNote("Talos filters nothing on some nodes, so at most the provider's firewall closes their ports: %s.", c.plan.Misfit(n.Member))
+		c.addNote("Talos does not filter traffic on some nodes, so only a provider firewall can close their ports: %s.", c.plan.Misfit(n.Member))
 		return client.CheckUnknown
 	}
 	return client.PortClosed

@@ -97,7 +97,7 @@ func (o *Operations) sendProviderFirewall(ctx context.Context, g providerGroup, 
 
 // providerFirewallPause waits for the provider to finish a change.
 func (o *Operations) providerFirewallPause(g providerGroup) *workflow.Pause {
-	name, interval := "the Cloud", cloudPollInterval
+	name, interval := "Hetzner Cloud", cloudPollInterval
 	if g.IsRobot() {
 		name, interval = "Robot", robotPollInterval
 	}
@@ -107,7 +107,7 @@ func (o *Operations) providerFirewallPause(g providerGroup) *workflow.Pause {
 // withProviderTimeout limits a pause for a provider. Other errors pass through.
 func (o *Operations) withProviderTimeout(err error) error {
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok {
-		return pause.WithTimeout(o.Paced(providerFirewallTimeout)).WithHint("look at the server's firewall in Hetzner's console, and at https://status.hetzner.com")
+		return pause.WithTimeout(o.Paced(providerFirewallTimeout)).WithHint("check the server's firewall at Hetzner, and https://status.hetzner.com")
 	}
 	return err
 }
@@ -120,10 +120,10 @@ func (o *Operations) explainFirewallError(ctx context.Context, g providerGroup, 
 	kind := fleet.KindOf(err)
 	c, clusterErr := o.Store.Cluster(ctx, g.Records[0].ClusterID)
 	if clusterErr != nil || kind != fleet.Forbidden && kind != fleet.Invalid && kind != fleet.NotFound {
-		return fmt.Errorf("the provider's firewall of %s: %w", g.Names(), err)
+		return fmt.Errorf("provider firewall of %s: %w", g.Names(), err)
 	}
-	return fleet.Errorf(kind, "the provider's firewall of %s: %w", g.Names(), err).WithCause(fleet.CauseOf(err)).WithHint("%s. Or use only Talos' rules: %s",
-		cmp.Or(fleet.HintOf(err), "look at it in Hetzner's console"), fleet.Command("cluster firewall", c.Name, "on", "--talos-only"))
+	return fleet.Errorf(kind, "provider firewall of %s: %w", g.Names(), err).WithCause(fleet.CauseOf(err)).WithHint("%s. Or use only the Talos firewall: %s",
+		cmp.Or(fleet.HintOf(err), "check it at Hetzner"), fleet.Command("cluster firewall", c.Name, "on", "--talos-only"))
 }
 
 // RestoreProviderFirewalls gives servers the firewall that they had before the manager's first change, and deletes their records. It

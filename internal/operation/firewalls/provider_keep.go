@@ -106,7 +106,7 @@ func (o *Operations) checkFirewalls(ctx context.Context, g providerGroup) error 
 		}
 		if f.Others = state.Others; state.Hash() != f.Hash {
 			f.Hash = ""
-			if err := o.Audit(ctx, Actor, "server.firewall", "server", s.ID, "the firewall of "+s.Name+" was changed at its provider, and is put right"); err != nil {
+			if err := o.Audit(ctx, Actor, "server.firewall", "server", s.ID, "the firewall of "+s.Name+" was changed at its provider and is being restored"); err != nil {
 				return err
 			}
 		}
@@ -165,11 +165,11 @@ func (o *Operations) previewRobotFirewalls(ctx context.Context, plan *Plan) erro
 		}
 	}
 
-	const replaced = "are replaced. They come back when the firewall is switched off, or the server leaves."
+	const replaced = "are replaced. They are restored when the firewall is disabled or the server leaves."
 	if len(all) > len(asked) {
-		plan.Notes = append(plan.Notes, "Any rules that the dedicated servers have at Robot now "+replaced)
+		plan.Notes = append(plan.Notes, "Any existing Robot rules on the dedicated servers "+replaced)
 	} else if len(names) > 0 {
-		plan.Notes = append(plan.Notes, fmt.Sprintf("The present rules at Robot of %s %s", fleet.JoinTruncated(names, 5), replaced))
+		plan.Notes = append(plan.Notes, fmt.Sprintf("The existing Robot rules on %s %s", fleet.JoinTruncated(names, 5), replaced))
 	}
 	return nil
 }

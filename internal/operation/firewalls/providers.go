@@ -73,7 +73,7 @@ func (o *Operations) compareProviderFirewalls(ctx context.Context, plan Plan) (a
 		kept[m.ID] = f.IsOn() && f.Record.ClusterID == plan.Cluster.ID
 		f.InEffect = !f.IsOn() && f.Record.Revision == 0 || kept[m.ID] && f.Record.Change == nil && f.Record.Hash == f.Hash
 		if kept[m.ID] && len(f.Record.Others) > 0 {
-			f.Notes = append(slices.Clip(f.Notes), "Cloud firewalls add up. What these open is open too, unless Talos closes it: "+fleet.JoinTruncated(f.Record.Others, 4)+".")
+			f.Notes = append(slices.Clip(f.Notes), "Cloud firewalls are additive. These may open more ports, unless Talos closes them: "+fleet.JoinTruncated(f.Record.Others, 4)+".")
 		}
 		all = append(all, f)
 	}

@@ -114,7 +114,7 @@ func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall
 		return err
 	}
 	if r.State == client.FirewallRefused {
-		r.Summary = "on, but the settings are refused, so the nodes keep the rules that they have"
+		r.Summary = "on, but the settings are invalid, so the nodes keep their current rules"
 		return nil
 	}
 
@@ -128,8 +128,8 @@ func (o *Operations) addFirewallProgress(ctx context.Context, r *client.Firewall
 		}
 	}
 	if len(inherited) > 0 {
-		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: inherited, Says: "The rules of an earlier manager still run on " +
-			fleet.JoinTruncated(inherited, namedNodes) + ", and admit no new node. Turn the firewall on to replace them."})
+		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: inherited, Says: "A previous manager's rules are still active on " +
+			fleet.JoinTruncated(inherited, namedNodes) + ", and block new nodes. Enable the firewall to replace them."})
 	}
 	if len(behind) > 0 {
 		r.Nodes = append(r.Nodes, client.FirewallNodes{Servers: behind, Says: "Not updated yet: " + fleet.JoinTruncated(behind, namedNodes) + "."})
@@ -162,7 +162,7 @@ func firewallServices(plan firewall.Plan) (rows []client.FirewallService) {
 			rows = append(rows, row(s, onWorkers))
 		}
 	}
-	return append(rows, client.FirewallService{Name: "SSH and all else", On: onAllNodes, From: "closed"})
+	return append(rows, client.FirewallService{Name: "SSH and other ports", On: onAllNodes, From: "closed"})
 }
 
 func managerNetworks(m firewall.Manager) (all []string) {
@@ -184,7 +184,7 @@ func unfilteredNodes(plan Plan) (groups []client.FirewallNodes) {
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		says := fmt.Sprintf("Talos filters nothing on %s: %s.", fleet.JoinTruncated(byReason[reason], namedNodes), reason)
+		says := fmt.Sprintf("Talos does not filter traffic on %s: %s.", fleet.JoinTruncated(byReason[reason], namedNodes), reason)
 		groups = append(groups, client.FirewallNodes{Servers: byReason[reason], Unfiltered: true, Reason: reason, Says: says})
 	}
 	return groups
@@ -206,17 +206,17 @@ func firewallNotes(plan Plan) []string {
 
 	notes := slices.Clone(plan.Notes)
 	if plan.IsOn() && len(foreign) > 0 {
-		notes = append(notes, "Nodes that the manager has not taken over are let in, but get none of Talos' rules: "+fleet.JoinTruncated(foreign, namedNodes)+".")
+		notes = append(notes, "Nodes that are not adopted are allowed in, but get no Talos rules: "+fleet.JoinTruncated(foreign, namedNodes)+".")
 	}
 	if plan.IsOn() && len(patched) > 0 {
-		notes = append(notes, "Patches have rules of their own, which may open more ports, on "+fleet.JoinTruncated(patched, namedNodes)+".")
+		notes = append(notes, "Patches add custom rules, which may open more ports, on "+fleet.JoinTruncated(patched, namedNodes)+".")
 	}
 	return notes
 }
 
 // groupProviderFirewalls returns each set of rules once, with its servers.
 func groupProviderFirewalls(all []ProviderFirewall) (groups []client.ProviderFirewall) {
-	providers := map[fleet.Provider]string{fleet.HetznerRobot: "Robot's firewall", fleet.HetznerCloud: "The Cloud's firewall"}
+	providers := map[fleet.Provider]string{fleet.HetznerRobot: "Robot firewall", fleet.HetznerCloud: "Cloud firewall"}
 	roles := map[fleet.Role]string{fleet.ControlPlane: onControlPlanes, fleet.Worker: onWorkers}
 	for _, f := range all {
 		if !f.IsOn() {

@@ -30,7 +30,7 @@ func publishedPortWarnings(plan Plan) (warnings []client.FirewallWarning) {
 	}
 	for i, owner := range slices.Sorted(maps.Keys(closed)) {
 		if i == namedPublishers {
-			return append(warnings, client.FirewallWarning{Text: fmt.Sprintf("Ports of more services and pods are closed: %d.", len(closed)-i)})
+			return append(warnings, client.FirewallWarning{Text: fmt.Sprintf("More services and pods with closed ports: %d.", len(closed)-i)})
 		}
 		warnings = append(warnings, publisherWarning(owner, closed[owner], taken))
 	}
@@ -78,14 +78,14 @@ func accessWarnings(plan Plan) (warnings []client.FirewallWarning) {
 	}
 
 	if len(s.Kubernetes) > 0 {
-		warn("kubectl stops working outside the manager's computer and the networks for the Kubernetes API.")
+		warn("kubectl will only work from the manager's host and the Kubernetes API CIDRs.")
 	}
 	if len(s.Talos) > 0 {
 		return warnings
 	}
-	warn("talosctl stops working on people's own computers, unless the networks for Talos' API name them.")
+	warn("talosctl stops working on users' machines, unless the Talos API CIDRs include them.")
 	if len(manager) == 1 && plan.Facts.Manager.Networks[0].IsSingleIP() {
-		warn("If the manager loses %s, its only address, nobody reaches Talos' API. Name a second network for Talos' API as a way back in.", manager[0])
+		warn("If the manager loses %s, its only address, the Talos API is unreachable. Add a second Talos API CIDR as a fallback.", manager[0])
 	}
 	return warnings
 }

@@ -58,7 +58,7 @@ func (o *Operations) Preview(ctx context.Context, clusterRef string, settings fl
 		return plan, err
 	}
 	if publishedErr != nil {
-		plan.Notes = append(plan.Notes, "Kubernetes has not listed its services and pods, so ports that they publish may be closed without a warning.")
+		plan.Notes = append(plan.Notes, "Kubernetes did not list its services and pods, so ports that they publish may be closed without a warning.")
 	}
 	if err := o.CheckPlan(ctx, plan); err != nil {
 		return plan, err
@@ -69,8 +69,8 @@ func (o *Operations) Preview(ctx context.Context, clusterRef string, settings fl
 
 // unknownNetworkError returns the refusal to switch a firewall on without knowing the cluster's CNI and nodes.
 func unknownNetworkError(c fleet.Cluster, err error) error {
-	return fleet.Errorf(fleet.Refused, "Kubernetes does not say which CNI and which nodes %s has, so the firewall could cut them off: %w", c.Name, err).
-		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the nodes: %s", fleet.Command("cluster health", c.Name))
+	return fleet.Errorf(fleet.Refused, "Kubernetes did not report the CNI and nodes of %s, so the firewall could cut them off: %w", c.Name, err).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("check the nodes: %s", fleet.Command("cluster health", c.Name))
 }
 
 // CheckPlan refuses a plan that would shut the manager out, or that a provider cannot hold.
@@ -94,6 +94,6 @@ func (o *Operations) CheckPlan(ctx context.Context, plan Plan) error {
 
 // shutOutError returns the refusal of settings that do not name an address of the manager.
 func shutOutError(c fleet.Cluster, address string) error {
-	return fleet.Errorf(fleet.Refused, "the manager would shut itself out of %s: nodes see it at %s, and the settings name other networks for it", c.Name, address).
-		WithHint("add that address to them, or have it measured: %s", fleet.Command("cluster firewall", c.Name, "on", "--manager-cidr", "measured"))
+	return fleet.Errorf(fleet.Refused, "the manager would lock itself out of %s: nodes see it at %s, which is outside the manager CIDRs", c.Name, address).
+		WithHint("add that address to them, or detect it automatically: %s", fleet.Command("cluster firewall", c.Name, "on", "--manager-cidr", "measured"))
 }

@@ -17,7 +17,7 @@ func unstableAddressReason(local netip.Addr) string {
 	case runtime.GOOS != "linux":
 		return "it runs on a personal computer, whose address changes"
 	case local.Is6() && hasSibling(local):
-		return "its host has several IPv6 addresses, and may change between them"
+		return "its host has several IPv6 addresses and may switch between them"
 	}
 	return ""
 }

@@ -88,7 +88,7 @@ func (o *Operations) observeForFirewall(ctx context.Context, run *workflow.Run, 
 	case record.Ingress.ControlPlanes.Hash == "":
 		return unknownNetworkError(c, err)
 	default:
-		run.Log(ctx, "Kubernetes does not answer, so the CNI and the nodes count as they were last seen")
+		run.Log(ctx, "Kubernetes is unreachable: using the last known CNI and nodes")
 	}
 	if err := o.MeasureManager(ctx, c); err != nil {
 		return err
@@ -125,12 +125,12 @@ func (o *Operations) reportFirewall(ctx context.Context, run *workflow.Run) erro
 		run.Warn(ctx, "%s", note)
 	}
 	if len(behind) > 0 {
-		run.Warn(ctx, "these get their rules as soon as they answer: %s", fleet.JoinTruncated(behind, 5))
+		run.Warn(ctx, "these nodes get their rules once they are reachable: %s", fleet.JoinTruncated(behind, 5))
 	}
 	if plan.IsOn() {
-		run.Log(ctx, "the firewall of %s is on. To see its ports: %s", plan.Cluster.Name, fleet.Command("cluster firewall", plan.Cluster.Name))
+		run.Log(ctx, "the firewall of %s is enabled. To see its ports: %s", plan.Cluster.Name, fleet.Command("cluster firewall", plan.Cluster.Name))
 	} else {
-		run.Log(ctx, "the firewall of %s is off", plan.Cluster.Name)
+		run.Log(ctx, "the firewall of %s is disabled", plan.Cluster.Name)
 	}
 	return nil
 }

@@ -153,13 +153,13 @@ func (u *ingressUpdate) updateBatch(ctx context.Context, batch []Member, onTrial
 
 // silentNodePause waits for a healthy node. Without the new rules it would shut out a node that joins.
 func (u *ingressUpdate) silentNodePause(m Member, err error) error {
-	hint := fleet.Advicef("look at the nodes: %s. Repair that one, or switch it off: one that is down is left out. Then: %s",
+	hint := fleet.Advicef("check the nodes: %s. Repair this one, or power it off so that it is skipped. Then: %s",
 		fleet.Command("cluster health", u.plan.Cluster.Name), operation.RetryCommand(u.run))
 	if address := u.plan.Lockout(); address.IsValid() { // another replica may still reach it
 		err = lockoutError(address)
 		hint = fleet.AdviceOf(err)
 	}
-	return u.WaitAtMost("Talos on "+m.Name+" to take its rules ("+talos.ErrorText(err)+")",
+	return u.WaitAtMost("Talos on "+m.Name+" to accept its rules ("+talos.ErrorText(err)+")",
 		ingressPollInterval, ingressNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: m.Address(), Servers: []string{m.Name}}).
 		WithHint("%s", hint)

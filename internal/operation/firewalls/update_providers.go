@@ -150,7 +150,7 @@ func (o *Operations) beginChange(ctx context.Context, run *workflow.Run, batch [
 		record, state := g.Records[i], states[f.Member.ProviderID]
 		if record.Revision == 0 && g.IsRobot() {
 			if record.Original = state.Firewall; isPeoplesFirewall(state.Firewall) {
-				run.Warn(ctx, "%s has rules of its own at Robot. They are replaced, and come back when the firewall is switched off", f.Member.Name)
+				run.Warn(ctx, "%s has existing Robot rules. They are replaced, and restored when the firewall is disabled", f.Member.Name)
 			} else if state.On { // a manager's, whose record is lost
 				record.Original = provider.Firewall{}
 			}
@@ -191,9 +191,9 @@ func (o *Operations) finishChange(ctx context.Context, run *workflow.Run, c flee
 			continue
 		}
 		if answers {
-			run.Log(ctx, "%s has its rules at the provider, and answers a new connection", g.Servers[i].Name)
+			run.Log(ctx, "%s has its provider rules and accepts new connections", g.Servers[i].Name)
 		} else {
-			run.Log(ctx, "%s has its rules at the provider. It did not answer before, so they are untested", g.Servers[i].Name)
+			run.Log(ctx, "%s has its provider rules. They are untested, because it was already unreachable", g.Servers[i].Name)
 		}
 		record.Hash, record.Change, record.CheckedAt = hash, nil, o.Now()
 		if err := o.Store.SaveProviderFirewall(ctx, &record); err != nil {
@@ -227,7 +227,7 @@ func (o *Operations) sendChange(ctx context.Context, g providerGroup) error {
 func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fleet.Cluster, silent []ProviderFirewall) error {
 	g, change := groupOf(silent, c.ID), silent[0].Record.Change
 	if o.Now().Sub(change.InEffectAt) < o.PacedTimeout(answerTimeout) || g.IsRobot() && o.Now().Sub(change.BegunAt) < o.Paced(robotEffectDelay+answerTimeout) {
-		return o.Wait(g.Names()+" to answer a new connection", answerPollInterval)
+		return o.Wait(g.Names()+" to accept a new connection", answerPollInterval)
 	}
 
 	hash := change.New.Hash()
@@ -237,9 +237,9 @@ func (o *Operations) handleSilence(ctx context.Context, run *workflow.Run, c fle
 	}
 	for _, f := range silent {
 		if isBusy := f.Record.Change.Busy || f.Member.Operation.ID != ""; !isBusy || tried[f.Member.ID] == hash {
-			return fleet.Errorf(fleet.Refused, "%s answered before the provider's firewall changed, and takes no new connection since. The old rules are sent again, and no other server gets the new ones", g.Names()).
+			return fleet.Errorf(fleet.Refused, "%s stopped accepting connections after the provider firewall changed. The old rules are being restored, and no other server gets the new ones", g.Names()).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: f.Member.Address(), Servers: []string{f.Member.Name}}).
-				WithHint("if the server was restarting: %s. Otherwise use only Talos' rules: %s", operation.RetryCommand(run), fleet.Command("cluster firewall", c.Name, "on", "--talos-only"))
+				WithHint("if the server was restarting: %s. Otherwise use only the Talos firewall: %s", operation.RetryCommand(run), fleet.Command("cluster firewall", c.Name, "on", "--talos-only"))
 		}
 		tried[f.Member.ID] = hash
 	}

@@ -37,7 +37,7 @@ func (u *ingressUpdate) updateNode(ctx context.Context, m Member, onTrial bool) 
 	if _, trying, err := u.ActiveTrial(ctx, m.ID); err != nil {
 		return err
 	} else if trying || u.isBusy(m.ID) {
-		return u.Wait("another change of "+m.Name+" to end", ingressPollInterval)
+		return u.Wait("another change to "+m.Name+" to finish", ingressPollInterval)
 	}
 	node, err := u.ConnectWith(ctx, &u.plan.Cluster, m.Server)
 	if err != nil {
@@ -115,7 +115,7 @@ func (c ingressChange) checkSurvivesRollback(ctx context.Context) error {
 	if err != nil || !boot.CanRollBack {
 		return err
 	}
-	return fleet.Errorf(fleet.Unavailable, "it may still go back to its previous Talos")
+	return fleet.Errorf(fleet.Unavailable, "it may still roll back to its previous Talos version")
 }
 
 // checkManagerAllowed asks the node for the manager's address, and stops before rules that leave it out.
@@ -162,7 +162,7 @@ func (u *ingressUpdate) tryRules(ctx context.Context, m Member, c ingressChange)
 	if err := c.apply(ctx, c.boots, mode); err != nil {
 		return err
 	}
-	u.run.Log(ctx, "%s has tried its rules, answers a new connection, and keeps them", m.Name)
+	u.run.Log(ctx, "%s accepts new connections in try mode and keeps its rules", m.Name)
 	return u.ClearTrial(ctx, m.ID)
 }
 
@@ -188,9 +188,9 @@ func (u *ingressUpdate) connectAnew(ctx context.Context, m Member, c ingressChan
 		return u.WaitAtMost(m.Name+" to try its rules again", ingressPollInterval, ingressNodeTimeout)
 	}
 
-	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new rules, so no other node gets them. From Talos v1.10 on, it takes them back by itself", m.Name).
+	return fleet.Errorf(fleet.Refused, "%s accepted no connection with its new rules, so no other node gets them. Talos v1.10 and later reverts them automatically", m.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: m.Address(), Servers: []string{m.Name}}).
-		WithHint("if the manager's address changes between connections, leave Talos' API open: %s", fleet.Command("cluster firewall", u.plan.Cluster.Name, "on", "--manager-cidr", firewall.WordEverywhere))
+		WithHint("if the manager's address changes between connections, leave the Talos API open: %s", fleet.Command("cluster firewall", u.plan.Cluster.Name, "on", "--manager-cidr", firewall.WordEverywhere))
 }
 
 func (u *ingressUpdate) readRunningConfig(ctx context.Context, s fleet.Server) (running []byte, err error) {

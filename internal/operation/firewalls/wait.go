@@ -43,7 +43,7 @@ func (o *Operations) WaitForUpdate(ctx context.Context, run *workflow.Run, clust
 
 	hasStopped := last.State != fleet.Succeeded && last.FinishedAt.After(run.StepStarted())
 	if run.Operation().Kind == verb.Rescue.Kind && (hasStopped || o.Now().Sub(run.StepStarted()) > o.Paced(rescuePatience)) {
-		run.Warn(ctx, "the update of the cluster's firewall has not finished, so the provider's firewall may still close SSH")
+		run.Warn(ctx, "the cluster's firewall update has not finished, so the provider firewall may still block SSH")
 		return nil
 	}
 
@@ -52,16 +52,16 @@ func (o *Operations) WaitForUpdate(ctx context.Context, run *workflow.Run, clust
 			return err
 		}
 		if hasStopped {
-			return fleet.Errorf(fleet.Refused, "the firewall of the cluster must change first, and its update has stopped").
+			return fleet.Errorf(fleet.Refused, "the cluster's firewall must change first, but its update has stopped").
 				WithHint("see why: %s. When that is fixed: %s", fleet.Command("operation show", last.ID), operation.RetryCommand(run))
 		}
 		if _, err := o.StartUpdate(ctx, run.Operation().Actor, clusterID); err != nil {
 			return err
 		}
 	}
-	reason := "the firewall of the cluster to be updated"
+	reason := "the cluster's firewall update"
 	if last.State == fleet.Waiting {
-		reason += ", which waits for " + last.WaitingFor
+		reason += ", which is waiting for " + last.WaitingFor
 	}
 	return o.Wait(reason, operation.ChildPollInterval)
 }

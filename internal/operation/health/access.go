@@ -27,8 +27,8 @@ func accessFaults(ctx context.Context, r *operation.Runner, cluster fleet.Cluste
 		}
 		all = append(all, fleet.Fault{
 			Check:  fmt.Sprintf("%s %s of %s as %s", fleet.FaultAccess, g.API, g.Holder, strings.Join(g.Roles, ", ")),
-			Reason: fmt.Sprintf("the %sconfig of %s ends on %s", map[fleet.API]string{fleet.TalosAPI: "talos", fleet.KubernetesAPI: "kube"}[g.API], g.Holder, g.ExpiresAt.UTC().Format(time.DateOnly)),
-			Hint:   fleet.Advicef("put a new certificate into the file that %s has: %s", g.Holder, fleet.Command("cluster access", "renew", cluster.Name, "FILE")),
+			Reason: fmt.Sprintf("the %sconfig of %s expires on %s", map[fleet.API]string{fleet.TalosAPI: "talos", fleet.KubernetesAPI: "kube"}[g.API], g.Holder, g.ExpiresAt.UTC().Format(time.DateOnly)),
+			Hint:   fleet.Advicef("renew the certificate in the file that %s uses: %s", g.Holder, fleet.Command("cluster access", "renew", cluster.Name, "FILE")),
 		})
 	}
 

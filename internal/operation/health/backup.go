@@ -25,13 +25,13 @@ func backupFaults(ctx context.Context, r *operation.Runner, c fleet.Cluster) ([]
 	}
 	var all []fleet.Fault
 	if fleet.Elapsed(r.Now(), last) >= 2*p.Interval {
-		why := "there is no backup of it yet"
+		why := "it has no backup yet"
 		if !last.IsZero() {
-			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
+			why = fmt.Sprintf("its last backup is from %s, but one is scheduled every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
 		}
 		all = append(all, fleet.Fault{
 			Check: fleet.FaultBackup, Reason: why, Detail: fleet.FaultDetail{Code: fleet.BackupOverdue, At: last},
-			Hint: fleet.Advicef("try it, and see what goes wrong: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait")),
+			Hint: fleet.Advicef("run one to see why: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait")),
 		})
 	}
 	if last.IsZero() {
@@ -41,7 +41,7 @@ func backupFaults(ctx context.Context, r *operation.Runner, c fleet.Cluster) ([]
 	if why, detail := drillProblem(c, drills, r.Now()); err == nil && why != "" {
 		all = append(all, fleet.Fault{
 			Check: fleet.FaultBackup + " drill", Reason: why, Detail: detail,
-			Hint: fleet.Advicef("on a machine that has the key of the backups: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),
+			Hint: fleet.Advicef("on a machine with the backup key: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),
 		})
 	}
 	return all, err
@@ -53,7 +53,7 @@ func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string,
 	passed := c.BootstrappedAt
 	for _, d := range drills {
 		if d.Result == fleet.DrillFailed {
-			return fmt.Sprintf("its restore test of %s has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
+			return fmt.Sprintf("its restore test on %s failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
 				fleet.FaultDetail{Code: fleet.RestoreTestFailed, At: d.At, Text: d.Reason}
 		}
 		if d.Result == fleet.DrillPassed {
@@ -65,7 +65,7 @@ func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string,
 	case fleet.Elapsed(now, passed) < maxDrillAge:
 		return "", fleet.FaultDetail{}
 	case passed.Equal(c.BootstrappedAt):
-		return "no restore test has ever shown whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
+		return "its backups have never passed a restore test", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
 	}
-	return "no restore test has shown since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
+	return "its backups have not passed a restore test since " + passed.UTC().Format(time.DateOnly), fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
 }

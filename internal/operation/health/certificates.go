@@ -23,7 +23,7 @@ type servedCertificate struct {
 
 func servedCertificates() []servedCertificate {
 	talosHint := func(_ string, n operation.NodeReport) fleet.Advice {
-		return fleet.Advicef("Talos renews it by itself, unless its clock is wrong or it cannot reach the control planes: %s", fleet.ExternalCommand("talosctl -n %s logs apid", n.Server.Address()))
+		return fleet.Advicef("Talos renews it automatically, unless its clock is wrong or it cannot reach the control planes: %s", fleet.ExternalCommand("talosctl -n %s logs apid", n.Server.Address()))
 	}
 	return []servedCertificate{
 		{"50000", false, 6 * time.Hour, "Talos", talosHint},
@@ -54,7 +54,7 @@ func certificateFaults(ctx context.Context, r *operation.Runner, report ClusterR
 			if left := until.Sub(r.Now()); known && left < c.warnBefore {
 				found[i] = append(found[i], fleet.Fault{
 					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.warnBefore/4,
-					Reason: fmt.Sprintf("the certificate of %s on it expires on %s: clients then refuse it", c.service, until.UTC().Format("2006-01-02 15:04")),
+					Reason: fmt.Sprintf("its certificate for %s expires on %s: clients will then reject it", c.service, until.UTC().Format("2006-01-02 15:04")),
 					Hint:   c.hint(report.Cluster, *n),
 					Detail: fleet.FaultDetail{Code: fleet.CertExpiring, Name: c.service, At: until},
 				})

@@ -101,15 +101,15 @@ func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 		all = append(all, fleet.Fault{ServerID: m.ServerID, Node: m.Name(), Check: fleet.FaultDatabase + " " + what, Reason: why, Hint: hint})
 	}
 	if m.Size >= etcdWarnBytes {
-		add("size", fmt.Sprintf("the database of its etcd has %.1f GB. At 2.1 GB it takes no writes any more, unless its config says otherwise", float64(m.Size)/1e9),
-			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", r.Cluster)))
+		add("size", fmt.Sprintf("its etcd database is %.1f GB. By default, etcd rejects writes at 2.1 GB", float64(m.Size)/1e9),
+			fleet.Advicef("free up space: %s", fleet.Command("etcd defragment", r.Cluster)))
 		all[len(all)-1].Detail = fleet.FaultDetail{Code: fleet.DatabaseLarge, Size: m.Size, InUse: m.InUse}
 	}
 	if m.IsLagging() {
-		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", r.Cluster)))
+		add("lag", fmt.Sprintf("its etcd is %d changes behind", m.Behind), fleet.Advicef("if this persists, its disk or network is slow: %s", fleet.Command("etcd status", r.Cluster)))
 	}
 	for _, kind := range m.Alarms {
-		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("see what that means: %s", fleet.Command("etcd alarms", r.Cluster)))
+		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("for details: %s", fleet.Command("etcd alarms", r.Cluster)))
 		all[len(all)-1].Urgent = true
 		if kind == "NOSPACE" {
 			all[len(all)-1].Detail.Code = fleet.DatabaseFull
@@ -128,7 +128,7 @@ func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, er
 		if left := ca.NotAfter.Sub(now); left < caExpiryWarning {
 			all = append(all, fleet.Fault{
 				Check: fleet.FaultCertificate + " " + ca.Component, Urgent: left < caExpiryUrgent,
-				Reason: fmt.Sprintf("the certificate authority of %s expires on %s: nothing that it has signed is trusted then", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
+				Reason: fmt.Sprintf("the CA of %s expires on %s, which invalidates all certificates that it has signed", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
 				Hint:   caRenewalHint(cluster, ca.Component),
 				Detail: fleet.FaultDetail{Code: fleet.CAExpiring, Name: ca.Component, At: ca.NotAfter},
 			})
@@ -142,5 +142,5 @@ func caRenewalHint(cluster fleet.Cluster, api string) fleet.Advice {
 	case "Talos", "Kubernetes":
 		return fleet.Advicef("rotate it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(api)))
 	}
-	return fleet.Advicef("move to a new cluster before that day: Talos %s cannot rotate this one while the cluster runs", cluster.TalosVersion)
+	return fleet.Advicef("migrate to a new cluster before then: Talos %s cannot rotate this CA in a running cluster", cluster.TalosVersion)
 }

@@ -52,9 +52,9 @@ func clockOffset(ctx context.Context, r *operation.Runner, cluster fleet.Cluster
 }
 
 func clockFault(s fleet.Server, offset time.Duration) fleet.Fault {
-	effect := "ahead of the manager's: certificates end there too early"
+	effect := "ahead of the manager's: it treats certificates as expired too early"
 	if offset < 0 {
-		effect = fmt.Sprintf("behind the manager's: from %s on, it refuses new certificates", fleet.FormatDuration(fleet.MaxClockSkew))
+		effect = fmt.Sprintf("behind the manager's: at %s or more, it rejects new certificates", fleet.FormatDuration(fleet.MaxClockSkew))
 	}
 	return fleet.Fault{
 		ServerID: s.ID, Node: s.Hostname(), Check: fleet.FaultClock,

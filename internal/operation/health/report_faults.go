@@ -70,7 +70,7 @@ func (r ClusterReport) Problems() (all []string) {
 func (r ClusterReport) Faults() []fleet.Fault {
 	all := append(r.lostServerFaults(), r.etcdFaults()...)
 	if r.Kubernetes.Problem != "" {
-		fault := r.urgentFault(fleet.FaultAPI, r.Kubernetes.Problem, fleet.Advicef("look at its control planes: %s", fleet.Command("etcd status", r.Cluster)))
+		fault := r.urgentFault(fleet.FaultAPI, r.Kubernetes.Problem, fleet.Advicef("check its control planes: %s", fleet.Command("etcd status", r.Cluster)))
 		if r.lacksQuorum() { // with a quorum, the API should answer regardless
 			fault.CausedBy = r.downVoterServerIDs()
 		}
@@ -78,7 +78,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	}
 	if r.Kubernetes.EndpointProblem != "" {
 		fault := r.urgentFault(fleet.FaultEndpoint, r.Kubernetes.EndpointProblem,
-			fleet.Advicef("give it another one: %s", fleet.Command("cluster endpoint", r.Cluster, "https://HOST:6443")))
+			fleet.Advicef("set another endpoint: %s", fleet.Command("cluster endpoint", r.Cluster, "https://HOST:6443")))
 		if r.Kubernetes.endpointServerID != "" {
 			fault.CausedBy = []string{r.Kubernetes.endpointServerID}
 		}
@@ -86,8 +86,8 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	}
 	all = append(all, r.manifests.faults...)
 	if r.areControlPlanesFirewalled() {
-		fault := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
-			fleet.Advicef("see whether a firewall blocks the manager, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
+		fault := r.urgentFault(fleet.FaultTalos, "the Talos API (port 50000) is unreachable on the control planes, although Kubernetes responds",
+			fleet.Advicef("check whether a firewall blocks the manager, then refresh: %s", fleet.Command("cluster health", r.Cluster)))
 		fault.Urgent, fault.Detail.Code = false, fleet.Firewalled
 		all = append(all, fault)
 	}
@@ -97,7 +97,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	}
 	for _, n := range r.Kubernetes.Nodes {
 		if !n.Ready {
-			fault := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
+			fault := r.urgentFault(fleet.FaultNode, "Kubernetes reports it as not Ready: "+n.Reason, fleet.Advicef("check the node: %s", fleet.Command("cluster health", r.Cluster)))
 			fault.Node, fault.ServerID = n.Name, n.ServerID
 			if n.AwaitsCNI() {
 				fault.Detail.Code, fault.Hint = fleet.NoCNI, operation.InstallCNIHint(r.Cluster)
@@ -139,25 +139,25 @@ func (r ClusterReport) nodeFaults(n operation.NodeReport) (all []fleet.Fault) {
 		all = append(all, fault)
 	}
 	name, talosctlHint := n.Server.Ref(), func(what string) fleet.Advice {
-		return fleet.Advicef("ask the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
+		return fleet.Advicef("check the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
 	}
 
 	switch {
 	case n.Problem == "" || n.Skipped || r.isFirewalled(n) && r.areControlPlanesFirewalled(): // healthy, unknown, or reported for the whole cluster
 	case n.Server.IsLost():
-		add(fleet.FaultTalos, "it was given up as lost", fleet.Advicef("replace it: %s. Without one: %s",
+		add(fleet.FaultTalos, "it was declared lost", fleet.Advicef("replace it: %s. Or remove it: %s",
 			fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost")))
 	case r.isFirewalled(n):
 		add(fleet.FaultTalos, n.Problem,
-			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
+			fleet.Advicef("Kubernetes reports it as Ready: check whether a firewall blocks port 50000: %s", fleet.Command("server show", name)))
 		all[0].Urgent, all[0].Detail.Code = false, fleet.Firewalled
 	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n operation.NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
-		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall blocks the manager, before you reboot a server: %s", fleet.Command("server show", name)))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("its whole cluster is unreachable: before you reboot a server, check whether a firewall blocks the manager: %s", fleet.Command("server show", name)))
 		all[0].Detail.Code = fleet.CutOff
 	case n.Server.Provider == fleet.Manual:
-		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen: %s", fleet.Command("server show", name)))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("check the server's screen: %s", fleet.Command("server show", name)))
 	default:
-		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", name, "--hard")))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("check the server's screen, and force a reboot: %s", fleet.Command("server reboot", name, "--hard")))
 	}
 	if len(all) > 0 && n.OtherCluster {
 		all[0].Detail.Code = fleet.OtherCluster
@@ -166,7 +166,7 @@ func (r ClusterReport) nodeFaults(n operation.NodeReport) (all []fleet.Fault) {
 		all[0].CausedBy = r.downVoterServerIDs()
 	}
 	if n.Joining && !r.joinedRecently(n) {
-		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("let it join again: %s", fleet.Command("server renew-etcd", name)))
+		add(fleet.FaultVote, "it is stuck as an etcd learner, which blocks other members from joining", fleet.Advicef("rejoin it: %s", fleet.Command("server renew-etcd", name)))
 	}
 	for _, service := range n.UnhealthyServices {
 		id, state, _ := strings.Cut(service, ": ")
@@ -187,8 +187,8 @@ func (r ClusterReport) nodeFaults(n operation.NodeReport) (all []fleet.Fault) {
 		add(fleet.FaultDiagnostic, strings.Join(diagnostics, "; "), talosctlHint("dmesg"))
 	}
 	if r.KubeNodeOf(n.Server.ID) == nil && r.Kubernetes.Problem == "" {
-		add(fleet.FaultNode, "Kubernetes has no node of its name", // also after an etcd restore: a kubelet registers only at startup
-			fleet.Advicef("have its kubelet register again: %s. If that does not help, %s", fleet.Command("node service", name, "restart", "kubelet"), talosctlHint("logs kubelet")))
+		add(fleet.FaultNode, "Kubernetes has no node with its name", // also after an etcd restore: a kubelet registers only at startup
+			fleet.Advicef("make its kubelet register again: %s. If that does not help, %s", fleet.Command("node service", name, "restart", "kubelet"), talosctlHint("logs kubelet")))
 		all[len(all)-1].Detail.Code = fleet.NotRegistered
 	}
 	return all
@@ -203,17 +203,17 @@ func (r ClusterReport) Notes() (all []string) {
 	for _, n := range r.Nodes {
 		name := n.Server.Hostname()
 		if n.Joining && r.joinedRecently(n) {
-			all = append(all, name+" is joining etcd: it has no vote yet, which takes up to a minute")
+			all = append(all, name+" is joining etcd as a learner, which takes up to a minute")
 		}
 		if n.Talos != "" && r.Talos != "" && n.Talos != r.Talos {
-			all = append(all, fmt.Sprintf("%s runs Talos %s, the cluster %s", name, n.Talos, r.Talos))
+			all = append(all, fmt.Sprintf("%s runs Talos %s, but the cluster version is %s", name, n.Talos, r.Talos))
 		}
 	}
 	for _, n := range r.Kubernetes.Nodes {
 		if n.Cordoned && n.CordonedByOperation != "" {
-			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Command("operation show", n.CordonedByOperation)))
+			all = append(all, fmt.Sprintf("%s is cordoned by an operation (%s)", n.Name, fleet.Command("operation show", n.CordonedByOperation)))
 		} else if n.Cordoned {
-			all = append(all, n.Name+" takes no new pods: it is cordoned ("+r.uncordonCommand(n).Command+")")
+			all = append(all, n.Name+" is cordoned and accepts no new pods ("+r.uncordonCommand(n).Command+")")
 		}
 	}
 	return all
@@ -232,21 +232,21 @@ func (r ClusterReport) etcdFaults() []fleet.Fault {
 		fault.CausedBy = r.downVoterServerIDs()
 		return []fleet.Fault{fault}
 	}
-	statusHint := fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", r.Cluster))
+	statusHint := fleet.Advicef("check the members: %s", fleet.Command("etcd status", r.Cluster))
 	switch h := r.EtcdHealth(); {
 	case h.Voters == 0 && (len(r.Nodes) == 0 || r.areControlPlanesFirewalled()):
 		return nil // nothing runs yet, or other faults report it as unreachable
 	case h.Voters == 0:
 		return newFault("no control plane listed the members", statusHint)
 	case h.Split:
-		return newFault("control planes list different members, it may be split; restore none of them before you know why", statusHint)
+		return newFault("control planes list different members, so it may be split; find the cause before you restore any of them", statusHint)
 	case h.Running < h.Quorum:
-		all := newFault(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
-			fleet.Advicef("bring one back that is missing. If none comes back: %s", fleet.Command("cluster recover", r.Cluster)))
+		all := newFault(fmt.Sprintf("no quorum, %d of %d members are running and %d are needed", h.Running, h.Voters, h.Quorum),
+			fleet.Advicef("bring back a missing member. If none comes back: %s", fleet.Command("cluster recover", r.Cluster)))
 		all[0].Detail.Code = fleet.NoQuorum
 		return all
 	case h.Running < h.Voters:
-		return newFault(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), statusHint)
+		return newFault(fmt.Sprintf("%d of %d members are running", h.Running, h.Voters), statusHint)
 	}
 	return nil
 }

@@ -18,9 +18,9 @@ func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
 		}
 		hint := operation.SwitchOffHint(s.Server)
 		if s.IsNode() {
-			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Ref()))
+			hint = fleet.Advicef("%s. Or rejoin it to the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Ref()))
 		}
-		fault := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
+		fault := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was declared lost but is running again: %s", s.Name, s.Harm), hint)
 		fault.ServerID, fault.Detail = s.ID, fleet.FaultDetail{Code: fleet.LostServerRuns, Name: s.Name, Text: s.Harm}
 		all = append(all, fault)
 	}
@@ -44,8 +44,8 @@ func (r ClusterReport) hijackedNodeFaults(owner fleet.Server) []fleet.Fault {
 			continue
 		}
 		fault := r.urgentFault(fleet.FaultAddress,
-			fmt.Sprintf("Kubernetes has it at %s, which is the address of lost server %s, not of %s", node.addresses[i], s.Name, owner.Name),
-			fleet.Advicef("see that %s is off. Then: %s", s.Name, fleet.Command("node service", owner.Ref(), "restart", "kubelet")))
+			fmt.Sprintf("Kubernetes lists it at %s, which is the address of lost server %s, not of %s", node.addresses[i], s.Name, owner.Name),
+			fleet.Advicef("make sure that %s is powered off. Then: %s", s.Name, fleet.Command("node service", owner.Ref(), "restart", "kubelet")))
 		fault.Node, fault.ServerID = node.Name, owner.ID
 		return []fleet.Fault{fault}
 	}

@@ -88,7 +88,7 @@ func unapprovedCSRFaults(ctx context.Context, r *operation.Runner, cluster fleet
 	reported := map[string]bool{}
 	for _, csr := range pending {
 		s, ours := servers[csr.Node]
-		why := "is of no server that runs as a node here"
+		why := "does not come from a known node"
 		if ours {
 			why = csr.RejectReason(recordedAddresses(s))
 		}
@@ -98,8 +98,8 @@ func unapprovedCSRFaults(ctx context.Context, r *operation.Runner, cluster fleet
 		reported[csr.Node] = true
 		all = append(all, fleet.Fault{
 			ServerID: s.ID, Node: csr.Node, Check: unapprovedCSRCheck,
-			Reason: "the serving certificate of its kubelet is not approved, and logs of its pods may fail: the request " + why,
-			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", csr.Name)),
+			Reason: "its kubelet serving certificate is not approved, so pod logs may fail: the request " + why,
+			Hint:   fleet.Advicef("if the request is legitimate: %s", fleet.ExternalCommand("kubectl certificate approve %s", csr.Name)),
 		})
 	}
 	return all, true, nil

@@ -47,16 +47,16 @@ func (o *Operations) CheckPublicAddress(ctx context.Context) []client.AddressChe
 }
 
 func checkScheme(u *url.URL) client.AddressCheck {
-	c := client.AddressCheck{What: "It is an HTTPS address"}
+	c := client.AddressCheck{What: "It uses HTTPS"}
 	if u.Scheme != "https" {
-		c.Warning, c.Problem, c.Hint = true, "it is plain HTTP: anyone on the network path can read the configs, and with them the secrets of clusters", "put a proxy with a certificate in front of it, or set TLS_CERT and TLS_KEY"
+		c.Warning, c.Problem, c.Hint = true, "it uses plain HTTP: anyone on the network path can read machine configs, including cluster secrets", "put a proxy with a certificate in front of it, or set TLS_CERT and TLS_KEY"
 	}
 	return c
 }
 
 // checkHostIsPublic resolves the URL's host. Rented servers cannot reach a private address.
 func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) client.AddressCheck {
-	c := client.AddressCheck{What: "Its name has a public IP address"}
+	c := client.AddressCheck{What: "It resolves to a public IP address"}
 	if !fleet.IsPublicHost(u.Hostname()) {
 		c.Warning, c.Problem = true, u.Hostname()+" is not public: servers without a private network get their machine configs by push"
 		c.Hint = "set HOST to a public address, so that each server fetches its config with a one-time code"
@@ -73,7 +73,7 @@ func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) client.A
 	for _, text := range found {
 		if ip, err := netip.ParseAddr(text); err == nil && !fleet.IsPublicHost(ip.String()) {
 			c.Warning, c.Problem = true, "from here, the name resolves to the private address "+text
-			c.Hint = "if servers get the same answer, they cannot fetch their configs: give the name a public address, or install with --delivery push"
+			c.Hint = "if it resolves the same way for servers, they cannot fetch their configs: point it to a public address, or install with --delivery push"
 			return c
 		}
 	}
@@ -82,14 +82,14 @@ func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) client.A
 }
 
 func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) client.AddressCheck {
-	c := client.AddressCheck{What: "/healthz answers there"}
+	c := client.AddressCheck{What: "/healthz is reachable"}
 	status, body, err := o.httpRequest(ctx, http.MethodGet, o.URL+"/healthz")
 	switch {
 	case err != nil:
 		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusOK || strings.TrimSpace(body) != "ok":
 		c.Problem = unexpectedStatusText(status)
-		c.Hint = "is this the manager's address? The login page of a proxy keeps servers out, too: let /config and /healthz through"
+		c.Hint = "check that this is the manager's address. A proxy's login page also blocks servers: allow /config and /healthz"
 	}
 	return c
 }
@@ -97,20 +97,20 @@ func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) client.Addres
 // checkConfigEndpoint sends a HEAD request, which /config rejects with a distinctive status. So no config is served, no code is
 // used up, and a proxy is unlikely to answer the same.
 func (o *Operations) checkConfigEndpoint(ctx context.Context, u *url.URL) client.AddressCheck {
-	c := client.AddressCheck{What: "/config, where machines fetch their configs, answers there"}
+	c := client.AddressCheck{What: "/config, which serves machine configs, is reachable"}
 	status, _, err := o.httpRequest(ctx, http.MethodHead, o.URL+"/config")
 	switch {
 	case err != nil:
 		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusMethodNotAllowed:
 		c.Problem = unexpectedStatusText(status)
-		c.Hint = "a proxy in front of the manager blocks /config: let it through without a login, since one-time codes protect it"
+		c.Hint = "a proxy in front of the manager blocks /config: allow it without a login, since one-time codes protect it"
 	}
 	return c
 }
 
 func unexpectedStatusText(status int) string {
-	return fmt.Sprintf("something else answers: status %d %s", status, http.StatusText(status))
+	return fmt.Sprintf("another service responds: status %d %s", status, http.StatusText(status))
 }
 
 // httpRequest makes one request without following redirects.
@@ -147,17 +147,17 @@ func explainUnreachable(u *url.URL, err error) (why, hint string) {
 	}
 	switch {
 	case errors.As(err, &hostnameErr):
-		return why, "its certificate is for another name: give the proxy one for " + u.Hostname()
+		return why, "its certificate is for another name: the proxy needs one for " + u.Hostname()
 	case errors.As(err, &authorityErr):
 		return why, "its certificate is from a CA that Talos does not trust either: use one from a public CA"
 	case errors.As(err, &certErr):
-		return why, "its certificate is not valid now: renew it, and look at the clocks"
+		return why, "its certificate has expired or is not valid yet: renew it, and check the clocks"
 	case errors.As(err, &dns):
-		return why, "DNS does not know " + u.Hostname() + ": create the record, or correct HOST"
+		return why, "there is no DNS record for " + u.Hostname() + ": create the record, or correct HOST"
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return why, "nothing listens there: is the proxy up, and the port right?"
+		return why, "nothing is listening there: check the proxy and the port"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "it did not answer within " + addressCheckTimeout.String(), "a firewall drops packets on the way; in some networks a server cannot reach its own public address, although others can"
+		return "it did not respond within " + addressCheckTimeout.String(), "a firewall is dropping packets; in some networks a server cannot reach its own public address, although others can"
 	}
 
 	return why, fleet.HintOf(err)

@@ -70,7 +70,7 @@ func (in *forecastInput) controlPlanesFirst(Plan) (Alternative, *forecastInput) 
 			names, ids = append(names, j.ref), append(ids, j.ServerID)
 		}
 	}
-	return Alternative{Summary: "order the control planes first: the others wait for them", How: "talos-manager server install " + strings.Join(names, " "), Order: ids}, other
+	return Alternative{Summary: "install the control planes first: the others wait for them", How: "talos-manager server install " + strings.Join(names, " "), Order: ids}, other
 }
 
 // withKexec starts Talos with kexec wherever possible.
@@ -80,7 +80,7 @@ func (in *forecastInput) withKexec(Plan) (Alternative, *forecastInput) {
 		return Alternative{}, nil
 	}
 	return Alternative{
-		Summary: "start Talos from the rescue system with kexec: no image is written and there is one boot less through the firmware, where a hang costs another restart",
+		Summary: "boot Talos from the rescue system with kexec: this skips the image write and one firmware boot, where a hang costs another restart",
 		How:     "--boot " + string(fleet.BootKexec), Boot: fleet.BootKexec,
 	}, in.cloneWith(func(j *installJob) { j.kexec = j.kexec || canSwitch(*j) })
 }
@@ -101,9 +101,9 @@ func (in *forecastInput) withMoreAccounts(p Plan) (Alternative, *forecastInput) 
 		other.budgets[k] = b
 	}
 	return Alternative{
-		Summary: fmt.Sprintf("have these servers in %d accounts: account %s has %d calls of %s in %s, and %d are needed",
+		Summary: fmt.Sprintf("spread these servers over %d accounts: account %s allows %d %s calls per %s, and %d are needed",
 			accounts, scarce.Account, scarce.Limit.Calls, scarce.Group, fleet.FormatDuration(scarce.Limit.Window), scarce.Needed),
-		How: "rent the next ones under another account: each has a budget of its own",
+		How: "rent the next ones in another account: each has its own rate limits",
 	}, other
 }
 

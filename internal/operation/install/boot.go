@@ -51,7 +51,7 @@ func (o *Operations) rebootFromRescue(ctx context.Context, run *workflow.Run, s 
 		return nil //nolint:nilerr // it was told to before we died
 	}
 	defer session.Close()
-	run.Log(ctx, "rebooting; the rescue system was for one boot")
+	run.Log(ctx, "rebooting; the rescue system was active for one boot only")
 	return session.Reboot(ctx)
 }
 
@@ -70,22 +70,22 @@ func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run, s f
 	session, err := o.openRescue(ctx, s, hostKeys)
 	switch {
 	case errors.Is(err, rescue.ErrHostKey), fleet.KindOf(err) == fleet.Unauthorized:
-		run.Log(ctx, "an installed system answers SSH at %s", s.Address())
+		run.Log(ctx, "an installed system responds to SSH at %s", s.Address())
 		return nil
 	case err == nil:
 		_, err := session.Facts(ctx)
 		session.Close()
 		if fleet.KindOf(err) == fleet.Refused { // no host key was pinned, and the installed system accepts our key
-			run.Log(ctx, "an installed system answers SSH at %s", s.Address())
+			run.Log(ctx, "an installed system responds to SSH at %s", s.Address())
 			return nil
 		}
 	}
 
 	if probe := o.ProbeTalos(ctx, s); probe.Err == nil {
-		run.Log(ctx, "Talos answers at %s", s.Address())
+		run.Log(ctx, "Talos responds at %s", s.Address())
 		return nil
 	}
-	return o.WaitAtMost("a system on the disks of "+s.Name+" to answer", diskBootPollInterval, diskBootTimeout).
+	return o.WaitAtMost("a system on the disks of "+s.Name+" to respond", diskBootPollInterval, diskBootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("perhaps none of its disks holds a system, or the system opens no port: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Ref()))
+		WithHint("its disks may have no OS, or the OS opens no port: check its screen. To return to the rescue system: %s", fleet.Command("server rescue", s.Ref()))
 }

@@ -71,15 +71,15 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run, s fle
 
 	code, err := o.Store.ConfigCodeOfServer(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
-		return fleet.Errorf(fleet.Refused, "server %s may not fetch its config any more", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("give it a new one-time code: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "server %s is no longer allowed to fetch its config", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("issue a new one-time code: %s", operation.RetryCommand(run))
 	}
 
 	if err != nil {
 		return err
 	}
 	if !code.ServedAt.IsZero() {
-		run.Log(ctx, "config handed over to UUID %s", code.UUID)
+		run.Log(ctx, "config delivered to UUID %s", code.UUID)
 		return o.RecordNodeUUID(ctx, s, code.UUID)
 	}
 
@@ -96,7 +96,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run, s fle
 	hint := o.notFetchedHint(run, s, options)
 	what, timeout := "the machine to fetch its config", o.Paced(operation.ConfigFetchWindow)
 	if code.Refusal != "" {
-		what += " (last refused: " + code.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"
+		what += " (last refused: " + code.Refusal + "; it retries with backoff, or immediately after a restart)"
 	}
 
 	if code.Attempts == 0 { // a machine that has requested its config is running

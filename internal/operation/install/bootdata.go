@@ -66,7 +66,7 @@ func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, s
 
 	run.Log(ctx, "META holds %s", meta)
 	if !state.PlainImage {
-		run.Log(ctx, "the schematic names %s", o.URL)
+		run.Log(ctx, "the schematic points to %s", o.URL)
 		return false, nil
 	}
 
@@ -78,7 +78,7 @@ func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, s
 
 	run.Log(ctx, "kernel argument talos.config is in %s", argument.Location)
 	if argument.HasCodelessArg {
-		run.Warn(ctx, "the image has talos.config of its own, without a one-time code: the machine's UUID and its own address must do")
+		run.Warn(ctx, "the image sets its own talos.config without a one-time code: only the machine's UUID and address identify it")
 	}
 	return argument.HasCodelessArg, nil
 }
@@ -105,8 +105,8 @@ func (o *Operations) metaValuesFor(ctx context.Context, s fleet.Server, options 
 		return nil, err
 	}
 	if fleet.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know links by their enx… names
-		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot take a static network for server %s from META: Talos before v1.9 does not find the network card by its MAC address", c.NextTalos(), c.Name, s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
+		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot read a static network for server %s from META: before v1.9, Talos cannot select an interface by MAC address", c.NextTalos(), c.Name, s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos version, or provide DHCP for the machine")
 	}
 	n, err := o.staticNetwork(ctx, s)
 	if err != nil {
@@ -145,9 +145,9 @@ func (o *Operations) privateNetwork(ctx context.Context, s fleet.Server) (rescue
 	ip, ipErr := netip.ParseAddr(s.Assignment.PrivateIP)
 	private, netErr := netip.ParsePrefix(c.PrivateNetwork)
 	if c.VSwitchID == "" || ipErr != nil || netErr != nil {
-		return rescue.Network{}, fleet.Errorf(fleet.Refused, "server %s has no public address, and cluster %s no vSwitch with a private network to reach it by", s.Name, c.Name).
+		return rescue.Network{}, fleet.Errorf(fleet.Refused, "server %s has no public address, and cluster %s has no vSwitch with a private network to reach it", s.Name, c.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).
-			WithHint("give the cluster its vSwitch and private network (%s), and the server a private IP (%s)",
+			WithHint("set the cluster's vSwitch and private network (%s), and the server's private IP (%s)",
 				fleet.Command("cluster update", c.Name, "--vswitch", fleet.NamePlaceholder, "--private-network", "CIDR"), fleet.Command("server assign", s.Ref(), "--private-ip", "ADDRESS"))
 	}
 

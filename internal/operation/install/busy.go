@@ -16,7 +16,7 @@ const (
 
 // waitForProvider is like WaitIfBusy, but waits busyAttempts times before it gives up.
 func (o *Operations) waitForProvider(err error, s fleet.Server) error {
-	err = o.WaitIfBusy(err, "server "+s.Name+" to be free")
+	err = o.WaitIfBusy(err, "server "+s.Name+" to be available")
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok {
 		return pause.WithAttempts(busyAttempts, o.Paced(busyRest))
 	}

@@ -61,7 +61,7 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 	if step := run.Operation().Step; !state.WriteStarted || step != stepWriteImage && step != stepLoadKernel {
 		return nil
 	}
-	return o.tryCleanup(ctx, run, "a job in the rescue system may still run, and wipe disk "+state.Disk.ID(), func() error {
+	return o.tryCleanup(ctx, run, "a job in the rescue system may still be running and wipe disk "+state.Disk.ID(), func() error {
 		session, err := o.openPinnedRescue(ctx, run, s)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (o *Operations) cleanUpRescue(ctx context.Context, run *workflow.Run) error
 	if err != nil || boot.ArmedAt.IsZero() && step != stepArmRescue && step != stepBootRescue { // in these steps it may just have been armed
 		return err
 	}
-	return o.tryCleanup(ctx, run, "a restart within an hour may end in the rescue system", func() error {
+	return o.tryCleanup(ctx, run, "a restart within an hour may boot the rescue system", func() error {
 		s, driver, err := o.ServerAndDriver(ctx, run)
 		if err != nil || s.Provider == fleet.Manual {
 			return err
@@ -92,7 +92,7 @@ func (o *Operations) cleanUpRescue(ctx context.Context, run *workflow.Run) error
 		if err := driver.DisarmRescue(ctx, s.ProviderID, o.Key.PublicKey()); err != nil {
 			return err
 		}
-		run.Log(ctx, "the rescue system is not armed any more")
+		run.Log(ctx, "deactivated the rescue system")
 		boot.ArmedAt = time.Time{}
 		return rescueStateKey.Set(ctx, run, boot)
 	})

@@ -56,7 +56,7 @@ func (o *Operations) checkDelivery(s fleet.Server, delivery fleet.Delivery) erro
 	}
 	return fleet.Errorf(fleet.Invalid, "server %s cannot fetch its machine config from the manager: HOST is not set", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).
-		WithHint("set HOST to the manager's public address, like https://talos-manager.example.com. Or let the manager send the config: %s", fleet.Command("server install", s.Ref()))
+		WithHint("set HOST to the manager's public address, such as https://talos-manager.example.com. Or let the manager push the config: %s", fleet.Command("server install", s.Ref()))
 }
 
 // notFetchedHint tells what to do about a machine that does not fetch its config. It only offers a push: if a timeout led to
@@ -66,6 +66,6 @@ func (o *Operations) notFetchedHint(run *workflow.Run, s fleet.Server, options O
 	if options.StaticNetwork {
 		flags = append(flags, "--static-network")
 	}
-	return fleet.Advicef("can the server reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s. If it cannot, let the manager send the config, without a one-time code: %s",
+	return fleet.Advicef("check that the server can reach %s: see its screen, and the events of server %s for refused requests. Then: %s. If it cannot, let the manager push the config, without a one-time code: %s",
 		o.URL, s.Name, operation.RetryCommand(run), fleet.Command("server install", s.Ref(), flags...))
 }

@@ -150,7 +150,7 @@ func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.
 	if err != nil {
 		return s, err
 	}
-	run.Log(ctx, "the install disk is %s from now on", a.InstallDisk)
+	run.Log(ctx, "the install disk is now %s", a.InstallDisk)
 	return s, nil
 }
 
@@ -158,7 +158,7 @@ func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.
 func warnAboutBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chosen fleet.Disk) {
 	for _, d := range f.Disks {
 		if f.Firmware == "bios" && d.Name != chosen.Name && d.BootCode {
-			run.Warn(ctx, "disk %s has a boot sector, too: which disk is booted first is set in the machine's BIOS", verdict.DiskAnswerName(d))
+			run.Warn(ctx, "disk %s also has a boot sector: the BIOS boot order decides which disk boots", verdict.DiskAnswerName(d))
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (o *Operations) pinDiskAndHostname(ctx context.Context, run *workflow.Run, 
 	if rule := a.InstallDisk; rule == "" || strings.HasPrefix(rule, fleet.DiskRulePrefix) {
 		a.InstallDisk = disk.ID()
 		if rule != "" {
-			run.Log(ctx, "%s chose it; from now on the server's install disk is %s", rule, cmp.Or(disk.ID(), "its only disk"))
+			run.Log(ctx, "selected by %s; the server's install disk is now %s", rule, cmp.Or(disk.ID(), "its only disk"))
 		}
 	}
 	if a == s.Assignment {
@@ -193,7 +193,7 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 			why = "it has only the provider's unused " + v.StockSystem
 		}
 		for _, l := range v.Losses {
-			run.Warn(ctx, "overwriting disk %s without a question, because %s: %s", l.Name, why, strings.Join(l.Effects, "; "))
+			run.Warn(ctx, "overwriting disk %s without confirmation, because %s: %s", l.Name, why, strings.Join(l.Effects, "; "))
 		}
 		return nil
 	}
@@ -207,7 +207,7 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 
 	answer, answered := run.Answer()
 	if answered && fleet.ListsExactly(answer, verdict.DiskNames(v.ToConfirm)) || options.confirms(v) {
-		run.Log(ctx, "agreed: %s", v.Question.Text)
+		run.Log(ctx, "confirmed: %s", v.Question.Text)
 		state.ConfirmedQuestion = v.Question.Text
 		return nil
 	}

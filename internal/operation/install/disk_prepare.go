@@ -36,7 +36,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 
 	// A question may have been open for days, so the disk may have changed. An earlier attempt's writer may also still be running.
 	if change := verdict.DescribeDiskChange(state.Disk, disk); change != "" && !state.WriteStarted {
-		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, change).
+		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was selected: %s; nothing was written", disk.ID(), s.Name, change).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("something else is using it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
 
@@ -70,16 +70,16 @@ func (o *Operations) connectAndFindDisk(ctx context.Context, run *workflow.Run, 
 // findChosenDisk finds the chosen disk in facts. It refuses another machine, and a disk that has moved.
 func (o *Operations) findChosenDisk(run *workflow.Run, s fleet.Server, state installState, facts fleet.Facts) (fleet.Disk, error) {
 	if s.Facts.UUID != facts.UUID {
-		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the machine that answers at %s has UUID %s, server %s has %s", s.Address(), facts.UUID, s.Name, s.Facts.UUID).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.RetryCommand(run))
+		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the machine at %s has UUID %s, but server %s has %s", s.Address(), facts.UUID, s.Name, s.Facts.UUID).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner which server has this address, then boot the rescue system again: %s", operation.RetryCommand(run))
 	}
 	for _, d := range facts.Disks {
 		if d.Name == state.Disk.Name && d.ID() == state.Disk.ID() && d.SizeBytes == state.Disk.SizeBytes {
 			return d, nil
 		}
 	}
-	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the disk that was chosen, %s, is not at /dev/%s any more", state.Disk.ID(), state.Disk.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.RetryCommand(run))
+	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the selected disk %s is no longer at /dev/%s", state.Disk.ID(), state.Disk.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("select it again: %s", operation.RetryCommand(run))
 }
 
 // resolveBootConflicts hides the systems that would boot instead of Talos, and fixes the firmware's boot order.
@@ -115,7 +115,7 @@ func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run
 		run.Warn(ctx, "%v", err)
 		return nil
 	}
-	run.Warn(ctx, "boot order of the firmware: was %s, is %s; efibootmgr -o in the rescue system sets it back", strings.Join(facts.UEFI.Order, ","), strings.Join(order, ","))
+	run.Warn(ctx, "changed the firmware boot order from %s to %s; to revert, run efibootmgr -o in the rescue system", strings.Join(facts.UEFI.Order, ","), strings.Join(order, ","))
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (o *Operations) reportHardwareChanges(ctx context.Context, run *workflow.Ru
 		return err
 	}
 	if off := facts.ClockOffset; off.Abs() > maxClockOffset {
-		run.Warn(ctx, "its clock is off by %s: certificates may count as not valid yet, or not any more", off.Round(time.Second))
+		run.Warn(ctx, "its clock is off by %s: certificates may appear expired or not yet valid", off.Round(time.Second))
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func (o *Operations) nextResetTime(s fleet.Server, esc escalation) time.Time {
 // maxImmediateResets limits the resets that follow each other without a wait.
 const maxImmediateResets = 4
 
-const manualRestartSuffix = "; restart the server yourself"
+const manualRestartSuffix = "; restart the server manually"
 
 // escalateIfDue sends the next reset if the server has not booted in time. It returns a clause to append to the wait message,
 // describing what happens next and when.
@@ -152,7 +152,7 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 	}
 	if due := o.nextResetTime(s, esc); o.Now().Before(due) {
 		if s.Provider == fleet.Manual {
-			return "; if it does not start by " + due.Format(time.TimeOnly) + ", somebody has to restart it", nil
+			return "; if it does not start by " + due.Format(time.TimeOnly) + ", restart it manually", nil
 		}
 		return esc.describeNext(due), nil
 	}
@@ -171,7 +171,7 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 	}
 	if kind == "" && len(offered) == 0 {
 		esc.history.ManualOnly = true
-		run.Warn(ctx, "%s did not start, and %s cannot be restarted from here: restart it yourself", esc.awaited, s.Name)
+		run.Warn(ctx, "%s did not start, and the manager cannot restart %s: restart it manually", esc.awaited, s.Name)
 		return manualRestartSuffix, esc.save(ctx, esc.history)
 	}
 
@@ -186,8 +186,8 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 
 	esc.history, esc.missedRescue, esc.ignoredRescue = history, false, false
 	nextAction = esc.describeNext(o.nextResetTime(s, esc))
-	why := fmt.Sprintf("%s did not come within %s of the %s", esc.awaited, fleet.FormatDuration(o.unpaced(o.Now().Sub(lastAttempt.At))), lastAttempt.Kind)
-	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.FormatResetCost(s.Provider, kind), nextAction)
+	why := fmt.Sprintf("%s did not start within %s of the %s", esc.awaited, fleet.FormatDuration(o.unpaced(o.Now().Sub(lastAttempt.At))), lastAttempt.Kind)
+	run.Warn(ctx, "%s: %s requested%s%s", why, kind, operation.FormatResetCost(s.Provider, kind), nextAction)
 	return nextAction, o.RecordRestart(run, s.Provider, kind, why)
 }
 
@@ -201,11 +201,11 @@ func (esc escalation) describeNext(due time.Time) string {
 	next := esc.history.predictNext()
 	switch {
 	case next == "":
-		return fmt.Sprintf("; gives up at %s, after %s", due.Format(time.TimeOnly), esc.history.last().Kind)
+		return fmt.Sprintf("; times out at %s, after %s", due.Format(time.TimeOnly), esc.history.last().Kind)
 	case esc.history.NotBefore.Equal(due):
-		return fmt.Sprintf("; it can be restarted once more (%s) at %s, when the budget is back", next, due.Format(time.TimeOnly))
+		return fmt.Sprintf("; it can be restarted again (%s) at %s, when the rate limit resets", next, due.Format(time.TimeOnly))
 	}
-	return fmt.Sprintf("; %s at %s if it does not come", next, due.Format(time.TimeOnly))
+	return fmt.Sprintf("; %s at %s if it does not start", next, due.Format(time.TimeOnly))
 }
 
 // postponeReset handles a reset that the provider did not accept. If the budget is exhausted, it records when the next reset is
@@ -234,7 +234,7 @@ func noBootError(s fleet.Server, esc escalation) error {
 	for _, d := range esc.history.Attempts {
 		tried = append(tried, fmt.Sprintf("%s at %s", d.Kind, d.At.Format(time.TimeOnly)))
 	}
-	return fleet.Errorf(fleet.Unavailable, "%s of %s did not answer after %s: %s", esc.awaited, s.Name, formatRestartCount(len(tried)), strings.Join(tried, ", ")).
+	return fleet.Errorf(fleet.Unavailable, "%s on %s did not respond after %s: %s", esc.awaited, s.Name, formatRestartCount(len(tried)), strings.Join(tried, ", ")).
 		WithCause(fleet.Cause{Code: esc.code, Address: s.Address()}).WithHint("%s", esc.hint)
 }
 

@@ -215,7 +215,7 @@ func (sim *simulation) tryStartPhase(inst *simInstall, now time.Time) (blockedUn
 		if b != nil {
 			next := b.take(now)
 			if !next.IsZero() {
-				return next, fmt.Sprintf("the budget of account %s for %s", b.account, inst.pendingCalls[0].group), false
+				return next, fmt.Sprintf("the rate limit of account %s for %s", b.account, inst.pendingCalls[0].group), false
 			}
 		}
 		inst.pendingCalls = inst.pendingCalls[1:]
@@ -223,7 +223,7 @@ func (sim *simulation) tryStartPhase(inst *simInstall, now time.Time) (blockedUn
 	cluster := sim.clusters[inst.clusterID]
 	switch {
 	case inst.phase == rescueIndex && inst.manualBoot:
-		return now, "somebody to boot its rescue system", false
+		return now, "someone to boot its rescue system", false
 	case cluster == nil:
 	case inst.phase == nodeIndex && inst.Role == fleet.Worker:
 		return cluster.bootstrappedAt, reasonIfPending(cluster.bootstrappedAt, now, "the bootstrap of cluster "+sim.in.clusters[inst.clusterID].name), cluster.bootstrappedAt.IsZero()
@@ -314,7 +314,7 @@ func (sim *simulation) explainUnfinished(inst *simInstall) {
 	}
 	name := sim.in.clusters[inst.clusterID].name
 	inst.Problems = append(inst.Problems, Problem{
-		Text: "cluster " + name + " is not bootstrapped, and no control plane of it is among these servers: it would wait",
+		Text: "cluster " + name + " is not bootstrapped, and these servers include none of its control planes: the install would wait",
 		Hint: "install a control plane of " + name + " as well",
 	})
 }

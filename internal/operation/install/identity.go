@@ -29,7 +29,7 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 		return err
 	}
 	if s.UUIDOverride != "" {
-		run.Log(ctx, "META gives it UUID %s in place of its board's, %q", s.UUIDOverride, s.Facts.UUID)
+		run.Log(ctx, "META sets UUID %s in place of the mainboard's %q", s.UUIDOverride, s.Facts.UUID)
 	}
 
 	problem := o.checkUUID(ctx, s)
@@ -51,8 +51,8 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 	if err := o.Store.SetUUIDOverride(ctx, s.ID, uuid); err != nil {
 		return err
 	}
-	run.Warn(ctx, "%v: META gives it UUID %s instead, now and in every later install", problem, uuid)
-	return o.Audit(ctx, run.Operation().Actor, "server.override-uuid", "server", s.ID, fmt.Sprintf("META gives %s UUID %s: %v", s.Name, uuid, problem))
+	run.Warn(ctx, "%v: META overrides it with UUID %s, in this and all later installs", problem, uuid)
+	return o.Audit(ctx, run.Operation().Actor, "server.override-uuid", "server", s.ID, fmt.Sprintf("META overrides the UUID of %s with %s: %v", s.Name, uuid, problem))
 }
 
 // checkUUID refuses a UUID that is unusable or that another server also has.
@@ -73,14 +73,14 @@ func (o *Operations) checkUUIDUnique(ctx context.Context, s fleet.Server) error 
 			continue
 		}
 		if !rights.ScopeOf(ctx).Contains(other.Assignment.ClusterID) {
-			return fleet.Errorf(fleet.Refused, "server %s and a server outside your clusters have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, s.NodeUUID()).
+			return fleet.Errorf(fleet.Refused, "server %s and a server outside your clusters have the same SMBIOS UUID %s: one could receive the other's config", s.Name, s.NodeUUID()).
 				WithCause(fleet.Cause{Code: fleet.CodeUUID}).
-				WithHint("ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
+				WithHint("ask the provider to give %s a unique UUID, or run %s to store a permanent random one in META",
 					s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
 		}
-		return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, other.Name, s.NodeUUID()).
+		return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: one could receive the other's config", s.Name, other.Name, s.NodeUUID()).
 			WithCause(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
-			WithHint("if %s has a new mainboard: %s reads its UUID again. Else ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
+			WithHint("if %s has a new mainboard, %s reads its UUID again. Otherwise ask the provider to give %s a unique UUID, or run %s to store a permanent random one in META",
 				other.Name, fleet.Command("server rescue", other.Ref()), s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
 	}
 	return nil
@@ -100,5 +100,5 @@ func (o *Operations) warnIfBoardChanged(ctx context.Context, run *workflow.Run, 
 	if s.LastNodeUUID == "" || s.UUIDOverride != "" || facts.UUID == s.LastNodeUUID {
 		return
 	}
-	run.Warn(ctx, "Talos ran here by UUID %s, and the board's is %s now. Disks that it encrypted by nodeID open with the old one only: talos-manager server recover-uuid %s has META give it back to Talos", s.LastNodeUUID, facts.UUID, s.Ref())
+	run.Warn(ctx, "Talos last ran here with UUID %s, but the mainboard now has %s. Disks encrypted with nodeID only unlock with the old one. To restore it in META: talos-manager server recover-uuid %s", s.LastNodeUUID, facts.UUID, s.Ref())
 }

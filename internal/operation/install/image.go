@@ -35,7 +35,7 @@ func (o *Operations) withBootFilesForArchitecture(next workflow.StepFunc) workfl
 		if state.Architecture == "" || state.Architecture == s.Architecture {
 			return next(ctx, run)
 		}
-		run.Log(ctx, "its processors are %s, not %s as the name of its product suggests", s.Architecture, state.Architecture)
+		run.Log(ctx, "its CPU is %s, not %s as its product name suggests", s.Architecture, state.Architecture)
 		options, err := installOptions(run)
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 		state.PlainImage = false
 	}
 	if state.PlainVersion = o.plainImageVersion(ctx, s); state.PlainImage && state.PlainVersion == "" {
-		run.Warn(ctx, "neither the address nor the beginning of the image in %s tells its Talos version: the install fails in the end unless it is %s", imageEnvVar(s), state.TalosVersion)
+		run.Warn(ctx, "cannot detect the Talos version of the image in %s from its URL or header: the install will fail unless it is %s", imageEnvVar(s), state.TalosVersion)
 	}
 
 	from := state.Image
@@ -81,7 +81,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 		return err
 	}
 	if from = fleet.RedactURL(from); viaManager {
-		from += ", which the server gets from the manager"
+		from += ", served by the manager"
 	}
 	run.Log(ctx, "Talos %s from %s", cmp.Or(state.PlainVersion, state.TalosVersion), from)
 	return nil
@@ -108,7 +108,7 @@ func (o *Operations) checkImageExists(ctx context.Context, image string) error {
 // waitIfImageSlow turns a timed-out request into a pause. The factory takes a minute or two to build a new image.
 func (o *Operations) waitIfImageSlow(ctx context.Context, image string, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return workflow.Wait("the image factory to have "+fleet.RedactURL(image), 2*time.Second).WithTimeout(10 * time.Minute).
+		return workflow.Wait("the Image Factory to build "+fleet.RedactURL(image), 2*time.Second).WithTimeout(10 * time.Minute).
 			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	return err

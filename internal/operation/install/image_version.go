@@ -59,15 +59,15 @@ func checkImageVersion(s fleet.Server, c fleet.Cluster, imageVersion, wanted str
 		return nil
 	}
 	variable := imageEnvVar(s)
-	hint := fleet.Advicef("set %s to an image of %s, or unset it to use the image factory, and restart the manager", variable, wanted)
+	hint := fleet.Advicef("set %s to an image of %s, or unset it to use the Image Factory, and restart the manager", variable, wanted)
 	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalosVersion(imageVersion) == nil {
 		flags := []string{"--talos-version", imageVersion}
 		if machineconfig.CheckVersions(imageVersion, c.KubernetesVersion) != nil {
 			flags = append(flags, "--kubernetes-version", machineconfig.DefaultKubernetesFor(imageVersion))
 		}
-		hint = fleet.Advicef("%s. Or give the cluster the version of the image: %s", hint, fleet.Command("cluster update", c.Name, flags...))
+		hint = fleet.Advicef("%s. Or set the cluster to the image's version: %s", hint, fleet.Command("cluster update", c.Name, flags...))
 	}
-	return fleet.Errorf(fleet.Refused, "%s names an image of Talos %s, but server %s should run %s in cluster %s", variable, imageVersion, s.Name, wanted, c.Name).
+	return fleet.Errorf(fleet.Refused, "%s points to a Talos %s image, but server %s should run %s in cluster %s", variable, imageVersion, s.Name, wanted, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("%s", hint)
 }
 
@@ -83,7 +83,7 @@ func checkInstallerVersion(s fleet.Server, rendered patches.ServerConfig) error 
 	if !isRelease || strings.HasPrefix(tag+"-", wanted+"-") { // users add their own suffixes
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "config %s names an installer of Talos %s, but server %s should run %s in cluster %s", rendered.Config.Name, tag, s.Name, wanted, rendered.Cluster.Name).
+	return fleet.Errorf(fleet.Refused, "config %s sets a Talos %s installer, but server %s should run %s in cluster %s", rendered.Config.Name, tag, s.Name, wanted, rendered.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("name an installer of %s: %s", wanted, fleet.Command("config update", rendered.Config.Name, "--install-image", "IMAGE"))
+		WithHint("set a %s installer: %s", wanted, fleet.Command("config update", rendered.Config.Name, "--install-image", "IMAGE"))
 }

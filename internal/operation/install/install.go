@@ -41,7 +41,7 @@ type Options struct {
 // Check rejects invalid or contradictory options.
 func (o Options) Check() error {
 	if o.Wipe && o.DiskPolicy != "" && o.DiskPolicy != fleet.WipeAll {
-		return fleet.Errorf(fleet.Invalid, "wipe and the disk policy %s contradict each other", o.DiskPolicy).WithHint("leave out one of them")
+		return fleet.Errorf(fleet.Invalid, "wipe conflicts with the disk policy %s", o.DiskPolicy).WithHint("omit one of them")
 	}
 	if err := o.DiskPolicy.Check(); err != nil {
 		return err
@@ -129,17 +129,17 @@ func (o *Operations) checkCanStart(ctx context.Context, s fleet.Server, delivery
 func (o *Operations) checkInstallable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
+		return fleet.Errorf(fleet.Invalid, "server %s is not assigned to a cluster", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("sync the account: %s", fleet.Command("server sync", ""))
 	case s.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Ref()), fleet.UnassignCommand(s.Ref()))
+		return fleet.Errorf(fleet.Refused, "server %s is already a node of its cluster; an install would wipe it", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it is unreachable, detach it from its cluster: %s", fleet.Command("server reset", s.Ref()), fleet.UnassignCommand(s.Ref()))
 	case s.IsUnadopted() && !s.WasNode():
 		return unadoptedNodeError(s)
 	case s.Address() == "":
@@ -301,12 +301,12 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run, s fl
 	}
 	if state.LegacyInstaller != "" { // this attempt plans its own upgrade
 		state.LegacyInstaller = ""
-		return cmp.Or[error](installStateKey.Set(ctx, run, state), workflow.Wait("the steps that follow", time.Millisecond))
+		return cmp.Or[error](installStateKey.Set(ctx, run, state), workflow.Wait("the next steps", time.Millisecond))
 	}
 	if decided, err := o.chooseBootMethod(ctx, run, s, options, &state); err != nil {
 		return err
 	} else if decided { // the list of steps has changed
-		return workflow.Wait("the steps that follow", time.Millisecond)
+		return workflow.Wait("the next steps", time.Millisecond)
 	}
 
 	if err := o.chooseBootFiles(ctx, run, s, rendered, options, &state); err != nil {

@@ -50,14 +50,14 @@ func (o *Operations) kexecSteps() []workflow.Step {
 func (o *Operations) checkKexecPossible(s fleet.Server) error {
 	switch f := s.Facts; {
 	case o.Images[s.Architecture] != "":
-		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageEnvVar(s)).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
+		return fleet.Errorf(fleet.Invalid, "server %s: %s sets a custom image, but kexec needs the Image Factory's kernel", s.Name, imageEnvVar(s)).
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install from the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	case f.SecureBoot:
-		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot on: its rescue system starts no other kernel", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
+		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot enabled, so its rescue system cannot use kexec", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install from the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	case f.MemoryBytes > 0 && f.MemoryBytes < minKexecMemory:
-		return fleet.Errorf(fleet.Refused, "server %s has less than 2 GB of memory: Talos cannot install itself from there", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
+		return fleet.Errorf(fleet.Refused, "server %s has less than 2 GB of memory, too little to install Talos with kexec", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install from the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (o *Operations) chooseBootMethod(ctx context.Context, run *workflow.Run, s 
 	if options.Boot != fleet.BootAuto || state.Boot != "" && !state.KexecFailed {
 		return false, nil
 	}
-	why := "the machine cannot start another kernel"
+	why := "the machine does not support kexec"
 	if state.KexecFailed {
 		state.Boot, state.KexecFailed = fleet.BootImage, false
 	} else if state.Boot, why, err = o.preferredBootMethod(ctx, s); err != nil {
@@ -107,7 +107,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 
 	estimator, ok := driver.(provider.CostEstimator)
 	if !ok {
-		return fleet.BootImage, "its restarts are not counted", nil
+		return fleet.BootImage, "its restarts are not rate limited", nil
 	}
 	for _, c := range estimator.RescueCosts() {
 		if !c.Bottleneck || c.RestartCalls == 0 {
@@ -119,11 +119,11 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		}
 		used, restoredAt := state.Used(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, o.Now())
 		if left := (c.Limit.Calls - used) / c.RestartCalls; left <= restartReserve {
-			return fleet.BootKexec, fmt.Sprintf("%d restarts are left of the account's budget until %s", max(0, left), restoredAt.Format("15:04:05")), nil
+			return fleet.BootKexec, fmt.Sprintf("the account's rate limit allows %d more restarts until %s", max(0, left), restoredAt.Format("15:04:05")), nil
 		}
 	}
 
-	return fleet.BootImage, "the account has enough restarts", nil
+	return fleet.BootImage, "the account has enough restarts left", nil
 }
 
 // chooseKernel is like chooseImage for kexec. It uses the unchanged schematic, because the config URL goes on the kernel command line.
@@ -174,20 +174,20 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run, s fleet.
 
 	if status.Token != k.Token {
 		if err := o.startKernelLoad(ctx, run, session, s, state, k); err != nil {
-			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
+			return o.WaitIfBusy(err, "an earlier attempt to finish writing")
 		}
-		return o.Wait("Talos' kernel to be loaded", writePollInterval)
+		return o.Wait("the Talos kernel to load", writePollInterval)
 	}
 
 	if err := k.LoadError(status); err != nil {
 		return o.handleLoadFailure(ctx, run, options, state, k, status, err)
 	}
 	if status.Phase != "loaded" || status.Exit != 0 {
-		return o.WaitAtMost("Talos' kernel to be loaded ("+status.Phase+")", writePollInterval, writeTimeout).
+		return o.WaitAtMost("the Talos kernel to load ("+status.Phase+")", writePollInterval, writeTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
+			WithHint("log in to the rescue system (%s) and check /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}
-	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", state.Disk.ID())
+	run.Log(ctx, "loaded the Talos kernel and wiped disk %s; Talos will install itself there", state.Disk.ID())
 
 	return o.recordInstalled(ctx, s, state.Disk, fleet.BootKexec)
 }
@@ -200,8 +200,8 @@ func kernelRequest(run *workflow.Run, state installState) rescue.Kernel {
 // because the machine has no META yet. Its hash is stored before the machine gets it.
 func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, k rescue.Kernel) error {
 	if state.Disk.ID() == "" {
-		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos should install itself", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
+		return fleet.Errorf(fleet.Refused, "the disk of server %s has no WWID or serial number, so the machine config cannot select it as the install disk", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install from the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	}
 	facts, err := session.Facts(ctx)
 	if err != nil {
@@ -234,7 +234,7 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 	if k.CommandLine, err = rescue.BuildCommandLine(state.CommandLine, source, values); err != nil {
 		return err
 	}
-	run.Log(ctx, "loading Talos' kernel; disk %s will be wiped. Its META will hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
+	run.Log(ctx, "loading the Talos kernel; disk %s will be wiped. Its META will hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
 	return session.LoadKernel(ctx, k)
 }
 

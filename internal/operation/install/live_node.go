@@ -13,9 +13,9 @@ func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error 
 		if o.RunsStandalone(ctx, s) { // it never joined, so it has no data of the cluster
 			return nil
 		}
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, though its install had stopped; another one would wipe it", s.Name).
+		return fleet.Errorf(fleet.Refused, "server %s is running as a node of its cluster, although its install stopped; another install would wipe it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("record it as a node: %s. To reinstall it anyway, wipe it after that: %s", fleet.Command("server adopt", s.Ref()), fleet.Command("server reset", s.Ref()))
+			WithHint("adopt it: %s. To reinstall it anyway, wipe it afterward: %s", fleet.Command("server adopt", s.Ref()), fleet.Command("server reset", s.Ref()))
 	}
 	if s.WasNode() {
 		return nil
@@ -58,7 +58,7 @@ func (o *Operations) checkNotAwaitingRetry(ctx context.Context, s fleet.Server) 
 }
 
 func unadoptedNodeError(s fleet.Server) error {
-	return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node of its cluster that was not installed here", s.Name).
+	return fleet.Errorf(fleet.Refused, "server %s is already a Talos node of its cluster that this manager did not install", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("take it over: %s. To reinstall it anyway, take it out of its cluster after that", fleet.Command("server adopt", s.Ref()))
+		WithHint("adopt it: %s. To reinstall it anyway, detach it from its cluster afterward", fleet.Command("server adopt", s.Ref()))
 }

@@ -42,7 +42,7 @@ func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run, s 
 	what := "a control plane of " + cluster.Name + " to be installed: its bootstrap was not started"
 	switch {
 	case slices.ContainsFunc(planes, func(p fleet.Server) bool { return p.IsUnadopted() }):
-		what = fmt.Sprintf("the running control planes of %s to be taken over: %s", cluster.Name, fleet.Command("cluster adopt", cluster.Name))
+		what = fmt.Sprintf("the running control planes of %s to be adopted: %s", cluster.Name, fleet.Command("cluster adopt", cluster.Name))
 	case len(all) > 0 && all[0].State.IsFinal():
 		what = "the bootstrap of " + cluster.Name + ", which has " + string(all[0].State) + ": talos-manager operation retry " + all[0].ID
 	case len(all) > 0:
@@ -93,12 +93,12 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run,
 		return err
 	}
 
-	hint, code := fleet.Advicef("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosUnreachable
+	hint, code := fleet.Advicef("it fetched its config, but port 50000 is unreachable: %v", err), fleet.CodeTalosUnreachable
 	if configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && configCode.FetchesExhausted() {
-		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", state.TalosVersion, operation.RetryCommand(run))
+		hint = fleet.Advicef("it fetched its config twice, so it cannot use it. Either a Talos version other than %s boots, perhaps from another disk, or it rejects the config: check its screen. Fix that; then %s issues a new one-time code", state.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
-	return o.WaitAtMost("Talos on "+s.Name+" to answer with the cluster's certificates", nodePollInterval, nodeStartTimeout).
+	return o.WaitAtMost("Talos on "+s.Name+" to respond with the cluster's certificates", nodePollInterval, nodeStartTimeout).
 		WithCause(fleet.Cause{Code: code, Address: s.Address()}).WithHint("%s", hint)
 }
 
@@ -110,10 +110,10 @@ func (o *Operations) syncEndpoint(ctx context.Context, run *workflow.Run, s flee
 	}
 	changed, err := o.clusters.ApplyEndpoint(ctx, &cluster, s)
 	if err != nil {
-		run.Warn(ctx, "it is not certain that the node has the endpoint %s: %v", cluster.Endpoint, err)
+		run.Warn(ctx, "cannot verify that the node has the endpoint %s: %v", cluster.Endpoint, err)
 		run.SetOutcome("Installed, endpoint not verified")
 	} else if changed {
-		run.Log(ctx, "the endpoint changed meanwhile: the node has %s now", cluster.Endpoint)
+		run.Log(ctx, "the endpoint changed during the install: the node now has %s", cluster.Endpoint)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	if err := o.verifyMaintenanceMachine(ctx, run, s, probe.Fingerprint, p.LostAt); err != nil { // its certificate has changed
 		return false, err
 	}
-	run.Warn(ctx, "%s is in maintenance mode, without its config: the power may have been lost while Talos installed itself. It gets the config once more", s.Name)
+	run.Warn(ctx, "%s is in maintenance mode without its config: it may have lost power during the install. Sending the config again", s.Name)
 	if err := pushKey.Set(ctx, run, pushState{FirstSeenAt: o.Now(), Fingerprint: probe.Fingerprint}); err != nil {
 		return false, err
 	}
@@ -155,7 +155,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	if err := o.pushConfig(ctx, run, s, driver); err != nil {
 		return false, err
 	}
-	return true, o.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", nodePollInterval)
+	return true, o.Wait("Talos on "+s.Name+" to respond with the cluster's certificates", nodePollInterval)
 }
 
 func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, state installState) error {
@@ -171,7 +171,7 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 	switch {
 	case state.KeepsTalos, state.LegacyInstaller != "": // it is upgraded later
 	case !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint != "":
-		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, state.TalosVersion)
+		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s and is installing %s", version.Tag, state.TalosVersion)
 	case !state.isPlannedVersion(version.Tag):
 		return wrongTalosError(s, version.Tag, state.TalosVersion)
 	}
@@ -181,10 +181,10 @@ func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run,
 		return err
 	}
 	if id.UUID != s.NodeUUID() {
-		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), id.UUID, s.Name, s.NodeUUID()).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner whose address this is; then install again: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, but server %s has %s: it is a different machine", s.Address(), id.UUID, s.Name, s.NodeUUID()).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner which server has this address, then install again: %s", operation.RetryCommand(run))
 	}
-	run.Log(ctx, "Talos %s runs, hostname %s", version.Tag, id.Hostname)
+	run.Log(ctx, "Talos %s is running, hostname %s", version.Tag, id.Hostname)
 	if s.TalosVersion != version.Tag {
 		if err := o.Store.SetNodeVersions(ctx, s.ID, version.Tag, ""); err != nil { // its Kubernetes version is known once it has joined
 			return err
@@ -234,9 +234,9 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run, s fleet.S
 		}
 		return o.setFinalState(ctx, run, s)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
-		return o.WaitAtMost("node "+s.Hostname()+" to be there for its labels: "+err.Error(),
+		return o.WaitAtMost("node "+s.Hostname()+" to register, so that it can be labeled: "+err.Error(),
 			operation.NodePollInterval, operation.NodeReadyTimeout).
-			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
+			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to continue without labels: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
 }

@@ -88,13 +88,13 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 
 	if len(busy) > 0 {
 		refused(fleet.Errorf(fleet.Conflict, "server %s has operation %s (%s), which is %s", s.Name, busy[0].ID, busy[0].Kind, busy[0].State).
-			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID)))
+			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", busy[0].ID)))
 	}
 	switch {
 	case s.Facts.At.IsZero() && maintenance:
-		return problems, []string{"nothing is known of the machine in maintenance mode that answers: it asks whether that is the server, and if its disk holds data"}, nil
+		return problems, []string{"an unknown machine responds in maintenance mode: the install asks you to confirm its identity, and again if its disk holds data"}, nil
 	case s.Facts.At.IsZero():
-		return problems, []string{"its disks are not known yet: it asks if the one to install on holds data"}, nil
+		return problems, []string{"its disks are not known yet: the install asks for confirmation if the install disk holds data"}, nil
 	}
 
 	if err := o.checkUUID(ctx, s); err != nil && !options.OverrideUUID {

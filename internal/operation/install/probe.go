@@ -50,8 +50,8 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 		return ProbeResult{}, err
 	}
 	if s.Provider != fleet.Manual {
-		return ProbeResult{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand: %s says where its rescue system is", s.Name, s.Provider).
-			WithHint("%s boots it and asks the machine what it is", fleet.Command("server rescue", s.Ref()))
+		return ProbeResult{}, fleet.Errorf(fleet.Invalid, "server %s was not added manually: %s manages its rescue system", s.Name, s.Provider).
+			WithHint("%s boots it and inspects the hardware", fleet.Command("server rescue", s.Ref()))
 	}
 	p, err := o.probeServer(ctx, s, true)
 	if err != nil || p.Facts.At.IsZero() {
@@ -63,13 +63,13 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 	}
 
 	if oldUUID, newUUID := s.Facts.UUID, p.Facts.UUID; oldUUID != "" && newUUID != oldUUID && newUUID != s.NodeUUID() {
-		p.Text += fmt.Sprintf("; it is another machine than before: that was %s %s with UUID %s, this is %s %s with UUID %s",
+		p.Text += fmt.Sprintf("; the machine has changed: it was %s %s with UUID %s, and is now %s %s with UUID %s",
 			s.Facts.Manufacturer, s.Facts.Product, oldUUID, p.Facts.Manufacturer, p.Facts.Product, newUUID)
-		return p.withAdvice(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and continues with it", reinstall)), nil
+		return p.withAdvice(fleet.Advicef("check which server has this address. If the machine was replaced, %s continues after confirmation", reinstall)), nil
 	}
 	if s.IsNode() {
-		p.Text += fmt.Sprintf("; %s was a node of its cluster, and does not run as one now", s.Name)
-		return p.withAdvice(fleet.Advicef("if it does not come back by itself, install it again: %s", reinstall)), nil
+		p.Text += fmt.Sprintf("; %s was a node of its cluster, but is not running as one", s.Name)
+		return p.withAdvice(fleet.Advicef("if it does not recover, reinstall it: %s", reinstall)), nil
 	}
 
 	if _, err := o.auditHardwareChanges(ctx, actor, s, p.Facts); err != nil {
@@ -97,14 +97,14 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 	case errors.Is(err, rescue.ErrHostKey):
 		return ProbeResult{Found: FoundNoAccess, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	case fleet.KindOf(err) == fleet.Unauthorized:
-		return ProbeResult{Found: FoundNoAccess, Text: "SSH at " + s.Address() + " does not let us in as root"}.withAdvice(
-			fleet.Advicef("boot the server's rescue system and put the manager's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Command("ssh-key show", "")))
+		return ProbeResult{Found: FoundNoAccess, Text: "SSH at " + s.Address() + " denies the manager root access"}.withAdvice(
+			fleet.Advicef("boot the server's rescue system and add the manager's public key to /root/.ssh/authorized_keys: %s prints it", fleet.Command("ssh-key show", "")))
 	case err != nil:
 		return ProbeResult{Found: FoundNothing, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	}
 	defer session.Close()
 
-	p := ProbeResult{Found: FoundRescue, HostKey: session.HostKeyFingerprint, Text: "a rescue system answers"}
+	p := ProbeResult{Found: FoundRescue, HostKey: session.HostKeyFingerprint, Text: "a rescue system responds"}
 	p.Facts, err = session.Facts(ctx)
 	switch {
 	case fleet.KindOf(err) == fleet.Refused:
@@ -121,7 +121,7 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 }
 
 func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFacts bool) ProbeResult {
-	nothing := ProbeResult{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.withAdvice(
+	nothing := ProbeResult{Found: FoundNothing, Text: "neither SSH nor Talos responds at " + s.Address()}.withAdvice(
 		fleet.Advicef("boot the server's rescue system with the manager's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
 	probe := o.ProbeTalos(ctx, s)
 	switch {
@@ -133,13 +133,13 @@ func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFac
 		return nothing
 	}
 
-	p := ProbeResult{Found: FoundMaintenance, Certificate: probe.Fingerprint, Text: "a Talos in maintenance mode answers at " + s.Address()}
+	p := ProbeResult{Found: FoundMaintenance, Certificate: probe.Fingerprint, Text: "Talos responds in maintenance mode at " + s.Address()}
 	if !withFacts {
 		return p
 	}
 	_, facts, err := o.queryMaintenance(ctx, s, probe.Fingerprint)
 	if err != nil {
-		p.Text += ", and does not say what machine it is: " + err.Error()
+		p.Text += ", but does not report its hardware: " + err.Error()
 		return p
 	}
 
@@ -152,7 +152,7 @@ func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFac
 // probeConfiguredTalos finds out whether a configured Talos belongs to its server's cluster, another of our clusters, or an unknown one.
 func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) ProbeResult {
 	unknown := ProbeResult{
-		Found: FoundTalos, Text: "a Talos of a cluster that is not known here answers at " + s.Address(),
+		Found: FoundTalos, Text: "a Talos node of an unknown cluster responds at " + s.Address(),
 		Hint: "if it is not needed, reset it: talosctl reset --reboot puts it into maintenance mode",
 	}
 	clusters, err := o.Store.Clusters(ctx)
@@ -177,11 +177,11 @@ func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) P
 		if err != nil {
 			continue
 		}
-		p := ProbeResult{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s answers at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
+		p := ProbeResult{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s responds at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
 		if c.ID == s.Assignment.ClusterID {
 			return p.withAdvice(fleet.Advicef("%s shows its state", fleet.Command("cluster health", c.Name)))
 		}
-		p.Text = fmt.Sprintf("a node of cluster %s answers at %s, with Talos %s, though the server is not assigned to it", c.Name, s.Address(), version.Tag)
+		p.Text = fmt.Sprintf("a node of cluster %s responds at %s, with Talos %s, but the server is not assigned to it", c.Name, s.Address(), version.Tag)
 		return p.withAdvice(fleet.Advicef("%s, to keep it as a node; otherwise reset it: talosctl reset --reboot", fleet.Command("server assign", s.Ref(), "--cluster", c.Name)))
 	}
 

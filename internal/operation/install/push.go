@@ -85,14 +85,14 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case !p.SendingAt.IsZero() && (probe.Configured || probe.Err != nil && o.Now().Sub(p.SendingAt) > o.Paced(pushAcceptedAfter)):
 		return o.recordConfigSent(ctx, run, s, p, "it has left maintenance mode")
 	case probe.Configured:
-		return fleet.Errorf(fleet.Refused, "the machine at %s has a config already, and not from this install", s.Address()).
+		return fleet.Errorf(fleet.Refused, "the machine at %s already has a config that is not from this install", s.Address()).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos, Address: s.Address()}).
-			WithHint("an older Talos may have booted from another disk, or another machine answers there: look at the server's screen, and wipe its other disks. Then: %s", operation.RetryCommand(run))
+			WithHint("an older Talos may have booted from another disk, or it is a different machine: check the server's screen, and wipe its other disks. Then: %s", operation.RetryCommand(run))
 	case probe.Err != nil:
 		return o.waitForMaintenanceMode(ctx, run, s, driver, p)
 	case p.Fingerprint != "" && p.Fingerprint != probe.Fingerprint:
-		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), probe.Fingerprint, p.Fingerprint).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s instead of the pinned %s: it has rebooted, or it is a different machine", s.Address(), probe.Fingerprint, p.Fingerprint).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was sent to it. To check it again: %s", operation.RetryCommand(run))
 	case p.Fingerprint == "":
 		if p.FirstSeenAt.IsZero() {
 			p.FirstSeenAt = o.Now()
@@ -125,9 +125,9 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	if err := o.liftLimitIfLockedOut(ctx, run, s); err != nil {
 		return err
 	}
-	hint := fleet.Advicef("is port 50000 of %s open to the manager? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
+	hint := fleet.Advicef("check that port 50000 of %s is open to the manager, and that its screen shows maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
-	what := "Talos on " + s.Name + " to run in maintenance mode"
+	what := "Talos on " + s.Name + " to enter maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
 		return o.Wait(what, pushPollInterval).
 			WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
@@ -168,14 +168,14 @@ func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow
 	if !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint == "" { // if nothing was written, any Talos installs the wanted one or is upgraded to it
 		return wrongTalosError(s, version.Tag, state.TalosVersion)
 	}
-	run.Log(ctx, "Talos %s runs on %s in maintenance mode with certificate %s: its UUID, network cards and disks are the server's", version.Tag, s.Name, fingerprint)
+	run.Log(ctx, "Talos %s is in maintenance mode on %s with certificate %s: its UUID, network interfaces and disks match", version.Tag, s.Name, fingerprint)
 	return nil
 }
 
 func wrongTalosError(s fleet.Server, running, installed string) error {
-	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, running, installed).
+	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, but %s was installed", s.Name, running, installed).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Ref()))
+		WithHint("another disk with an older Talos boots first, or the image is mislabeled: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Ref()))
 }
 
 // queryMaintenance reads the version and facts of the machine in maintenance mode with the given certificate.
@@ -243,7 +243,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case err == nil:
 		return o.recordConfigSent(ctx, run, s, p, reply)
 	case kind == fleet.Unavailable: // it may have received the config
-		return o.Wait("Talos to say that it has the config ("+err.Error()+")", pushPollInterval).
+		return o.Wait("Talos to acknowledge the config ("+err.Error()+")", pushPollInterval).
 			WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
@@ -252,7 +252,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 		return setErr
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
-		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos rejects the config: change it, then %s", operation.RetryCommand(run))
+		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos rejected the config: fix it, then %s", operation.RetryCommand(run))
 	}
 	return err
 }
@@ -261,7 +261,7 @@ func (o *Operations) recordConfigSent(ctx context.Context, run *workflow.Run, s 
 	if err := o.RecordNodeUUID(ctx, s, s.NodeUUID()); err != nil {
 		return err
 	}
-	run.Log(ctx, "config handed over to UUID %s: %s", s.NodeUUID(), reply)
+	run.Log(ctx, "config delivered to UUID %s: %s", s.NodeUUID(), reply)
 	p.Sent = true
 	return pushKey.Set(ctx, run, p)
 }
@@ -274,7 +274,7 @@ func (o *Operations) readMaintenanceFacts(ctx context.Context, run *workflow.Run
 		return o.waitIfFactsPending(run, err, run.StepStarted())
 	}
 
-	doubt := fmt.Sprintf("nothing is known of server %s to compare it with", s.Name)
+	doubt := fmt.Sprintf("server %s has no recorded hardware to compare it with", s.Name)
 	if !s.Facts.At.IsZero() {
 		if err := operation.CheckSameMachine(s, facts); err != nil {
 			if o.Now().Sub(run.StepStarted()) < o.PacedTimeout(diskDiscoveryTimeout) {
@@ -288,7 +288,7 @@ func (o *Operations) readMaintenanceFacts(ctx context.Context, run *workflow.Run
 
 	if doubt != "" {
 		if answer, ok := run.Answer(); !ok || !strings.EqualFold(strings.TrimSpace(answer), facts.UUID) {
-			return workflow.Ask(fleet.Question{Title: "Is the machine in maintenance mode at " + s.Address() + " server " + s.Name + "?", Answers: []string{facts.UUID}, Text: fmt.Sprintf("The machine in maintenance mode at %s would get the secrets of the cluster, and %s. It says: %s %s, UUID %s, %s, disks %s; its certificate is %s, its screen shows it. If it is the server, answer with its UUID",
+			return workflow.Ask(fleet.Question{Title: "Is the machine in maintenance mode at " + s.Address() + " server " + s.Name + "?", Answers: []string{facts.UUID}, Text: fmt.Sprintf("The machine in maintenance mode at %s would receive the cluster secrets, but %s. It reports: %s %s, UUID %s, %s, disks %s. Compare its certificate, %s, with its screen. If it is the server, answer with its UUID",
 				s.Address(), doubt, facts.Manufacturer, facts.Product, facts.UUID, formatNICs(facts), fleet.DescribeDisks(facts.Disks), fingerprint)})
 		}
 		s.Facts = fleet.Facts{} // they belong to another machine
@@ -313,5 +313,5 @@ func mergeRescueFacts(facts fleet.Facts, s fleet.Server) fleet.Facts {
 
 func formatNICs(f fleet.Facts) string {
 	all := lists.Map(f.NICs, func(n fleet.NIC) string { return n.MAC })
-	return "network cards " + strings.Join(all, ", ")
+	return "network interfaces " + strings.Join(all, ", ")
 }

@@ -35,7 +35,7 @@ func (o *Operations) checkRegistryAccess(ctx context.Context, run *workflow.Run,
 	if blocked, err := session.IsForbidden(ctx, registryProbeURL, s.IPv4 != ""); err != nil || !blocked {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s answers 403 Forbidden to %s, so %s could not pull the Kubernetes images: the registry blocks some Hetzner IP addresses",
+	return fleet.Errorf(fleet.Refused, "%s returns 403 Forbidden to %s, so %s could not pull the Kubernetes images: the registry blocks some Hetzner IP addresses",
 		machineconfig.KubernetesRegistry, s.Address(), s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeRegistryBlocked, Address: s.Address()}).
 		WithHint("%s. Or configure a registry mirror (%s), then %s",
@@ -44,7 +44,7 @@ func (o *Operations) checkRegistryAccess(ctx context.Context, run *workflow.Run,
 
 func otherAddressHint(s fleet.Server, c fleet.Cluster) fleet.Advice {
 	if s.Provider != fleet.HetznerCloud {
-		return fleet.Advicef("ask Hetzner's support for another IP address")
+		return fleet.Advicef("ask Hetzner support for another IP address")
 	}
 	create := fleet.Command("server create", "",
 		"--cluster", c.Name, "--role", string(s.Assignment.Role), "--type", s.Product, "--location", s.Location)

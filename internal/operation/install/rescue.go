@@ -163,7 +163,7 @@ func (o *Operations) tryReuseRescue(ctx context.Context, run *workflow.Run, s fl
 	}
 	session, err := o.openPinnedRescue(ctx, run, s)
 	if err == nil {
-		run.Log(ctx, "the rescue system of the last attempt still runs: no restart is needed")
+		run.Log(ctx, "the rescue system from the last attempt is still running: no restart is needed")
 		return true, session.Close()
 	}
 	if err := reuseRescueKey.Set(ctx, run, false); err != nil {
@@ -198,10 +198,10 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 		return boot, o.waitForProvider(err, s)
 	}
 	if replaced != "" {
-		run.Warn(ctx, "deactivated %s, which was armed before", replaced)
+		run.Warn(ctx, "deactivated %s, which was active for the next boot", replaced)
 	}
 	boot.ArmedAt, boot.BootReportedAt = o.Now(), time.Time{}
-	run.Log(ctx, "rescue system armed for the next boot")
+	run.Log(ctx, "rescue system activated for the next boot")
 	return boot, rescueStateKey.Set(ctx, run, boot)
 }
 
@@ -235,16 +235,16 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run, s fleet.
 	if len(boot.RunningHostKeys) > 0 {
 		err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(operation.SSHReboot, o.Now(), offered))
 		if err == nil {
-			run.Log(ctx, "the rescue system that runs was told to reboot")
+			run.Log(ctx, "rebooting the running rescue system")
 			return o.RecordRestart(run, s.Provider, operation.SSHReboot, "")
 		}
-		run.Warn(ctx, "the rescue system that ran cannot be told to reboot: %v", err)
+		run.Warn(ctx, "cannot reboot the running rescue system: %v", err)
 		boot.RunningHostKeys = nil
 	}
 
 	kind := operation.ChooseForcedReset(offered)
 	if kind == "" {
-		run.Warn(ctx, "%s cannot be restarted from here: boot its rescue system yourself. Its address is %s", s.Name, s.RescueAddress())
+		run.Warn(ctx, "the manager cannot restart %s: boot its rescue system manually. Its address is %s", s.Name, s.RescueAddress())
 		boot.ResetAt, boot.Resets.ManualOnly = o.Now(), true
 		return rescueStateKey.Set(ctx, run, boot)
 	}
@@ -252,7 +252,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run, s fleet.
 	if err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(kind, o.Now(), offered)); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
+	run.Log(ctx, "%s requested at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
 	return o.RecordRestart(run, s.Provider, kind, "")
 }
 
@@ -302,7 +302,7 @@ func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run, s 
 		if boot, err = o.detectMissedRescue(ctx, run, s, driver, boot); err != nil {
 			return err
 		}
-		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to respond to SSH")
 	}
 
 	hostKeys, err := driver.RescueHostKeys(ctx, s.ProviderID, boot.ResetAt)
@@ -335,7 +335,7 @@ func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run
 		}
 		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to present the host key that the provider publishes")
 	case fleet.KindOf(err) == fleet.Unavailable:
-		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to respond to SSH")
 	case err != nil:
 		return err
 	}
@@ -366,23 +366,23 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 		if otherErr != nil || moved.Address() == s.Address() {
 			return cmp.Or(otherErr, err)
 		}
-		return o.Wait("the rescue system to answer at "+moved.RescueAddress(), probeInterval[s.Provider])
+		return o.Wait("the rescue system to respond at "+moved.RescueAddress(), probeInterval[s.Provider])
 	case kind == fleet.Unauthorized, kind == fleet.Refused && !errors.Is(err, rescue.ErrHostKey):
 		missed, otherErr := o.hasMissedRescue(ctx, run, s, driver)
 		if otherErr != nil {
 			return otherErr
 		}
 		boot.missedRescue = missed
-		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH ("+err.Error()+")")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to respond to SSH ("+err.Error()+")")
 	case kind == fleet.Unavailable:
-		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH ("+err.Error()+")")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to respond to SSH ("+err.Error()+")")
 	}
 	return err
 }
 
 func (o *Operations) saveHostKeys(ctx context.Context, run *workflow.Run, s fleet.Server, boot rescueState, session *rescue.Session, hostKeys []string) error {
 	boot.HostKeys = hostKeys
-	run.Log(ctx, "rescue system answers at %s with host key %s", s.RescueAddress(), session.HostKeyFingerprint)
+	run.Log(ctx, "rescue system responds at %s with host key %s", s.RescueAddress(), session.HostKeyFingerprint)
 	return rescueStateKey.Set(ctx, run, boot)
 }
 
@@ -394,7 +394,7 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 	next, err := o.escalateIfDue(ctx, run, s, driver, escalation{
 		awaited: "the rescue system", code: fleet.CodeRescueUnreachable, history: boot.Resets, missedRescue: boot.missedRescue || boot.NeedsReset,
 		ignoredRescue: o.hasIgnoredRescue(ctx, s, driver, boot),
-		hint:          fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
+		hint:          fleet.Advicef("check the server's screen (KVM or vKVM in Robot, the console in Hetzner Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
 		saveAndReset: func(ctx context.Context, history resetHistory) error {
 			if err := o.resetIntoRescue(ctx, run, s, driver, boot, history); err != nil {
 				return err
@@ -414,7 +414,7 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 	if boot.Resets.ManualOnly {
 		pause = o.WaitAtMost(waitingFor+next, manualRestartPollInterval, manualRestartTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
-			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
+			WithHint("boot its rescue system manually, with the manager's public key (%s) authorized for root; the manager connects to %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}
 	return pause
 }

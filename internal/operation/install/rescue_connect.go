@@ -46,11 +46,11 @@ func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s 
 		moved.IPv6 = network.Masked().Addr().Next().String()
 	}
 	if moved.Address() == "" {
-		return s, fleet.Errorf(fleet.Refused, "server %s has no address any more", s.Name).
+		return s, fleet.Errorf(fleet.Refused, "server %s no longer has an address", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("assign it a Primary IP at Hetzner, then %s", operation.RetryCommand(run))
 	}
 	if moved.Address() != s.Address() {
-		run.Warn(ctx, "the address of %s is %s now, not %s", s.Name, moved.Address(), s.Address())
+		run.Warn(ctx, "the address of %s is now %s (was %s)", s.Name, moved.Address(), s.Address())
 	}
 	return moved, o.Store.SetPublicAddresses(ctx, moved)
 }

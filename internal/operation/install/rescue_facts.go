@@ -52,7 +52,7 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run, s fleet.S
 	o.warnIfBoardChanged(ctx, run, s, facts)
 	for _, d := range facts.Disks {
 		if d.Unresponsive {
-			run.Warn(ctx, "disk %s does not answer: ask Hetzner to replace it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
+			run.Warn(ctx, "disk %s does not respond: ask Hetzner to replace it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
 		}
 	}
 	run.Log(ctx, "%s %s, %s, %d cores, %d GB memory, UUID %s", facts.Manufacturer, facts.Product, facts.Firmware, facts.Cores, fleet.RoundToGiB(facts.MemoryBytes), facts.UUID)
@@ -82,9 +82,9 @@ func (o *Operations) waitForEarlierWrite(ctx context.Context, session *rescue.Se
 	if err != nil || !status.Running {
 		return err
 	}
-	return o.WaitAtMost("the write of an earlier attempt to end ("+status.String()+")", writePollInterval, writeTimeout).
+	return o.WaitAtMost("an earlier attempt to finish writing ("+status.String()+")", writePollInterval, writeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
-		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
+		WithHint("log in to the rescue system (%s) and check /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 }
 
 // diskDiscoveryTimeout is how long disks may take to identify themselves. Some show their WWN only a while after the boot (seen

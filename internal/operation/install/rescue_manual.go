@@ -19,7 +19,7 @@ const (
 )
 
 func (o *Operations) logManualAddress(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	run.Log(ctx, "%s was added by hand: its rescue system, or a Talos in maintenance mode, is reached at %s", s.Name, s.ProviderID)
+	run.Log(ctx, "%s was added manually: expecting its rescue system, or Talos in maintenance mode, at %s", s.Name, s.ProviderID)
 	return ctx.Err()
 }
 
@@ -46,7 +46,7 @@ func (o *Operations) manualBootPause(run *workflow.Run, s fleet.Server, p ProbeR
 	if p.Found == FoundNoAccess || p.Found == FoundInstalled {
 		interval = manualSlowPollInterval
 	}
-	return o.WaitAtMost("somebody to boot the rescue system of "+s.Name+": "+p.Text, interval, manualBootTimeout).
+	return o.WaitAtMost("someone to boot the rescue system of "+s.Name+": "+p.Text, interval, manualBootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
 }
 
@@ -61,9 +61,9 @@ func (o *Operations) pinManualHostKey(ctx context.Context, run *workflow.Run, s 
 		return o.manualBootPause(run, s, p)
 	}
 	if s.HostKey == "" {
-		run.Warn(ctx, "no host key was given for %s: the first that answers is trusted", s.Name)
+		run.Warn(ctx, "no host key is set for %s: trusting the first one seen", s.Name)
 	}
-	run.Log(ctx, "rescue system answers at %s with host key %s", s.ProviderID, p.HostKey)
+	run.Log(ctx, "rescue system responds at %s with host key %s", s.ProviderID, p.HostKey)
 	boot.HostKeys = []string{p.HostKey}
 	return rescueStateKey.Set(ctx, run, boot)
 }

@@ -39,16 +39,16 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 		boot.BootReportedAt = o.Now()
 		boot.Booted, boot.NeedsReset = o.inspectRescueBoot(ctx, s, driver, boot)
 		if boot.NeedsReset {
-			run.Warn(ctx, "another boot of %s used up the rescue system that was armed, before our restart", s.Name)
+			run.Warn(ctx, "another boot of %s used up the rescue activation before the manager's restart", s.Name)
 		}
 		return boot, rescueStateKey.Set(ctx, run, boot)
 	}
 
 	switch {
 	case o.ProbeTalos(ctx, s).Err == nil:
-		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
+		run.Warn(ctx, "%s is running another OS: the rescue activation is used up", s.Name)
 	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.BootReportedAt) > o.PacedTimeout(sshdStartTimeout): // only once, because a firewall looks the same
-		run.Warn(ctx, "the rescue system of %s has booted and does not answer: somebody may have restarted the server", s.Name)
+		run.Warn(ctx, "the rescue system of %s booted but is unreachable: someone may have restarted the server", s.Name)
 	default:
 		return boot, nil
 	}

@@ -56,7 +56,7 @@ func (o *Operations) isStillArmed(ctx context.Context, run *workflow.Run, s flee
 	}
 	armed, err := driver.RescueArmed(ctx, s.ProviderID)
 	if err == nil && !armed {
-		run.Warn(ctx, "another boot used up the rescue system that was armed")
+		run.Warn(ctx, "another boot used up the rescue activation")
 	}
 	return armed, err
 }
@@ -76,7 +76,7 @@ func (o *Operations) wasResetSent(ctx context.Context, s fleet.Server, driver pr
 		return err == nil, err
 	}
 	if within := o.Paced(armedUsedWithin[s.Provider]); o.Now().Before(boot.ResetAt.Add(within)) {
-		return false, workflow.Wait("a sign that the restart was ordered before the manager stopped", within/8)
+		return false, workflow.Wait("evidence that the restart was requested before the manager stopped", within/8)
 	}
 	return false, nil
 }
@@ -106,7 +106,7 @@ func (o *Operations) sendReset(ctx context.Context, s fleet.Server, driver provi
 func (o *Operations) hasMissedRescue(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) (bool, error) {
 	armed, err := driver.RescueArmed(ctx, s.ProviderID)
 	if err == nil && !armed {
-		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
+		run.Warn(ctx, "%s is running another OS: the rescue activation is used up", s.Name)
 	}
 	return err == nil && !armed, err
 }

@@ -96,6 +96,6 @@ func (o *Operations) checkRetryable(ctx context.Context, op fleet.Operation, s f
 	if err != nil || len(newest) == 0 || newest[0].ID == op.ID {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s was installed once more after operation %s", s.Name, op.ID).
-		WithHint("retry the later one: %s", fleet.Command("operation retry", newest[0].ID))
+	return fleet.Errorf(fleet.Refused, "server %s was installed again after operation %s", s.Name, op.ID).
+		WithHint("retry the later install: %s", fleet.Command("operation retry", newest[0].ID))
 }

@@ -58,7 +58,7 @@ func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fl
 		return err
 	}
 	if len(labels)+len(taints) > 0 {
-		run.Log(ctx, "labelled and tainted: %s", formatLabelsAndTaints(labels, taints))
+		run.Log(ctx, "set labels and taints: %s", formatLabelsAndTaints(labels, taints))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (o *Operations) removeStartupTaintFromConfig(ctx context.Context, run *work
 		return err
 	}
 	if onTrial { // an apply would make the trial permanent
-		return o.Wait("the firewall's trial on "+s.Name+" to end", operation.NodePollInterval)
+		return o.Wait("the firewall rules on "+s.Name+" to leave try mode", operation.NodePollInterval)
 	}
 	wanted, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil || machineconfig.HasStartupTaint(wanted.YAML) {
@@ -104,7 +104,7 @@ func (o *Operations) removeStartupTaintFromConfig(ctx context.Context, run *work
 		return err
 	}
 	run.Log(ctx, "removed the startup taint from its machine config")
-	return o.Wait("the kubelet of "+s.Name+" to restart", operation.ServiceRestartDelay)
+	return o.Wait("the kubelet on "+s.Name+" to restart", operation.ServiceRestartDelay)
 }
 
 // formatLabelsAndTaints lists labels and taints in the notation of kubectl.

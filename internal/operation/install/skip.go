@@ -22,7 +22,7 @@ func (o *Operations) joinSkipRules() map[string]workflow.SkipRule {
 			Fallback:    o.ServerStep(o.onSkipWaitReady),
 		},
 		stepLabel: {
-			Consequence: "The node gets none of its labels and taints now. They are set once it is in Kubernetes. " +
+			Consequence: "The node's labels and taints are set later, once it registers with Kubernetes. " +
 				"If a rule taints it, it has config drift until the next apply.",
 			Fallback: o.ServerStep(o.onSkipLabel),
 		},

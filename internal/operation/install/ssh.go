@@ -22,7 +22,7 @@ type SSHAccess struct {
 func (o *Operations) AuthorizeSSHKey(ctx context.Context, actor, ref, publicKey string) (SSHAccess, error) {
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(publicKey))
 	if err != nil {
-		return SSHAccess{}, fleet.Errorf(fleet.Invalid, "this is not a public SSH key: %w", err).WithHint("give one as in ~/.ssh/id_ed25519.pub")
+		return SSHAccess{}, fleet.Errorf(fleet.Invalid, "invalid SSH public key: %w", err).WithHint("pass a key such as the one in ~/.ssh/id_ed25519.pub")
 	}
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
@@ -52,8 +52,8 @@ func (o *Operations) openLastRescue(ctx context.Context, s fleet.Server) (*rescu
 			return session, nil
 		}
 	}
-	return nil, fleet.Errorf(fleet.Refused, "server %s does not run a rescue system that the manager booted", s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it, which stops what runs there: %s", fleet.Command("server rescue", s.Ref(), "--wait"))
+	return nil, fleet.Errorf(fleet.Refused, "server %s is not running a rescue system that the manager booted", s.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot one, which stops everything on the server: %s", fleet.Command("server rescue", s.Ref(), "--wait"))
 }
 
 // lastHostKeys returns the host keys of the server's last rescue system.

@@ -104,7 +104,7 @@ func (o *Operations) readNewNode(ctx context.Context, run *workflow.Run) (n newN
 func (o *Operations) bootPause(run *workflow.Run, s fleet.Server) error {
 	return o.WaitAtMost("Talos on "+s.Name+" to boot", nodePollInterval, operation.NodeReadyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("look at the server's screen. Then: %s. If it restarts again and again, correct or remove its own extensions, and start over: %s", operation.RetryCommand(run), fleet.Command("server install", s.Ref()))
+		WithHint("check the server's screen. Then: %s. If it is in a reboot loop, fix or remove its custom extensions, and start over: %s", operation.RetryCommand(run), fleet.Command("server install", s.Ref()))
 }
 
 // upgradeInstalled upgrades the standalone node unless it runs the wanted image, and waits until it is back.
@@ -150,15 +150,15 @@ func (o *Operations) loadOrChooseInstaller(ctx context.Context, run *workflow.Ru
 
 func describeImage(b talos.BootInfo) string {
 	if len(b.OwnExtensions) == 0 {
-		return "Talos " + b.Tag + " without own extensions"
+		return "Talos " + b.Tag + " without custom extensions"
 	}
-	return "Talos " + b.Tag + " with the own extensions " + strings.Join(b.OwnExtensions, ", ")
+	return "Talos " + b.Tag + " with the custom extensions " + strings.Join(b.OwnExtensions, ", ")
 }
 
 func notUpgradedError(run *workflow.Run, n newNode) error {
 	return fleet.Errorf(fleet.Refused, "%s runs %s and schematic %q after its upgrade: the new image was not installed, or did not start", n.server.Name, describeImage(n.boot), n.boot.Schematic).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("it has not joined its cluster. Look at the server's screen while it tries again: %s", operation.RetryCommand(run))
+		WithHint("it has not joined its cluster. Watch the server's screen during a retry: %s", operation.RetryCommand(run))
 }
 
 // requestUpgrade has the node install an image and reboot, and returns a pause.
@@ -188,10 +188,10 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, n ne
 	}
 	if err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "%w", operation.HideInstallerToken(err)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("it has not joined its cluster. It must be able to get and run the installer %s. Then: %s", spec.Base, operation.RetryCommand(run))
+			WithHint("it has not joined its cluster. It must be able to pull and run the installer %s. Then: %s", spec.Base, operation.RetryCommand(run))
 	}
 
-	run.Log(ctx, "Talos %s restarts for its upgrade to %s", n.boot.Tag, strings.Join(append([]string{spec.Base}, fleet.ExtensionIDs(spec.Extensions)...), " + "))
+	run.Log(ctx, "Talos %s is rebooting to upgrade to %s", n.boot.Tag, strings.Join(append([]string{spec.Base}, fleet.ExtensionIDs(spec.Extensions)...), " + "))
 	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 		return err
 	}
@@ -292,7 +292,7 @@ func (o *Operations) endStandalone(ctx context.Context, run *workflow.Run, n new
 	if config, _, err = machineconfig.WithEndpoint(config, rendered.Cluster.Endpoint); err != nil {
 		return err
 	}
-	run.Log(ctx, "it may join cluster %s now", rendered.Cluster.Name)
+	run.Log(ctx, "it can now join cluster %s", rendered.Cluster.Name)
 	return o.applyWithoutReboot(ctx, n.server, config)
 }
 
@@ -314,7 +314,7 @@ func (o *Operations) warnIfExtensionsDiffer(ctx context.Context, run *workflow.R
 	}
 	drift := fleet.CompareImage(&fleet.NodeImage{OwnExtensions: fleet.ExtensionIDs(spec.Extensions)}, fleet.WantedImage{OwnExtensions: fleet.ExtensionIDs(wanted)})
 	if !drift.IsZero() {
-		run.Warn(ctx, "the settings changed during the install, and %s %s. To change that: %s", s.Name, drift.Summary(), fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
+		run.Warn(ctx, "the saved config changed during the install, and %s %s. To update it: %s", s.Name, drift.Summary(), fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
 	}
 	return nil
 }

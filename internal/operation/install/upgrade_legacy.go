@@ -37,7 +37,7 @@ func (o *Operations) finishLegacyUpgrade(ctx context.Context, run *workflow.Run)
 		}
 	}
 	if !n.state.hasBooted(n.boot, installer.Spec{Base: n.state.LegacyInstaller}, rebooted) {
-		run.Warn(ctx, "%s has joined with the Talos %s from its disk. To upgrade it: %s", s.Name, n.boot.Tag, fleet.Command("server upgrade", s.Ref(), "--talos-version", n.state.TalosVersion))
+		run.Warn(ctx, "%s has joined with Talos %s from its disk. To upgrade it: %s", s.Name, n.boot.Tag, fleet.Command("server upgrade", s.Ref(), "--talos-version", n.state.TalosVersion))
 	}
 	return o.Store.SetNodeVersions(ctx, s.ID, n.boot.Tag, s.KubernetesVersion)
 }

@@ -54,7 +54,7 @@ func (o *Operations) planUpgrade(ctx context.Context, run *workflow.Run, s fleet
 	if err != nil {
 		return err
 	}
-	return workflow.Wait("the steps that follow", time.Millisecond)
+	return workflow.Wait("the next steps", time.Millisecond)
 }
 
 // waitForCertificateIssuer has a standalone worker without discovery wait for an installed control plane. Its config names the
@@ -130,17 +130,17 @@ func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed st
 		if !fleet.IsNewerMinor(wanted, "v1.10.0") {
 			return nil
 		}
-		installed, why = "older than v1.10", "Talos is upgraded minor by minor"
+		installed, why = "older than v1.10", "upgrades cannot skip a minor version"
 	case fleet.IsNewerMinor(installed, wanted):
-		why = "nodes are never taken back to an older minor"
+		why = "nodes are never downgraded to an older minor version"
 	case machineconfig.RuleLimitReason(rendered.YAML, installed) != "" && machineconfig.RuleLimitReason(rendered.YAML, wanted) == "":
-		why = "it would hang in its boot with so many firewall rules"
+		why = "it would hang at boot with this many firewall rules"
 	case !fleet.IsNewerMinor(wanted, installed):
 		return nil
 	case len(machineconfig.UpgradeMinors(installed, wanted)) > 1:
-		why = "Talos is upgraded minor by minor"
+		why = "upgrades cannot skip a minor version"
 	case machineconfig.CheckVersions(installed, rendered.Input.KubernetesVersion) != nil:
-		why = "it does not run Kubernetes " + rendered.Input.KubernetesVersion
+		why = "it does not support Kubernetes " + rendered.Input.KubernetesVersion
 	case s.Assignment.Role == fleet.ControlPlane && machineconfig.EtcdMinorFor(installed) != machineconfig.EtcdMinorFor(wanted):
 		why = "its etcd is older than the cluster's"
 	case machineconfig.IncompatibilityReason(rendered.YAML, wanted, installed) != "":
@@ -150,7 +150,7 @@ func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed st
 	}
 	return fleet.Errorf(fleet.Refused, "server %s has Talos %s on its disk, which cannot join cluster %s and be upgraded to %s: %s", s.Name, installed, rendered.Cluster.Name, wanted, why).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("it got no config. Boot the server's rescue system with the manager's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
+		WithHint("no config was sent. Boot the server's rescue system with the manager's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
 }
 
 // chooseInstaller returns the installer of the planned Talos version, with the schematic and the own extensions of the current
@@ -174,9 +174,9 @@ func (o *Operations) chooseInstaller(ctx context.Context, s fleet.Server, state 
 	case plain && b.Schematic != "": // the disk image of the manager's settings keeps its official extensions
 		schematic = b.Schematic
 	case plain && len(b.Extensions) > 0:
-		return spec, fleet.Errorf(fleet.Refused, "the image in %s is not from an image factory: the upgrade of %s would lose its extensions %s", imageEnvVar(s), s.Name, strings.Join(b.Extensions, ", ")).
+		return spec, fleet.Errorf(fleet.Refused, "the image in %s is not from an Image Factory: upgrading %s would drop its extensions %s", imageEnvVar(s), s.Name, strings.Join(b.Extensions, ", ")).
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).
-			WithHint("give the cluster a schematic with them: %s", fleet.Command("cluster update", cfg.Cluster.Name, "--schematic", fleet.NamePlaceholder))
+			WithHint("set a cluster schematic that includes them: %s", fleet.Command("cluster update", cfg.Cluster.Name, "--schematic", fleet.NamePlaceholder))
 	}
 	spec.Base = withSecureBoot(o.Factory.InstallerImage(schematic, fleet.NormalizeVersion(state.TalosVersion), cmp.Or(b.Platform, "metal")), b)
 	return spec, nil

@@ -40,27 +40,27 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if err != nil {
 		return op, err
 	}
-	return op, o.AuditRequested(ctx, op, "give Talos on "+s.Name+" the UUID "+uuid+" again, by META")
+	return op, o.AuditRequested(ctx, op, "restore the UUID of "+s.Name+" to "+uuid+" in META")
 }
 
 // resolveRecoveryUUID checks that the server's UUID can be recovered, and returns the UUID to restore.
 func resolveRecoveryUUID(s fleet.Server, uuid string) (string, error) {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
-		return "", fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, as far as is known; the rescue system would stop it without warning", s.Name).
-			WithHint("if it does not run: its health is checked every minute; try again once it is unhealthy")
+		return "", fleet.Errorf(fleet.Refused, "server %s was last seen running as a node; the rescue system would stop it without warning", s.Name).
+			WithHint("if it is down, try again once it shows as unhealthy: health is checked every minute")
 	}
 	if uuid == "" {
 		uuid = s.LastNodeUUID
 	}
 	switch {
 	case uuid == "":
-		return "", fleet.Errorf(fleet.Invalid, "it is not known by which UUID Talos ran on server %s", s.Name).
+		return "", fleet.Errorf(fleet.Invalid, "the previous Talos UUID of server %s is unknown", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
-			WithHint("say it: %s. An earlier output of `talosctl get systeminformation` or of the Hetzner support has it", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
+			WithHint("specify it: %s. Find it in earlier output of `talosctl get systeminformation`, or ask Hetzner support", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
 	case !s.Assignment.Assigned():
-		return "", fleet.Errorf(fleet.Refused, "server %s belongs to no cluster: there is no node to give its UUID back", s.Name).
+		return "", fleet.Errorf(fleet.Refused, "server %s is not assigned to a cluster: there is no node UUID to recover", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).
-			WithHint("%s, with the cluster it ran in", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
+			WithHint("%s, with its previous cluster", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	}
 	return uuid, fleet.CheckUUID(s.Ref(), uuid)
 }
@@ -78,9 +78,9 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 	}
 
 	if s.IsNode() || s.State == fleet.Installing {
-		return s, fleet.Errorf(fleet.Refused, "server %s runs as a node with UUID %s: another one would make its encrypted disks unreadable", s.Name, s.NodeUUID()).
+		return s, fleet.Errorf(fleet.Refused, "server %s runs as a node with UUID %s: changing it would make its encrypted disks unreadable", s.Name, s.NodeUUID()).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("take it out of its cluster and install it again; or, after a new mainboard: %s", fleet.Command("server recover-uuid", s.Ref()))
+			WithHint("detach it from its cluster and reinstall it. Or, after a mainboard replacement: %s", fleet.Command("server recover-uuid", s.Ref()))
 	}
 
 	s.UUIDOverride = uuid
@@ -93,9 +93,9 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 	if err := o.Store.SetUUIDOverride(ctx, s.ID, uuid); err != nil {
 		return s, err
 	}
-	text := "the next install has META give Talos on " + s.Name + " UUID " + uuid
+	text := "the next install of " + s.Name + " uses a META override with UUID " + uuid
 	if uuid == "" {
-		text = "the next install leaves Talos on " + s.Name + " the UUID of its board"
+		text = "the next install of " + s.Name + " uses the mainboard's UUID"
 	}
 	return s, o.Audit(ctx, actor, "server.override-uuid", "server", s.ID, text)
 }
@@ -131,17 +131,17 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run, s fle
 	}
 	switch len(found) {
 	case 0:
-		return fleet.Errorf(fleet.Refused, "no disk of server %s has a Talos on it", s.Name).
+		return fleet.Errorf(fleet.Refused, "no disk of server %s has Talos installed", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
-			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Ref()))
+			WithHint("its disks are %s. There is no UUID to recover; install it: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Ref()))
 	case 1:
 		run.Log(ctx, "Talos is on disk %s", fleet.DescribeDisks(found))
 		return installStateKey.Set(ctx, run, installState{Disk: found[0], Firmware: s.Facts.Firmware})
 	}
 
-	return fleet.Errorf(fleet.Refused, "several disks of server %s have a Talos on them: %s", s.Name, fleet.DescribeDisks(found)).
+	return fleet.Errorf(fleet.Refused, "several disks of server %s have Talos installed: %s", s.Name, fleet.DescribeDisks(found)).
 		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Command("server ssh", s.Ref()))
+		WithHint("remove the other disks, or wipe them in the rescue system (%s): it is unclear which one boots", fleet.Command("server ssh", s.Ref()))
 }
 
 // writeUUID writes the UUID to META, unless the board already has it.
@@ -157,7 +157,7 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	uuid := in.UUID
 	if s.Facts.UUID == uuid && s.UUIDOverride == "" {
-		run.Log(ctx, "the board's UUID is %s: there is nothing to recover", uuid)
+		run.Log(ctx, "the mainboard's UUID is %s: there is nothing to recover", uuid)
 		return nil
 	}
 
@@ -175,13 +175,13 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run, s fleet.S
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "the board's UUID is %s; META gives Talos %s, by which it ran: what it encrypted by nodeID opens again. META holds %s", s.Facts.UUID, uuid, meta)
+	run.Log(ctx, "the mainboard's UUID is %s; META restores the previous %s, so disks encrypted with nodeID unlock again. META holds %s", s.Facts.UUID, uuid, meta)
 
 	if err := o.Store.SetUUIDOverride(ctx, s.ID, uuid); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "server.override-uuid", "server", s.ID,
-		fmt.Sprintf("META gives %s UUID %s, by which its Talos ran, in place of %s of its new board", s.Name, uuid, s.Facts.UUID))
+		fmt.Sprintf("META restores the UUID of %s to %s, overriding the new mainboard's %s", s.Name, uuid, s.Facts.UUID))
 }
 
 // waitForRecoveredNode waits for the node to answer with its cluster's certificates and the old UUID.
@@ -201,21 +201,21 @@ func (o *Operations) waitForRecoveredNode(
 	})
 	switch {
 	case err == nil && id.UUID != s.NodeUUID():
-		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, META was to give it %s", s.Address(), id.UUID, s.NodeUUID()).
+		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, but META should have set %s", s.Address(), id.UUID, s.NodeUUID()).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("another disk may have booted, or another machine answers: look at the server's screen. Then: %s", operation.RetryCommand(run))
+			WithHint("another disk may have booted, or it is a different machine: check the server's screen. Then: %s", operation.RetryCommand(run))
 	case err == nil:
-		run.Log(ctx, "node %s runs by UUID %s again", id.Hostname, id.UUID)
+		run.Log(ctx, "node %s is running with UUID %s again", id.Hostname, id.UUID)
 		return o.RecordNodeUUID(ctx, s, id.UUID)
 	case fleet.KindOf(err) != fleet.Unavailable:
 		return err
 	}
 
-	hint := fleet.Advicef("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
+	hint := fleet.Advicef("check on the server's screen whether its disks unlock. If they were encrypted with another UUID: %s", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return o.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, nodePollInterval).
+	return o.Wait("node "+s.Hostname()+" to respond with the cluster's certificates"+nextAction, nodePollInterval).
 		WithTimeout(o.pauseTimeoutAfter(run, last, nodeStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

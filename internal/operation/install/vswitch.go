@@ -49,10 +49,10 @@ func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswit
 	switch {
 	case s.Provider != fleet.HetznerRobot:
 		return fleet.Errorf(fleet.Invalid, "cloud server %s cannot be in a vSwitch", s.Name).
-			WithHint("attach it to a Cloud network that is coupled with the vSwitch")
+			WithHint("attach it to a Cloud network that is connected to the vSwitch")
 	case v.AccountID != s.AccountID:
-		return fleet.Errorf(fleet.Invalid, "vSwitch %s is of another account than server %s", v.Name, s.Name).
-			WithHint("%s shows whose each is", fleet.Command("vswitch list", ""))
+		return fleet.Errorf(fleet.Invalid, "vSwitch %s is not in the same account as server %s", v.Name, s.Name).
+			WithHint("%s shows their accounts", fleet.Command("vswitch list", ""))
 	}
 
 	if !s.Assignment.Assigned() || s.State == fleet.Known || s.State == fleet.Broken {
@@ -63,7 +63,7 @@ func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswit
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a node of cluster %s, whose private network is another vSwitch", s.Name, c.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("detach it from its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 }
 
 func (o *Operations) vswitchDefinition() operation.Definition {
@@ -171,7 +171,7 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 
 	moved, err := driver.SetVSwitch(ctx, ids, v.ProviderID)
 	if kind := fleet.KindOf(err); len(ids) > 1 && (kind == fleet.Invalid || kind == fleet.NotFound || kind == fleet.Refused) {
-		run.Warn(ctx, "Robot refuses to move %d servers together: %v", len(ids), err) // perhaps because of only one of them
+		run.Warn(ctx, "Robot refused to move %d servers together: %v", len(ids), err) // perhaps because of only one of them
 		moved, err = driver.SetVSwitch(ctx, []string{s.ProviderID}, v.ProviderID)
 	}
 

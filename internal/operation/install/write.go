@@ -39,7 +39,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run, s fleet.
 
 	if status.Token != w.Token {
 		if err := o.startWrite(ctx, run, session, s, state, w); err != nil {
-			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
+			return o.WaitIfBusy(err, "an earlier attempt to finish writing")
 		}
 		return o.Wait("the image to be written", writePollInterval)
 	}
@@ -53,9 +53,9 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run, s fleet.
 	if status.Phase != "written" || status.Exit != 0 {
 		return o.WaitAtMost("the image to be written ("+status.String()+")", writePollInterval, writeTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{state.Disk}}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
+			WithHint("log in to the rescue system (%s) and check /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}
-	run.Log(ctx, "image of %d MB is on the disk and was read back; %d MB had to be written; SHA-256 of the file: %s", status.Size/1e6, status.Written/1e6, status.SHA256)
+	run.Log(ctx, "wrote and verified the %d MB image; %d MB had to be written; SHA-256 of the file: %s", status.Size/1e6, status.Written/1e6, status.SHA256)
 	return o.recordInstalled(ctx, s, state.Disk, fleet.BootImage)
 }
 

@@ -108,7 +108,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run, req 
 		}
 	}
 	if plan.FatalReason != "" {
-		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Ref()))
+		run.Warn(ctx, "left unchanged on the node: %s. To make STATE and EPHEMERAL match the saved config: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Ref()))
 	}
 	note, err := o.pendingUpgradeNote(ctx, []fleet.Server{req.Server})
 	if err != nil {
@@ -168,9 +168,9 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req a
 	case err != nil:
 		return o.waitIfUnavailable(req.Request, err)
 	case req.Actor == fleet.PolicyActor && plan.mode != "" && plan.WantedHash() != state.ComparedHash: // no approval or canary covers it
-		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and the policy does not send them untested", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Conflict, "the saved machine config of %s changed after the comparison, and the policy does not apply it untested", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.reboots && !state.Reboots && plan.mode != "":
-		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Conflict, "the saved machine config of %s changed after the comparison, and now needs a reboot", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.ApplyNow):
 		err = o.WaitForNetworkCanary(ctx, run, req.Request, plan.Diff.NetworkChanges().ChangeNames())
 	}
@@ -217,7 +217,7 @@ func (o *Operations) logApplied(
 		run.Log(ctx, "%s After %s, the node reverts to its previous config. To keep it: %s. To revert now: %s",
 			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Ref()), fleet.Command("server revert", req.Server.Ref()))
 	case state.Reboots:
-		run.Log(ctx, "the node has the new config, and reboots with it")
+		run.Log(ctx, "the node has the new config and reboots to apply it")
 	case awaitsReboot:
 		run.Warn(ctx, "%s To reboot it: %s", state.Summary, rebootHint(req.Server))
 	default:
@@ -233,7 +233,7 @@ func (o *Operations) logRetryHint(ctx context.Context, run *workflow.Run, s flee
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, States: []fleet.OperationState{fleet.Failed}, Limit: 1})
 	for _, op := range all {
-		run.Log(ctx, "the %s of %s had stopped. To continue it: %s", verb.ByKind(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
+		run.Log(ctx, "the %s of %s is unfinished. To continue it: %s", verb.ByKind(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
 	}
 	return err
 }
@@ -259,9 +259,9 @@ func (o *Operations) waitIfUnavailable(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return o.WaitAtMost("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")",
+	return o.WaitAtMost("Talos on "+req.Server.Name+" to accept a machine config ("+talos.ErrorText(err)+")",
 		servicePollInterval, nodeBusyTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run, req operation.Request) error {
@@ -290,5 +290,5 @@ func (o *Operations) pendingUpgradeNote(ctx context.Context, nodes []fleet.Serve
 	if len(upgrades) == 0 {
 		return "", err
 	}
-	return upgrades[0].Text() + ". An apply does not change that, an upgrade does: " + upgrades[0].Command().Command, nil
+	return upgrades[0].Text() + ". This needs an upgrade, not an apply: " + upgrades[0].Command().Command, nil
 }

@@ -15,7 +15,7 @@ import (
 func (o *Operations) applyClusterDefinition() operation.Definition {
 	series := rollout.Spec{
 		Verb: verb.Apply, CompareStep: "compare the nodes",
-		UpToDateText: "run the machine config of the settings already", RecompareOnRetry: true,
+		UpToDateText: "already run the saved machine config", RecompareOnRetry: true,
 		Preview: rollout.TypedPreview(o.previewApply),
 		Options: rollout.TypedOptions(verb.ApplyClusterOptions.NodeOptions),
 	}
@@ -30,7 +30,7 @@ func (o *Operations) applyClusterDefinition() operation.Definition {
 
 // applyClusterQuestion also names the upgrade that the nodes need besides.
 func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Request, series rollout.Spec) (fleet.Question, error) {
-	q, err := o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+	q, err := o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Apply the machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 	if err != nil {
 		return q, err
 	}
@@ -42,9 +42,9 @@ func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Req
 	switch {
 	case note == "":
 	case q.Text == "": // there is nothing to apply
-		q.Title += " But " + note
+		q.Title += " However, " + note
 	default:
-		q.Text += " Besides, " + note
+		q.Text += " Also, " + note
 	}
 	return q, err
 }
@@ -52,7 +52,7 @@ func (o *Operations) applyClusterQuestion(ctx context.Context, req operation.Req
 // previewApply describes what changes on a node. A node that already has its config is not rebooted.
 func (o *Operations) previewApply(ctx context.Context, _ any, req applyRequest) (change rollout.Change, err error) {
 	if s := req.Server; req.Actor == fleet.PolicyActor && (s.DriftedFields == 0 || s.ManualApplyReason() != "") {
-		return rollout.Change{UpToDate: s.DriftedFields == 0, Summary: "Left as it is: it " + s.ManualApplyReason() + "."}, nil
+		return rollout.Change{UpToDate: s.DriftedFields == 0, Summary: "Left unchanged: it " + s.ManualApplyReason() + "."}, nil
 	}
 	plan, err := o.planApply(ctx, req)
 	if err != nil {
@@ -60,11 +60,11 @@ func (o *Operations) previewApply(ctx context.Context, _ any, req applyRequest) 
 	}
 	change.UpToDate, change.GoesDown, change.Summary = plan.isNoop() || plan.runsWanted && plan.bootsWanted, plan.reboots, plan.summary()
 	if plan.FatalReason != "" {
-		change.Summary += " Left as it is: " + plan.FatalReason + "."
+		change.Summary += " Left unchanged: " + plan.FatalReason + "."
 	}
 	change.Warnings = formatWarnings(plan.warnings)
 	if plan.reboots {
-		change.Warnings = append(change.Warnings, "Reboots for that.")
+		change.Warnings = append(change.Warnings, "Requires a reboot.")
 	}
 	change.Summary += operation.JoinSentences(change.Warnings)
 	if change.ChangesNetwork = plan.changesNetwork(); change.ChangesNetwork {

@@ -45,20 +45,20 @@ func (plan *applyPlan) needsNetworkTrial() bool {
 // networkNote describes how a network change is safeguarded, or returns "" if the network does not change.
 func (plan *applyPlan) networkNote() string {
 	const (
-		risk  = "A change of the network can cut a node off. "
-		first = " One node goes first: the others get it only when that one answers again."
+		risk  = "A network change can cut a node off. "
+		first = " One node goes first: the others follow only when it is reachable again."
 	)
 	switch {
 	case !plan.changesNetwork():
 		return ""
 	case plan.needsNetworkTrial():
-		return risk + "So it is applied on trial, one node first, and kept only if the manager can open a new connection. Otherwise the node reverts it after " + fleet.FormatDuration(talos.TryTimeout) + "."
+		return risk + "It is applied in try mode, one node first, and kept only if the manager can open a new connection. Otherwise the node reverts it after " + fleet.FormatDuration(talos.TryTimeout) + "."
 	case plan.reboots:
-		return risk + "It cannot be applied on trial, because it comes with a reboot." + first
+		return risk + "Try mode is unavailable, because the change needs a reboot." + first
 	case plan.mode == talos.ApplyStaged:
-		return risk + "It cannot be applied on trial, because it waits for the next boot. Reboot one node first, and see that it answers."
+		return risk + "Try mode is unavailable, because the change is staged for the next boot. Reboot one node first, and check that it is reachable."
 	}
-	return risk + "It cannot be applied on trial before Talos v1.10." + first
+	return risk + "Try mode is unavailable before Talos v1.10." + first
 }
 
 func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, req operation.Request, plan applyPlan) error {
@@ -92,7 +92,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	switch err := node.ApplyConfig(callCtx, plan.Wanted, talos.ApplyTry); {
 	case err == nil:
 		trial.AppliedAt = o.Now()
-		run.Log(ctx, "%s tries the config, because it changes the network", req.Server.Name)
+		run.Log(ctx, "%s runs the config in try mode, because it changes the network", req.Server.Name)
 		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
@@ -122,10 +122,10 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		if err := networkTrialKey.Set(ctx, run, trial); err != nil {
 			return err
 		}
-		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back",
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to accept a new connection, or to revert the config",
 			servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
-			WithHint("the config was only tried, so a reboot ends it: %s", hardRebootHint(req.Server))
+			WithHint("the config is only in try mode, so a reboot reverts it: %s", hardRebootHint(req.Server))
 	case err != nil:
 		return err
 	case checksum(running) == trial.PreviousChecksum:
@@ -143,7 +143,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	run.Log(ctx, "%s answers a new connection, and keeps the config", req.Server.Name)
+	run.Log(ctx, "%s accepts new connections and keeps the config", req.Server.Name)
 	return o.ClearTrial(ctx, req.Server.ID)
 }
 
@@ -168,9 +168,9 @@ func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run,
 	if len(trial.Patches) > 0 {
 		changes += " (set by " + fleet.JoinTruncated(trial.Patches, maxNamesInSentence) + ")"
 	}
-	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new machine config, so it has taken it back and runs what it ran before. The config changes %s", req.Server.Name, changes).
+	return fleet.Errorf(fleet.Refused, "%s accepted no connection with its new machine config, so it reverted to the previous one. The config changes %s", req.Server.Name, changes).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
-		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Change the settings, then: %s", req.Server.Address(), operation.RetryCommand(run))
+		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Fix the config, then: %s", req.Server.Address(), operation.RetryCommand(run))
 }
 
 // clearNetworkTrial clears the records of a trial that is not running, and returns outcome.
@@ -185,7 +185,7 @@ func (o *Operations) clearNetworkTrial(ctx context.Context, run *workflow.Run, r
 }
 
 func (o *Operations) configEffectPause(req operation.Request, interval time.Duration) error {
-	return o.WaitAtMost("the new config to be in effect on "+req.Server.Name, interval, serviceTimeout)
+	return o.WaitAtMost("the new config to take effect on "+req.Server.Name, interval, serviceTimeout)
 }
 
 // waitForUserNetworkTrial waits until a network change that a user is trying is in effect and the node answers a new connection.

@@ -114,17 +114,17 @@ func (state configState) chooseMode(s fleet.Server, requested string) (applyMode
 	}
 	switch {
 	case !state.runningIsPersistent && !state.runsWanted && (!state.bootsWanted || requested == verb.ApplyTry):
-		return "", false, fleet.Errorf(fleet.Refused, "node %s has a staged machine config, or one on trial", s.Hostname()).
+		return "", false, fleet.Errorf(fleet.Refused, "node %s has a machine config that is staged or in try mode", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node, so that it runs what it has: %s", rebootHint(s))
+			WithHint("try mode ends after a minute. If the error persists, reboot the node to apply the staged config: %s", rebootHint(s))
 	case state.runsWanted && (state.bootsWanted && requested != verb.ApplyReboot || requested == verb.ApplyTry):
 		return "", false, nil
 	case requested == verb.ApplyStaged:
 		return stagedMode, false, nil
 	case state.rejectedWithoutReboot && (requested == verb.ApplyNoReboot || requested == verb.ApplyTry):
-		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s applies this config only with a reboot", s.Name).
+		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s needs a reboot to apply this config", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Ref()), fleet.Command("server apply", s.Ref(), "--mode=staged"))
+			WithHint("allow the reboot: %s. Or stage it for the next reboot: %s", fleet.Command("server apply", s.Ref()), fleet.Command("server apply", s.Ref(), "--mode=staged"))
 	case requested == verb.ApplyTry:
 		return talos.ApplyTry, false, nil
 	case requested == verb.ApplyNoReboot || !state.needsReboot && requested != verb.ApplyReboot:
@@ -150,11 +150,11 @@ func (plan *applyPlan) leavesRebootPending() bool {
 func (plan *applyPlan) summary() string {
 	switch {
 	case plan.mode == talos.ApplyStaged && !plan.reboots:
-		return fmt.Sprintf("%s: not in effect before the next reboot.", fleet.FormatCount(len(plan.Prediction.Outcomes), "change"))
+		return fmt.Sprintf("%s: staged until the next reboot.", fleet.FormatCount(len(plan.Prediction.Outcomes), "change"))
 	case plan.runsWanted && plan.reboots:
-		return "The node had this config already."
+		return "The node already had this config."
 	case plan.runsWanted:
-		return "The node runs this config already, and keeps it when it boots."
+		return "The node already runs this config, and keeps it after a reboot."
 	case len(plan.warnings) > 0: // Talos accepts it, but may not act on it
 		return strings.Replace(plan.Prediction.DescribeTiming(plan.reboots), "In effect:", "Taken by Talos:", 1)
 	}
@@ -165,11 +165,11 @@ func (plan *applyPlan) summary() string {
 func (plan *applyPlan) noopMessage(req operation.Request) string {
 	switch {
 	case !plan.runsWanted:
-		return fmt.Sprintf("%s has the machine config of the settings, and runs it from its next reboot on: %s", req.Server.Name, rebootHint(req.Server))
+		return fmt.Sprintf("%s has the saved machine config staged for its next reboot: %s", req.Server.Name, rebootHint(req.Server))
 	case !plan.bootsWanted:
-		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", req.Server.Name, fleet.Command("server keep", req.Server.Ref()))
+		return fmt.Sprintf("%s already runs the saved machine config in try mode. To keep it: %s", req.Server.Name, fleet.Command("server keep", req.Server.Ref()))
 	}
-	return req.Server.Name + " runs the machine config of the settings already"
+	return req.Server.Name + " already runs the saved machine config"
 }
 
 // checkApply refuses a config that the node would reject or not survive.
@@ -177,7 +177,7 @@ func (o *Operations) checkApply(ctx context.Context, req applyRequest) error {
 	s := req.Server
 	switch {
 	case !s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
+		return fleet.Errorf(fleet.Invalid, "server %s is not assigned to a cluster", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
@@ -199,10 +199,10 @@ func (o *Operations) checkApply(ctx context.Context, req applyRequest) error {
 
 // configUnreadableError returns the refusal for a server whose running config cannot be read.
 func configUnreadableError(req operation.Request, err error) error {
-	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", req.Server.Name, talos.ErrorText(err)).
+	e := fleet.Errorf(fleet.Refused, "cannot read the running config of %s: %s", req.Server.Name, talos.ErrorText(err)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()})
 	if req.Server.IsNode() {
-		return e.WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		return e.WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	return e.WithHint("if Talos is not installed there yet: %s", fleet.Command("server install", req.Server.Ref()))
 }
@@ -217,21 +217,21 @@ func (o *Operations) applyQuestion(ctx context.Context, req applyRequest) (fleet
 		return fleet.Question{Title: plan.noopMessage(req.Request)}, nil
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf("Give %s its new machine config?", req.Server.Name), Answers: []string{req.Server.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Apply the machine config to %s?", req.Server.Name), Answers: []string{req.Server.Name}}
 	if plan.mode == talos.ApplyTry {
-		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", req.Server.Name, fleet.FormatDuration(talos.TryTimeout))
+		q.Title = fmt.Sprintf("Apply this machine config to %s in try mode for %s?", req.Server.Name, fleet.FormatDuration(talos.TryTimeout))
 	}
 	q.Text = q.Title + " " + plan.summary()
 	if plan.FatalReason != "" {
-		q.Text += " Left as it is on the node: " + plan.FatalReason + "."
+		q.Text += " Left unchanged on the node: " + plan.FatalReason + "."
 	}
 	q.Text += req.Warn(formatWarnings(plan.warnings)...) + req.Warn(plan.networkNote())
 	if !plan.reboots {
 		return q, nil
 	}
-	q.Text += req.Warn("It reboots for that.")
+	q.Text += req.Warn("This requires a reboot.")
 	if !req.Server.IsNode() {
-		q.Text += " It is no node yet: no pod moves."
+		q.Text += " It is not a node yet, so no pods move."
 		return q, nil
 	}
 	downtime, err := o.describeDowntime(ctx, req.Request)

@@ -57,7 +57,7 @@ func (o *Operations) logApplyOutcome(ctx context.Context, run *workflow.Run, req
 		run.Log(ctx, "%s", state.Summary)
 	case !state.needsHealthCheck():
 	case state.WasUnhealthy:
-		run.Warn(ctx, "%s was not healthy before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
+		run.Warn(ctx, "%s was already unhealthy before this config, so the health check is skipped: check whether it recovers", req.Server.Name)
 		run.SetOutcome("Applied, health not verified")
 	default:
 		run.Log(ctx, "node %s is Ready", req.Server.Hostname())
@@ -87,7 +87,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return nil
 	}
 
-	what, after := "the new config to be in effect on "+req.Server.Name, configEffectDelay
+	what, after := "the new config to take effect on "+req.Server.Name, configEffectDelay
 	if len(state.Services) > 0 {
 		what, after = strings.Join(state.Services, ", ")+" on "+req.Server.Name+" to restart", operation.ServiceRestartDelay
 	}
@@ -95,10 +95,10 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return o.Wait(what, servicePollInterval)
 	}
 	if _, bootErr := o.BootID(ctx, req.Server); bootErr != nil {
-		return o.WaitAtMost("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr),
+		return o.WaitAtMost("Talos on "+req.Server.Name+" to respond with its new config: "+talos.ErrorText(bootErr),
 			servicePollInterval, serviceTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
-			WithHint("the config may have cut it off: look at the server's screen, and change the setting. An unreachable node gets it only with a new install: %s, then %s",
+			WithHint("the config may have cut it off: check the server's screen, and fix the config. An unreachable node must be reinstalled: %s, then %s",
 				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
 	}
 	if state.WasUnhealthy {
@@ -107,10 +107,10 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 
 	if req.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(state.Services, "kube-apiserver") {
 		if _, err := o.KubernetesVersionAt(ctx, req.Cluster, "https://"+net.JoinHostPort(req.Server.Address(), operation.APIPort)); err != nil {
-			return o.WaitAtMost("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err),
+			return o.WaitAtMost("the API server of "+req.Server.Name+" to come back: "+talos.ErrorText(err),
 				servicePollInterval, serviceTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{req.Server.Name}}).
-				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
+				WithHint("check the node: %s. If the config is wrong, fix it, then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 		}
 	}
 	if err := o.waitForHeartbeat(ctx, run, req, state); err != nil {
@@ -141,8 +141,8 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 	if last.After(state.Heartbeat) {
 		return nil
 	}
-	what := "the kubelet of " + req.Server.Name + " to report to Kubernetes" + o.KubeletFailureSuffix(ctx, req.Server)
+	what := "the kubelet on " + req.Server.Name + " to report to Kubernetes" + o.KubeletFailureSuffix(ctx, req.Server)
 	return o.WaitAtMost(what, servicePollInterval, serviceTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
-		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Ref(), "kubelet"), operation.RetryCommand(run))
+		WithHint("it may fail to start with its new config: %s. If the config is wrong, fix it, then: %s", fleet.Command("node logs", req.Server.Ref(), "kubelet"), operation.RetryCommand(run))
 }

@@ -43,7 +43,7 @@ func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
 	if err == nil {
 		return ""
 	}
-	return "If it has the machine config of its settings, it may not work after the reboot: " + formatWithHint(err) + "."
+	return "If it has the saved machine config, it may not work after the reboot: " + formatWithHint(err) + "."
 }
 
 // formatWarnings returns a sentence for each warning.

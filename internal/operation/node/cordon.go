@@ -28,7 +28,7 @@ func (o *Operations) cordonPermanently(ctx context.Context, run *workflow.Run, r
 	if err := k.Cordon(ctx, req.Server.Hostname()); err != nil {
 		return err
 	}
-	run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
+	run.Log(ctx, "node %s is cordoned until you uncordon it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
 	return o.recordCordon(ctx, req, true)
 }
 

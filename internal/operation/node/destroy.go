@@ -104,7 +104,7 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 	}
 	switch {
 	case !own.ours && !s.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s is no node, and is not deleted: %s", s.Name, own.whyNot).WithHint("if nobody needs it, delete or cancel it at its provider")
+		return fleet.Errorf(fleet.Refused, "server %s is not a node, and cannot be deleted: %s", s.Name, own.whyNot).WithHint("if it is no longer needed, delete or cancel it at its provider")
 	case !own.ours:
 		return o.checkLeave(ctx, req)
 	case !s.IsNode() && s.Assignment.Assigned():
@@ -114,8 +114,8 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 	}
 
 	if !own.gone {
-		gracefulHint := fleet.Advicef("move its pods first: %s", fleet.Command("server destroy", s.Ref()))
-		lostHint := fleet.Advicef("To delete it without moving its pods: %s", fleet.Command("server destroy", s.Ref(), "--lost"))
+		gracefulHint := fleet.Advicef("drain it first: %s", fleet.Command("server destroy", s.Ref()))
+		lostHint := fleet.Advicef("To delete it without draining: %s", fleet.Command("server destroy", s.Ref(), "--lost"))
 		err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
 		if !lost && (err != nil || operation.HasVote(req)) {
 			err = o.checkWipe(ctx, req, err)
@@ -127,7 +127,7 @@ func (o *Operations) checkCanDestroy(ctx context.Context, req operation.Request,
 	err := o.checkCanLeaveEtcd(ctx, req)
 	if fleet.CauseOf(err).Code == fleet.CodeNoControlPlane {
 		return fleet.Errorf(fleet.Refused, "%s", err.Error()).WithCause(fleet.CauseOf(err)).
-			WithHint("install another control plane first. To end the whole cluster: %s", fleet.Command("down", req.Cluster.Name))
+			WithHint("install another control plane first. To destroy the whole cluster: %s", fleet.Command("down", req.Cluster.Name))
 	}
 	return err
 }
@@ -155,7 +155,7 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 
 	q := fleet.Question{Title: fmt.Sprintf("Delete server %s at Hetzner?", s.Name), Answers: []string{s.Name}}
 	if own.gone {
-		q.Title = fmt.Sprintf("Forget server %s, which no longer exists at Hetzner?", s.Name)
+		q.Title = fmt.Sprintf("Remove server %s, which no longer exists at Hetzner?", s.Name)
 	}
 	loss, err := o.describeDeletion(ctx, req, own)
 	if err != nil {
@@ -172,7 +172,7 @@ func (o *Operations) destroyQuestion(ctx context.Context, req operation.Request)
 
 // describeDeletion describes, with a leading space, what happens to the server's data and pods.
 func (o *Operations) describeDeletion(ctx context.Context, req operation.Request, own ownership) (string, error) {
-	s, text := req.Server, " Its disk is lost for good, with the volumes that pods keep on it, and so are its backups and its addresses."
+	s, text := req.Server, " Its disk, local volumes, backups and IP addresses are permanently lost."
 	switch {
 	case own.gone && s.Assignment.Assigned():
 		return " Its node is deleted from cluster " + req.Cluster.Name + ".", nil
@@ -180,11 +180,11 @@ func (o *Operations) describeDeletion(ctx context.Context, req operation.Request
 		return "", nil
 	case !s.IsNode():
 		if o.ProbeTalos(ctx, s).Configured {
-			text += req.Warn("Talos runs on it with a machine config: it may be a node that the records do not know. No pod is moved, and it does not leave etcd.")
+			text += req.Warn("It runs Talos with a machine config, and may be a node that the manager does not know. It is not drained, and does not leave etcd.")
 		}
 		return text, nil
 	case !o.needsDrain(req) || o.isAlreadyWiped(ctx, req):
-		return text + " It leaves cluster " + req.Cluster.Name + ", and no pod is moved first.", nil
+		return text + " It leaves cluster " + req.Cluster.Name + " without being drained.", nil
 	}
 	pods, err := o.previewPods(ctx, req)
 	return text + " It leaves cluster " + req.Cluster.Name + ". " + pods, err
@@ -213,7 +213,7 @@ func (o *Operations) planDestroy(ctx context.Context, run *workflow.Run, req ope
 		return err
 	}
 	if earlier.Name != "" && !earlier.Ours && own.ours {
-		return fleet.Errorf(fleet.Refused, "server %s would now be deleted, and was only to be let go of when this was confirmed", s.Name).WithHint("start a new destruction, which asks again")
+		return fleet.Errorf(fleet.Refused, "server %s would now be deleted, but only detaching it was confirmed", s.Name).WithHint("destroy it again to confirm the deletion")
 	}
 
 	p := destroyPlan{
@@ -311,7 +311,7 @@ func (o *Operations) finishDestroy(ctx context.Context, run *workflow.Run) error
 		s, err := o.Store.Server(ctx, run.Operation().ServerID)
 		if err == nil {
 			run.Warn(ctx, "%s is not deleted. %s", s.Name, o.describePayer(ctx, s))
-			run.SetOutcome(s.Name + " has left its cluster, and is not deleted")
+			run.SetOutcome(s.Name + " left its cluster but was not deleted")
 		}
 		return err
 	}

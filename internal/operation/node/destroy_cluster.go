@@ -65,7 +65,7 @@ func (o *Operations) deleteServers(ctx context.Context, run *workflow.Run) error
 	if err := doomedKey.Set(ctx, run, d); err != nil || d.Deleted == len(d.Servers) {
 		return err
 	}
-	return o.Wait("the next server's turn", 100*time.Millisecond)
+	return o.Wait("the next server", 100*time.Millisecond)
 }
 
 func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed doomedServer) error {
@@ -79,7 +79,7 @@ func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed
 		return err
 	}
 	if order.State.IsOpen() && !belongsTo(op.ClusterID, order, s) {
-		run.Warn(ctx, "%s has left the cluster meanwhile, and is not deleted", doomed.Name)
+		run.Warn(ctx, "%s has since left the cluster and is not deleted", doomed.Name)
 		return nil
 	}
 
@@ -87,7 +87,7 @@ func (o *Operations) deleteDoomed(ctx context.Context, run *workflow.Run, doomed
 		return err
 	}
 	if err := manage.ReleaseServer(ctx, o.layers, op.Actor, s.ID, time.Time{}); err != nil {
-		return o.WaitIfBusy(err, "the record of "+s.Name+" to be left alone")
+		return o.WaitIfBusy(err, "another change to "+s.Name+" to finish")
 	}
 	return o.forgetServer(ctx, run, s.ID, s.Name)
 }

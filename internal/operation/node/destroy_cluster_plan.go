@@ -37,7 +37,7 @@ func (o *Operations) checkDestroyCluster(ctx context.Context, req destroyCluster
 func (o *Operations) planDestroyCluster(ctx context.Context, run *workflow.Run, req destroyClusterRequest) error {
 	d, err := o.findAndCheckDoomed(ctx, req)
 	if err != nil {
-		return o.WaitIfBusy(err, "another operation to end")
+		return o.WaitIfBusy(err, "another operation to finish")
 	}
 	if d.Stays, err = o.findStaying(ctx, req.Cluster, d); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (o *Operations) findDoomed(ctx context.Context, req destroyClusterRequest) 
 			d.Wipe = append(d.Wipe, doomed)
 		default:
 			return d, fleet.Errorf(fleet.Refused, "cluster %s has server %s, which the manager does not delete: %s", c.Name, s.Name, own.whyNot).
-				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or let them leave first")
+				WithHint("nothing was changed. Add --wipe to reset and unassign such servers, or detach them first")
 		}
 	}
 	err = o.addUnassignedOrders(ctx, c, &d)

@@ -54,12 +54,12 @@ func (d doomedCluster) describe() (lines []string) {
 		}
 	}
 	list("These servers are deleted at Hetzner, with their disks and firewalls: %s.", d.Servers, true)
-	list("These unfilled orders are dropped: %s.", d.Servers, false)
+	list("These unfilled orders are cancelled: %s.", d.Servers, false)
 	list("These servers are reset and unassigned: %s. An unreachable node is restarted first. User volumes are kept.", d.Wipe, true)
 	if len(lines) == 0 {
 		return []string{"It has no servers."}
 	}
-	return append(lines, "etcd and all pods are lost for good. Node pools are removed, and installs are cancelled.")
+	return append(lines, "etcd and all pods are permanently lost. Node pools are removed, and installs are cancelled.")
 }
 
 func describeBackupFiles(plan fleet.BackupPlan, backups []fleet.Backup) string {

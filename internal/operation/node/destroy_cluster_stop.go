@@ -61,7 +61,7 @@ func (o *Operations) stopOtherOperations(ctx context.Context, run *workflow.Run)
 			return err
 		}
 	}
-	return o.WaitAtMost(active[0].Kind+" to end", bootPollInterval, operation.BusyTimeout).
+	return o.WaitAtMost(active[0].Kind+" to finish", bootPollInterval, operation.BusyTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeBusy}).
 		WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", active[0].ID))
 }
@@ -90,7 +90,7 @@ func (o *Operations) cancelOrders(ctx context.Context, run *workflow.Run) error 
 			if err := e.UpdateOrder(ctx, was, order); err != nil {
 				return err
 			}
-			if err := e.Audit(ctx, op.Actor, "order.update", "cluster", op.ClusterID, "cancelled the order of "+order.Name); err != nil {
+			if err := e.Audit(ctx, op.Actor, "order.update", "cluster", op.ClusterID, "cancelled the order for "+order.Name); err != nil {
 				return err
 			}
 		}
@@ -117,5 +117,5 @@ func (o *Operations) resolveSentOrders(ctx context.Context, run *workflow.Run) e
 	if err != nil && fleet.KindOf(err) != fleet.Conflict {
 		return err
 	}
-	return o.Wait("Hetzner to show whether it has created "+order.Name+" (up to 15 minutes)", operation.ChildPollInterval)
+	return o.Wait("Hetzner to report whether it has created "+order.Name+" (up to 15 minutes)", operation.ChildPollInterval)
 }

@@ -114,7 +114,7 @@ func (o *Operations) reachNodesToWipe(ctx context.Context, run *workflow.Run) er
 			err = unwipeableError(t.Server, "its Talos API is unreachable, or rejects the cluster's credentials")
 		case t.need == needsRestart:
 			err = o.restartOnce(ctx, run, t.Server)
-			pause = o.Wait("Talos on "+t.Name+" to answer", providerActionDelay) // each look calls the provider
+			pause = o.Wait("Talos on "+t.Name+" to respond", providerActionDelay) // each look calls the provider
 		case !t.IsNode(): // a reset is verified only for a node
 			err = o.Store.SetState(ctx, t.ID, t.State, fleet.Configured)
 		}

@@ -27,7 +27,7 @@ type ownership struct {
 func (o *Operations) ownershipOf(ctx context.Context, s fleet.Server) (ownership, error) {
 	order, err := manage.OrderOfServer(ctx, o.Store, s)
 	if err != nil || order.ID == "" {
-		return ownership{whyNot: "this manager has no order for it"}, err
+		return ownership{whyNot: "this manager did not create it"}, err
 	}
 	return o.ownershipByOrder(ctx, order)
 }
@@ -47,7 +47,7 @@ func (o *Operations) ownershipByOrder(ctx context.Context, order fleet.Order) (o
 	case !order.State.IsOpen():
 		own.whyNot = "its order is closed"
 	case !own.project.Matches(order, own.listed):
-		own.whyNot = "its labels or its creation time are not those of its order"
+		own.whyNot = "its labels or creation time do not match its order"
 	default:
 		own.ours = true
 	}
@@ -58,8 +58,8 @@ func (own ownership) checkUnprotected() error {
 	if !own.ours || !own.listed.Protected {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s is protected against deletion at Hetzner", own.listed.Name).
-		WithHint("ask who protected it. The manager does not lift a protection: %s", fleet.ExternalCommand("hcloud server disable-protection %s delete rebuild", own.listed.ProviderID))
+	return fleet.Errorf(fleet.Refused, "server %s has delete protection at Hetzner", own.listed.Name).
+		WithHint("find out why it is protected. The manager never disables protection: %s", fleet.ExternalCommand("hcloud server disable-protection %s delete rebuild", own.listed.ProviderID))
 }
 
 // resources returns what stays and costs money when the server is deleted.
@@ -88,13 +88,13 @@ func describeStaying(all []provider.Resource) string {
 		names, sum = append(names, describeResource(r)+" "+describePrice(r)), sum.Add(r.Monthly)
 	}
 	if sum.Currency == "" {
-		return "These stay, and are still billed: " + fleet.JoinTruncated(names, maxNamesInPlan) + "."
+		return "These resources remain and are still billed: " + fleet.JoinTruncated(names, maxNamesInPlan) + "."
 	}
 	total := sum.String()
 	if slices.ContainsFunc(all, func(r provider.Resource) bool { return r.Monthly.Net == "" }) {
 		total = "more than " + total
 	}
-	return fmt.Sprintf("These stay, and cost %s a month at today's prices: %s.", total, fleet.JoinTruncated(names, maxNamesInPlan))
+	return fmt.Sprintf("These resources remain and cost %s per month at current prices: %s.", total, fleet.JoinTruncated(names, maxNamesInPlan))
 }
 
 func describePrice(r provider.Resource) string {
@@ -115,9 +115,9 @@ func (o *Operations) describePayer(ctx context.Context, s fleet.Server) string {
 	case !s.MissingAt.IsZero():
 		return "Its account no longer lists it."
 	case err != nil || s.Provider == fleet.Manual:
-		return "It keeps running, and its owner goes on paying for it."
+		return "It keeps running, and its owner is still billed."
 	}
-	return "It keeps running, and account " + a.Name + " goes on paying for it until somebody ends it at Hetzner."
+	return "It keeps running, and account " + a.Name + " is billed until you cancel it at Hetzner."
 }
 
 // orderByID returns the zero value for "".
@@ -169,14 +169,14 @@ func (o *Operations) deleteOrdered(ctx context.Context, run *workflow.Run, order
 		}
 		run.Log(ctx, "deleted %s at Hetzner", order.Name)
 	}
-	return manage.CloseOrder(ctx, o.Store, run.Operation().Actor, order.ID, o.Now(), order.Name+" ("+order.ProviderID+") is deleted at Hetzner")
+	return manage.CloseOrder(ctx, o.Store, run.Operation().Actor, order.ID, o.Now(), order.Name+" ("+order.ProviderID+") was deleted at Hetzner")
 }
 
 // sendDeletion returns nil only if the server is gone afterwards.
 func (o *Operations) sendDeletion(ctx context.Context, own ownership, before func(ownership) error) error {
 	order, driver := own.order, own.project.Driver
 	if !own.ours {
-		return fleet.Errorf(fleet.Refused, "server %s is not deleted: %s", order.Name, own.whyNot).WithHint("somebody has changed it meanwhile: look at it at https://console.hetzner.cloud")
+		return fleet.Errorf(fleet.Refused, "server %s is not deleted: %s", order.Name, own.whyNot).WithHint("it was changed in the meantime: check it at https://console.hetzner.cloud")
 	}
 	if err := own.checkUnprotected(); err != nil {
 		return err
@@ -194,7 +194,7 @@ func (o *Operations) sendDeletion(ctx context.Context, own ownership, before fun
 	case fleet.KindOf(err) == fleet.NotFound: // also after a time-out
 		return nil
 	case deleteErr != nil:
-		return o.WaitIfBusy(deleteErr, "Hetzner to take the deletion of "+order.Name)
+		return o.WaitIfBusy(deleteErr, "Hetzner to accept the deletion of "+order.Name)
 	case err != nil:
 		return err
 	}
@@ -203,11 +203,11 @@ func (o *Operations) sendDeletion(ctx context.Context, own ownership, before fun
 
 // forgetServer deletes the record of a deleted server. An operation's page takes the name from the order.
 func (o *Operations) forgetServer(ctx context.Context, run *workflow.Run, id, name string) error {
-	return o.Store.Edit(ctx, "forget server "+name, nil, func(e *store.Edit) error {
+	return o.Store.Edit(ctx, "remove server "+name, nil, func(e *store.Edit) error {
 		if forgotten, err := e.ForgetDeletedServer(ctx, id); !forgotten {
 			return err
 		}
-		return e.Audit(ctx, run.Operation().Actor, "server.remove", "server", id, "removed "+name+", which is deleted")
+		return e.Audit(ctx, run.Operation().Actor, "server.remove", "server", id, "removed "+name+", which was deleted")
 	})
 }
 
@@ -215,10 +215,10 @@ func (o *Operations) forgetServer(ctx context.Context, run *workflow.Run, id, na
 func (o *Operations) tidyUp(ctx context.Context, run *workflow.Run, orderIDs []string, stays []provider.Resource) error {
 	for _, r := range stays {
 		if r.Monthly.Net == "" {
-			run.Warn(ctx, "%s stays, %s", describeResource(r), describePrice(r))
+			run.Warn(ctx, "%s remains, %s", describeResource(r), describePrice(r))
 			continue
 		}
-		run.Warn(ctx, "%s stays, and costs %s a month", describeResource(r), r.Monthly)
+		run.Warn(ctx, "%s remains and costs %s per month", describeResource(r), r.Monthly)
 	}
 	done := map[string]bool{} // by account
 	for _, id := range orderIDs {

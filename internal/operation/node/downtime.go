@@ -160,7 +160,7 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 	case alreadySent && bootErr != nil && state.BootID != "": // it is going down; this proves nothing if it was unreachable before
 		return nil
 	case alreadySent && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))):
-		return o.Wait("a sign that this was ordered before the manager stopped", providerActionDelay/4)
+		return o.Wait("evidence that this was requested before the manager stopped", providerActionDelay/4)
 	case bootErr != nil && !hard:
 		return talosUnreachableError(req.Server, bootErr)
 	}
@@ -218,20 +218,20 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 		boot = "" // the old boot ID is unknown; an answer this early may come from it
 	}
 	if err == nil && boot != state.BootID {
-		run.Log(ctx, "Talos answers after a new boot")
+		run.Log(ctx, "Talos is reachable after the reboot")
 		if err := o.Store.SetPendingReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
 			return err
 		}
 		state.NewBootID = boot
 		return downtimeKey.Set(ctx, run, state)
 	}
-	what := "Talos on " + s.Name + " to answer after its reboot"
+	what := "Talos on " + s.Name + " to respond after its reboot"
 	if err == nil {
-		what = "Talos on " + s.Name + " to stop what runs on it"
+		what = "Talos on " + s.Name + " to stop its services"
 	}
 	return o.WaitAtMost(what, bootPollInterval, bootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("look at the server's screen. %s", hardRebootHint(s))
+		WithHint("check the server's screen. %s", hardRebootHint(s))
 }
 
 // waitForReadyAfterBoot waits until Kubernetes reports the new boot and a Ready node. Kubernetes keeps a node Ready for most of
@@ -313,7 +313,7 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 		return "", err
 	}
 	if v.LosesQuorum() {
-		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
+		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API is unavailable until it is back.", text, v), nil
 	}
 	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil
 }

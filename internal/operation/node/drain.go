@@ -29,7 +29,7 @@ func checkIsKubernetesNode(_ context.Context, req operation.Request) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is not a running node of a known cluster", req.Server.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", req.Server.Ref()))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("check its state: %s", fleet.Command("server show", req.Server.Ref()))
 }
 
 func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
@@ -38,7 +38,7 @@ func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (
 	if err != nil {
 		return q, err
 	}
-	q.Text = q.Title + " " + describeDrain(pods, "These stay on it")
+	q.Text = q.Title + " " + describeDrain(pods, "These pods stay on it")
 	return q, nil
 }
 

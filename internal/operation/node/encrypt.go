@@ -82,7 +82,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run, req op
 		return o.waitIfUnavailable(req, err)
 	}
 	if len(plan.changes) == 0 {
-		run.Log(ctx, "the disks of %s are as its settings say", req.Server.Name)
+		run.Log(ctx, "the disks of %s match the saved config", req.Server.Name)
 		return nil
 	}
 	progress := encryptState{DisksDiffer: true, VolumesToRecreate: plan.volumesToRecreate(), KeyChangesNeeded: plan.countKeyChanges(), KeysOnDisk: plan.hasKeysOnDisk()}
@@ -93,7 +93,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run, req op
 // checkEncrypt refuses a change that the node would not come back from.
 func (o *Operations) checkEncrypt(ctx context.Context, req encryptRequest) error {
 	if !req.Server.IsNode() {
-		return notANodeError(req.Request, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Ref())))
+		return notANodeError(req.Request, fleet.Advicef("an install encrypts its disks as configured: %s", fleet.Command("server install", req.Server.Ref())))
 	}
 	plan, err := o.planEncryption(ctx, req.Request)
 	switch kind := fleet.KindOf(err); {
@@ -125,13 +125,13 @@ func (o *Operations) encryptQuestion(ctx context.Context, req operation.Request)
 		return fleet.Question{}, err
 	}
 	if len(plan.changes) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("The disks of %s are as its settings say", req.Server.Name)}, nil
+		return fleet.Question{Title: fmt.Sprintf("The disks of %s match the saved config", req.Server.Name)}, nil
 	}
-	q := fleet.Question{Title: fmt.Sprintf("Change how the disks of %s are encrypted?", req.Server.Name), Answers: []string{req.Server.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Change the disk encryption of %s?", req.Server.Name), Answers: []string{req.Server.Name}}
 	downtime, err := o.describeDowntime(ctx, req)
 	q.Text = strings.Join([]string{q.Title, plan.describe(), downtime}, " ")
 	if slices.Contains(plan.volumesToRecreate(), ephemeralVolume) {
-		q.Text += " What pods keep on its disk is lost."
+		q.Text += " Pod data on its disk is lost."
 	}
 	return q, err
 }
@@ -147,16 +147,16 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run, re
 		return o.waitIfUnavailable(req, err)
 	}
 	for _, c := range groupDiskChanges(plan.changes) {
-		return fleet.Errorf(fleet.Refused, "the disks of %s are not as its settings say: %s", req.Server.Name, describeDiskChange(c...)).
-			WithHint("if the settings have changed meanwhile: %s", operation.RetryCommand(run))
+		return fleet.Errorf(fleet.Refused, "the disks of %s do not match the saved config: %s", req.Server.Name, describeDiskChange(c...)).
+			WithHint("if the saved config has since changed: %s", operation.RetryCommand(run))
 	}
 	if why := plan.keyErrors(); why != "" {
-		return fleet.Errorf(fleet.Refused, "%s opens its disks, but lacks keys that its settings name: %s", req.Server.Name, why).
-			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Ref()))
+		return fleet.Errorf(fleet.Refused, "%s unlocks its disks, but lacks some configured keys: %s", req.Server.Name, why).
+			WithHint("find the cause, and reboot it: Talos retries at each boot. %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	for _, v := range plan.volumes {
 		if slot := v.KeySlot; slot != nil {
-			run.Log(ctx, "volume %s opens with the key in slot %d", v.Name, *slot)
+			run.Log(ctx, "volume %s unlocks with the key in slot %d", v.Name, *slot)
 		}
 	}
 	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)

@@ -12,14 +12,14 @@ import (
 
 func (o *Operations) encryptClusterDefinition() operation.Definition {
 	series := rollout.Spec{
-		Verb: verb.Encrypt, CompareStep: "compare the nodes", UpToDateText: "have their disks as the settings say", RecompareOnRetry: true, Preview: o.previewEncrypt,
+		Verb: verb.Encrypt, CompareStep: "compare the nodes", UpToDateText: "already have the configured disk encryption", RecompareOnRetry: true, Preview: o.previewEncrypt,
 		Options: rollout.TypedOptions(verb.EncryptClusterOptions.NodeOptions),
 	}
 	return operation.Definition{
 		Verb: verb.EncryptCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "encrypt one after the other")...),
 		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Precheck(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Change how the disks of %%s of %s are encrypted?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Change the disk encryption on %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }

@@ -47,18 +47,18 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run, req oper
 	case err != nil:
 		return plan.RedactError(err)
 	case same && plan.countKeyChanges() > 0:
-		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", req.Server.Hostname(), plan.keyErrors()).
+		return fleet.Errorf(fleet.Refused, "node %s could not add all configured keys to its disks: %s", req.Server.Hostname(), plan.keyErrors()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("it opens them as before. Fix what Talos reports, or choose another key, then %s", operation.RetryCommand(run))
+			WithHint("they still unlock as before. Fix what Talos reports, or choose another key, then %s", operation.RetryCommand(run))
 	case same && progress.KeysOnDisk:
 		return nil
 	case same || dropsKey && !progress.KeysOnDisk:
-		run.Log(ctx, "it reboots, so that the keys of its config are on its disks")
+		run.Log(ctx, "rebooting to add the configured keys to its disks")
 	default:
 		if err := o.sendKeys(ctx, run, req, &progress, next); err != nil {
 			return o.waitIfUnavailable(req, plan.RedactError(err))
 		}
-		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChangesNeeded))
+		run.Log(ctx, "rebooting with the changed keys (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChangesNeeded))
 	}
 	return rebootAndWait()
 }

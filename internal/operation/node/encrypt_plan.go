@@ -50,8 +50,8 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 		return plan, err
 	}
 	if same, err := patches.Equivalent(running, persistent); err != nil || !same {
-		return plan, fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged, or on trial", req.Server.Hostname()).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Ref()))
+		return plan, fleet.Errorf(fleet.Refused, "node %s would boot with a different machine config than it runs: one is staged or in try mode", req.Server.Hostname()).
+			WithHint("try mode ends after a minute. If the error persists, reboot the node: %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	plan.running = running
 	if plan.bootedWithConfig, err = node.RunsBootConfig(ctx); err != nil {
@@ -153,8 +153,8 @@ func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request
 			}
 		}
 		if strings.Contains(c.NewKeys, "tpm") && !plan.hasTPM && (c.RecreateReason != "" || only("tpm")) { // a volume is created with all its keys or not at all
-			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its settings want a key of the kind tpm, and the server has no TPM", c.Volume, s.Hostname()).
-				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Ref()))
+			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its config requires a tpm key, but the server has no TPM", c.Volume, s.Hostname()).
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another key type. See which patch sets it: %s", fleet.Command("machine-config explain", s.Ref()))
 		}
 	}
 
@@ -199,16 +199,16 @@ func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volum
 func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan) error {
 	s := req.Server
 	if plan.configSource != "" && !o.isOwnConfigURL(plan.configSource) {
-		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be recreated: its Talos would ask %s for its machine config, not the manager", stateVolume, s.Hostname(), plan.configSource).
+		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be recreated: Talos would fetch its machine config from %s, not from the manager", stateVolume, s.Hostname(), plan.configSource).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
+			WithHint("reinstall it instead, which also encrypts its disks: %s, then %s", fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 	}
 	withNewEncryption, err := diff.WithEncryptionOf(plan.running, plan.WantedWithEncryption)
 	if err != nil {
 		return plan.RedactError(err)
 	}
 	if same, err := patches.Equivalent(withNewEncryption, plan.WantedWithEncryption); err != nil || !same {
-		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
+		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, which has changes other than disk encryption", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("apply the other changes first: %s", fleet.Command("server apply", s.Ref()))
 	}
 	return nil

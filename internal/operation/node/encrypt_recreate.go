@@ -85,7 +85,7 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
-	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
+	run.Log(ctx, "Talos is deleting %s", strings.Join(volumes, " and "))
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, reset) })
 	if running != nil && talos.IsRejectedByNode(err) { // refused: unstage, or the next boot would not find the disks as configured
 		return cmp.Or(talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
@@ -150,9 +150,9 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run, req
 		run.Log(ctx, "%s has its machine config", s.Name)
 		return o.Store.RevokeConfigCode(ctx, s.ID)
 	}
-	what := "to stop what runs on it"
+	what := "to stop its services"
 	if bootErr != nil {
-		what = "to ask for its machine config"
+		what = "to request its machine config"
 		if probe := o.ProbeTalos(ctx, s); probe.Err == nil && !probe.Configured {
 			if o.Now().Sub(progress.PushedAt) > o.PacedTimeout(leaveMaintenanceTimeout) {
 				if err := o.pushConfigInMaintenance(ctx, run, req, probe.Fingerprint); err != nil {
@@ -163,15 +163,15 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run, req
 					return err
 				}
 			}
-			what = "to take its machine config"
+			what = "to accept its machine config"
 		}
 	}
 	if configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && configCode.OperationID == run.ID() && configCode.Refusal != "" {
-		what += " (it got none: " + configCode.Refusal + ")"
+		what += " (refused: " + configCode.Refusal + ")"
 	}
 	return o.WaitAtMost("Talos on "+s.Name+" "+what, bootPollInterval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("look at the server's screen. To keep waiting: %s. To install it again: %s, then %s",
+		WithHint("check the server's screen. To keep waiting: %s. To reinstall it: %s, then %s",
 			operation.RetryCommand(run), fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 }
 
@@ -208,7 +208,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		reply, err := node.ApplyAuto(ctx, rendered.YAML)
 		if err == nil {
-			run.Log(ctx, "%s is in maintenance mode, and gets its machine config: %s", req.Server.Name, reply)
+			run.Log(ctx, "sent the machine config to %s in maintenance mode: %s", req.Server.Name, reply)
 		}
 		return err
 	})

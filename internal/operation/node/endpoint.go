@@ -29,7 +29,7 @@ func endpointMoveText(req operation.Request) string {
 	if !operation.HasVote(req) || !operation.EndpointPointsTo(req.Cluster.Endpoint, req.Server) {
 		return ""
 	}
-	return fmt.Sprintf(" The endpoint %s is an address of %s: the cluster gets the one of another control plane, and existing kubeconfigs must be updated.", req.Cluster.Endpoint, req.Server.Name)
+	return fmt.Sprintf(" The endpoint %s is an address of %s: it moves to another control plane, and existing kubeconfigs must be updated.", req.Cluster.Endpoint, req.Server.Name)
 }
 
 func (o *Operations) moveEndpointStep() workflow.Step {
@@ -77,7 +77,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
-	return o.Wait("the nodes to know the new endpoint "+state.NewEndpoint, operation.WakeFallbackInterval)
+	return o.Wait("the nodes to get the new endpoint "+state.NewEndpoint, operation.WakeFallbackInterval)
 }
 
 // hasEndpointChanged reports whether this operation or a person has changed the cluster's endpoint since the operation began.
@@ -104,7 +104,7 @@ func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run
 			return p, nil
 		}
 	}
-	return successor, o.WaitAtMost("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server",
+	return successor, o.WaitAtMost("another control plane of "+cluster.Name+" with a reachable Kubernetes API: the endpoint is an address of the old server",
 		operation.ChildPollInterval, blockedTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))

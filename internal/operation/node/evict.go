@@ -48,9 +48,9 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 	case err != nil && strings.Contains(err.Error(), "only one member"): // Talos has no code for this
 		run.Log(ctx, "etcd has no other member")
 	case err != nil:
-		run.Log(ctx, "etcd elects another leader by itself: %s", talos.ErrorText(err))
+		run.Log(ctx, "etcd will elect another leader automatically: %s", talos.ErrorText(err))
 	case to != "":
-		run.Log(ctx, "%s leads etcd now", to)
+		run.Log(ctx, "%s is now the etcd leader", to)
 	}
 	return nil
 }
@@ -79,10 +79,10 @@ func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, 
 			return err
 		}
 		if state.CordonedByOther = !held; state.CordonedByOther {
-			run.Log(ctx, "node %s was cordoned before, and stays so", state.Node)
+			run.Log(ctx, "node %s was already cordoned, and stays cordoned", state.Node)
 			return downtimeKey.Set(ctx, run, state)
 		}
-		run.Log(ctx, "node %s takes no new pods", state.Node)
+		run.Log(ctx, "cordoned node %s", state.Node)
 		return nil
 	})
 }
@@ -103,7 +103,7 @@ func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error
 			return nil
 		}
 		if err == nil && (state.KeepCordon || !state.CordonedByOther) {
-			run.Log(ctx, "node %s takes new pods again", state.Node)
+			run.Log(ctx, "uncordoned node %s", state.Node)
 		}
 		return err
 	})
@@ -119,8 +119,8 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return o.WaitAtMost("the Kubernetes API to answer ("+talos.ErrorText(err)+")", drainPollInterval, apiUnreachableTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
+	return o.WaitAtMost("the Kubernetes API to respond ("+talos.ErrorText(err)+")", drainPollInterval, apiUnreachableTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("check the control planes: %s", fleet.Command("cluster health", clusterID))
 }
 
 // evictPods evicts the node's pods and waits until all that can leave have left.
@@ -137,12 +137,12 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run, req opera
 		case len(result.Terminating) > 0:
 			return o.Wait(formatPods(result.Terminating)+" to leave node "+req.Server.Hostname(), drainPollInterval)
 		case len(result.LastReplicas) > 0:
-			return o.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas),
+			return o.Wait("another replica to be ready before evicting the last one: "+formatPods(result.LastReplicas),
 				drainPollInterval)
 		case len(result.Stuck) > 0:
 			return o.handleStuckPods(ctx, run, req, result.Stuck)
 		case len(result.Skipped) > 0:
-			run.Log(ctx, "these stay until the node stops: %s", formatPods(result.Skipped))
+			run.Log(ctx, "these pods stay until the node stops: %s", formatPods(result.Skipped))
 		}
 		return nil
 	})
@@ -163,7 +163,7 @@ func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run,
 		if o.Now().Sub(run.StepStarted()) < o.Paced(volumeDetachTimeout) {
 			return o.Wait("volumes to be detached: "+list, drainPollInterval)
 		}
-		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may have to wait elsewhere until it is back", fleet.FormatDuration(volumeDetachTimeout), list)
+		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may not start elsewhere until it is back", fleet.FormatDuration(volumeDetachTimeout), list)
 		return nil
 	})
 }
@@ -200,8 +200,8 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 		}
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case answerGiveUp:
-			return fleet.Errorf(fleet.Refused, "given up: %s cannot leave node %s", formatPods(stuck), req.Server.Hostname()).
-				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.RetryCommand(run))
+			return fleet.Errorf(fleet.Refused, "drain aborted: %s cannot be evicted from node %s", formatPods(stuck), req.Server.Hostname()).
+				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when that is fixed: %s", operation.RetryCommand(run))
 		case answerLeave:
 			state.markStaying(ctx, run, stuck)
 		default:
@@ -238,7 +238,7 @@ func (s *stuckPodsState) markStaying(ctx context.Context, run *workflow.Run, all
 	all = slices.DeleteFunc(slices.Clone(all), func(pod kube.DrainPod) bool { return !slices.Contains(s.Undecided, pod.String()) })
 	s.Staying = append(s.Staying, podNames(all)...)
 	if len(all) > 0 {
-		run.Warn(ctx, "these stay until the node stops them: %s", formatPodsWithReasons(all))
+		run.Warn(ctx, "these pods stay until the node stops them: %s", formatPodsWithReasons(all))
 	}
 }
 
@@ -253,12 +253,12 @@ func podNames(all []kube.DrainPod) (names []string) {
 func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Question {
 	node := req.Server.Hostname()
 	q := fleet.Question{
-		Title:   fmt.Sprintf("%d pods cannot leave node %s. What should happen to them?", len(stuck), node),
+		Title:   fmt.Sprintf("%d pods cannot be evicted from node %s. How do you want to continue?", len(stuck), node),
 		Answers: []string{answerWait, answerLeave, answerGiveUp},
 		Choices: stuckPodsChoices(req),
 	}
 	if len(stuck) == 1 {
-		q.Title = fmt.Sprintf("1 pod cannot leave node %s. What should happen to it?", node)
+		q.Title = fmt.Sprintf("1 pod cannot be evicted from node %s. How do you want to continue?", node)
 	}
 
 	budgetCommand := ""
@@ -270,12 +270,12 @@ func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Quest
 		q.Pods, budgetCommand = append(q.Pods, entry), cmp.Or(budgetCommand, entry.Command)
 	}
 
-	text := []string{q.Title, "These are stuck: " + formatPodsWithReasons(stuck) + "."}
+	text := []string{q.Title, "Blocked: " + formatPodsWithReasons(stuck) + "."}
 	if budgetCommand != "" {
-		text = append(text, "Start more replicas, or change the budget: "+budgetCommand+".")
+		text = append(text, "Add replicas, or change the PodDisruptionBudget: "+budgetCommand+".")
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf(
-		"Answer %s to wait another %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
+		"Answer %s to wait another %s; %s to let them run until the node stops them; %s to abort and uncordon the node.",
 		answerWait, fleet.FormatDuration(blockedTimeout), answerLeave, answerGiveUp)), " ")
 	return q
 }
@@ -284,11 +284,11 @@ func stuckPodsChoices(req operation.Request) []fleet.QuestionChoice {
 	node := req.Server.Hostname()
 	leave := "These pods run until " + node + " stops. They are down until they can start again."
 	if _, drainsOnly := req.Options.(verb.DrainOptions); drainsOnly {
-		leave = "These pods keep running on " + node + ", which takes no new pods."
+		leave = "These pods keep running on " + node + ", which stays cordoned."
 	}
 	return []fleet.QuestionChoice{
-		{Answer: answerWait, Label: "Wait for " + fleet.FormatDuration(blockedTimeout), Meaning: "Each pod leaves as soon as it can. If one still cannot, you are asked again."},
-		{Answer: answerGiveUp, Label: "Do not continue", Meaning: fmt.Sprintf("The %s ends here, and %s takes pods again. You can retry later.", verb.ByKind(req.Kind).Noun, node)},
+		{Answer: answerWait, Label: "Wait for " + fleet.FormatDuration(blockedTimeout), Meaning: "Each pod is evicted as soon as possible. If one is still blocked, you are asked again."},
+		{Answer: answerGiveUp, Label: "Abort", Meaning: fmt.Sprintf("The %s stops, and %s is uncordoned. You can retry later.", verb.ByKind(req.Kind).Noun, node)},
 		{Answer: answerLeave, Label: "Continue anyway", Meaning: leave},
 	}
 }
@@ -333,8 +333,8 @@ func wrapPodListError(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return fleet.Errorf(fleet.Unavailable, "the Kubernetes API does not say which pods have to move: %w", err).
-		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s. To move no pod: %s", fleet.Command("cluster health", req.Cluster.Name), commandWithFlag(req, "--pods=stop"))
+	return fleet.Errorf(fleet.Unavailable, "cannot list the pods to evict from the Kubernetes API: %w", err).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("check the control planes: %s. To skip the drain: %s", fleet.Command("cluster health", req.Cluster.Name), commandWithFlag(req, "--pods=stop"))
 }
 
 // previewPods describes what will happen to the node's pods, for the confirmation question.
@@ -378,9 +378,9 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 	return nil
 }
 
-const stopWithNodeText = "These stop with it"
+const stopWithNodeText = "These pods stop with it"
 
-const podsStopText = "Its pods stop: none is moved to another node, and they start again when it is back."
+const podsStopText = "It is not drained: its pods stop, and start again when it is back."
 
 // describeDrain describes which pods will move, stay, or block the drain. stayingIntro introduces the list of pods that stay.
 func describeDrain(pods []kube.DrainPod, stayingIntro string) string {
@@ -393,7 +393,7 @@ func describeDrain(pods []kube.DrainPod, stayingIntro string) string {
 		}
 	}
 
-	text := []string{"No pod has to move."}
+	text := []string{"No pods need to move."}
 	if move := len(pods) - len(stay) - len(blocked); move > 0 {
 		text = []string{fmt.Sprintf("Of its pods, %d will move to other nodes.", move)}
 	}
@@ -401,7 +401,7 @@ func describeDrain(pods []kube.DrainPod, stayingIntro string) string {
 		text = append(text, stayingIntro+": "+formatPodsWithReasons(stay)+".")
 	}
 	if len(blocked) > 0 {
-		text = append(text, "These cannot leave now: "+formatPodsWithReasons(blocked)+".")
+		text = append(text, "Cannot be evicted now: "+formatPodsWithReasons(blocked)+".")
 	}
 	return strings.Join(text, " ")
 }

@@ -24,7 +24,7 @@ type extensionChange struct {
 func (o *Operations) loadExtensionChange(ctx context.Context, req operation.Request) (extensionChange, error) {
 	ref, remove := req.Options.(verb.ExtensionOptions).Change()
 	if ref == "" {
-		return extensionChange{}, fleet.Errorf(fleet.Invalid, "no extension is named").WithHint("%s", listExtensionsHint())
+		return extensionChange{}, fleet.Errorf(fleet.Invalid, "no extension specified").WithHint("%s", listExtensionsHint())
 	}
 	if !remove {
 		return o.newExtensionChange(ctx, req, "", ref)

@@ -55,19 +55,19 @@ func (o *Operations) previewExtensionChange(ctx context.Context, c extensionChan
 	case c.isRemoval() && othersUnfit:
 		return postponedRemoval(req.Server, err.Error()), nil
 	case c.isRemoval() && c.scope == fleet.ScopeServer && code == fleet.CodeTalosUnreachable:
-		return postponedRemoval(req.Server, "it does not answer"), nil
+		return postponedRemoval(req.Server, "it is unreachable"), nil
 	case err != nil:
 		return rollout.Change{}, err
 	}
 	change := u.rolloutChange()
 	if u.otherSchematic {
-		change.Summary += " It also gets the schematic of its settings, which it does not run yet."
+		change.Summary += " It also gets its saved schematic, which it does not run yet."
 	}
 	return change, nil
 }
 
 func postponedRemoval(s fleet.Server, why string) rollout.Change {
-	return rollout.Change{UpToDate: true, Summary: fmt.Sprintf("The image of %s stays as it is until its next upgrade, because %s.", s.Name, why)}
+	return rollout.Change{UpToDate: true, Summary: fmt.Sprintf("The image of %s is unchanged until its next upgrade, because %s.", s.Name, why)}
 }
 
 // collectPostponed returns the spec of an extension's roll-out, and a function that returns the summaries of the postponed removals
@@ -88,7 +88,7 @@ func (o *Operations) collectPostponed() (spec rollout.Spec, postponed func() []s
 	return spec, func() []string {
 		slices.Sort(found)
 		if more := len(found) - 1; more > 0 {
-			return []string{found[0], fmt.Sprintf("That holds for %s more.", fleet.FormatCount(more, "node"))}
+			return []string{found[0], fmt.Sprintf("The same applies to %s more.", fleet.FormatCount(more, "node"))}
 		}
 		return found
 	}
@@ -149,7 +149,7 @@ func (o *Operations) checkClusterHasExtension(ctx context.Context, req operation
 	}
 	missing := fleet.Errorf(fleet.NotFound, "cluster %s has no extension %s", req.Cluster.Name, c.name)
 	if i := slices.IndexFunc(servers, c.isOverriddenBy); i >= 0 {
-		return missing.WithHint("%s has it as its own: %s", servers[i].Name, fleet.Command("extension remove --server", servers[i].Ref(), c.name))
+		return missing.WithHint("it is installed directly on %s: %s", servers[i].Name, fleet.Command("extension remove --server", servers[i].Ref(), c.name))
 	}
 	return missing.WithHint("%s", listExtensionsHint())
 }
@@ -179,7 +179,7 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 		q = fleet.Question{Title: c.describe() + " cluster " + req.Cluster.Name + "?", Answers: []string{req.Cluster.Name}}
 		q.Text = q.Title
 	case q.Text != "" && req.Options.(interface{ NodeSelector() string }).NodeSelector() != "":
-		notes = append(notes, "The setting is saved for the whole cluster: its other nodes follow it at their next upgrade.")
+		notes = append(notes, "The setting is saved for the whole cluster: its other nodes get it at their next upgrade.")
 	}
 	notes = append(notes, postponed()...)
 	var overriding []string
@@ -189,7 +189,7 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 		}
 	}
 	if len(overriding) > 0 {
-		notes = append(notes, fmt.Sprintf("These servers keep their own extension %s, which wins over the cluster's: %s.", c.name, fleet.JoinTruncated(overriding, maxNamesInSentence)))
+		notes = append(notes, fmt.Sprintf("These servers keep their version of extension %s, which overrides the cluster's: %s.", c.name, fleet.JoinTruncated(overriding, maxNamesInSentence)))
 	}
 
 	req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, notes...) })
@@ -205,7 +205,7 @@ func (o *Operations) clusterExtensionQuestion(ctx context.Context, req operation
 func (o *Operations) checkServerExtension(ctx context.Context, req operation.Request) error {
 	s := req.Server
 	if !s.Assignment.Assigned() {
-		return fleet.Errorf(fleet.Refused, "server %s belongs to no cluster", s.Name).WithCause(fleet.Cause{Code: fleet.CodeAssignment}).
+		return fleet.Errorf(fleet.Refused, "server %s is not assigned to a cluster", s.Name).WithCause(fleet.Cause{Code: fleet.CodeAssignment}).
 			WithHint("assign it first: %s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	}
 	c, err := o.loadExtensionChange(ctx, req)
@@ -213,8 +213,8 @@ func (o *Operations) checkServerExtension(ctx context.Context, req operation.Req
 		return err
 	}
 	if c.isRemoval() && !c.changesSetting() && c.useIndex(req.Cluster.ID) >= 0 {
-		return fleet.Errorf(fleet.Refused, "server %s has extension %s from its cluster, which gives it to all of its nodes", s.Name, c.name).
-			WithHint("remove it there: %s", fleet.Command("extension remove --cluster", req.Cluster.Name, c.name))
+		return fleet.Errorf(fleet.Refused, "server %s inherits extension %s from its cluster", s.Name, c.name).
+			WithHint("remove it from the cluster: %s", fleet.Command("extension remove --cluster", req.Cluster.Name, c.name))
 	}
 	if err := o.CheckVersionsUnlocked(ctx, req.Cluster); err != nil {
 		return err
@@ -247,7 +247,7 @@ func (o *Operations) serverExtensionQuestion(ctx context.Context, req operation.
 	q = fleet.Question{Title: c.describe() + " server " + req.Server.Name + "?", Answers: []string{req.Server.Name}}
 	q.Text = q.Title
 	if i := c.useIndex(req.Cluster.ID); i >= 0 {
-		format := " It wins over version %s of cluster %s, also over later versions there."
+		format := " It overrides version %s of cluster %s, and any later version there."
 		if c.isRemoval() {
 			format = " It gets version %s of cluster %s instead."
 		}
@@ -277,7 +277,7 @@ func (c extensionChange) describe() string {
 // describeUnchanged says why a server is not rebooted.
 func describeUnchanged(req operation.Request) string {
 	if !req.Server.IsNode() {
-		return req.Server.Name + " is no node yet, and its install follows the setting"
+		return req.Server.Name + " is not a node yet, and gets the change when it is installed"
 	}
 	return req.Server.Name + " needs no change"
 }

@@ -59,12 +59,12 @@ func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run, req 
 		err = errors.New("it is not recorded")
 	}
 	if err != nil {
-		return fmt.Errorf("read the patch that %s tries: %w", req.Server.Name, err)
+		return fmt.Errorf("read the patch in try mode on %s: %w", req.Server.Name, err)
 	}
 	if _, err := o.layers.EditLayer(ctx, run.Operation().Actor, t.Layer, patches.SaveOptions{Reason: "tried on " + req.Server.Name}, patches.PutPatchEdit(t.Name, t.Text)); err != nil {
 		return err
 	}
-	run.Log(ctx, "patch %s of %s is saved", trial.Patch, trial.Layer)
+	run.Log(ctx, "saved patch %s in %s", trial.Patch, trial.Layer)
 	return nil
 }
 
@@ -73,5 +73,5 @@ func (o *Operations) keepConfig(ctx context.Context, run *workflow.Run, req oper
 	if err := o.checkRunningConfigForRollback(ctx, req); err != nil {
 		return err
 	}
-	return o.finishTrial(ctx, run, func(running, _ []byte) []byte { return running }, "%s keeps the config that it tried")
+	return o.finishTrial(ctx, run, func(running, _ []byte) []byte { return running }, "%s keeps the config from try mode")
 }

@@ -80,7 +80,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 		return err
 	}
 	c := req.Cluster
-	run.Log(ctx, "%s should run Kubernetes %s", c.Name, u.To)
+	run.Log(ctx, "the target version of %s is Kubernetes %s", c.Name, u.To)
 	if c.NextKubernetes() == u.To {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 	if err := o.Store.SetKubernetesVersions(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedKubernetesUpgrade()); err != nil {
 		return err
 	}
-	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" should run Kubernetes "+u.To)
+	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" now targets Kubernetes "+u.To)
 }
 
 // upgradeComponentFunc returns the step function that upgrades one component on all nodes that have it. Once the roll-out is
@@ -161,7 +161,7 @@ func (o *Operations) planComponent(
 	}
 	due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
 	if len(unreachable) > 0 {
-		err = o.clusterNotReadyPause(req, "these nodes do not answer: "+fleet.JoinTruncated(unreachable, maxNamesInSentence))
+		err = o.clusterNotReadyPause(req, "these nodes are unreachable: "+fleet.JoinTruncated(unreachable, maxNamesInSentence))
 	}
 	return due, nil, err
 }
@@ -204,10 +204,10 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	})
 	for i, why := range behind {
 		if why != "" {
-			return o.WaitAtMost(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why),
+			return o.WaitAtMost(fmt.Sprintf("%s to run the upgraded components: %s", controlPlanes[i].Name, why),
 				servicePollInterval, componentStartTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{controlPlanes[i].Name}}).
-				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
+				WithHint("no other component may be newer. Check its containers: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
 		}
 	}
 	return ctx.Err()
@@ -272,7 +272,7 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 		}
 	}
 	if len(old) > 0 {
-		run.Warn(ctx, "these nodes run another kubelet: %s. To give it to them: %s", strings.Join(old, ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
+		run.Warn(ctx, "these nodes run a different kubelet version: %s. To update them: %s", strings.Join(old, ", "), fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 	run.Log(ctx, "%s runs Kubernetes %s", req.Cluster.Name, u.To)
 	return nil
@@ -287,9 +287,9 @@ func (o *Operations) waitForKubelets(run *workflow.Run, req operation.Request, s
 	for _, s := range servers {
 		isBehind := func(n kube.Node) bool { return n.Name == s.Hostname() && n.Version != version }
 		if slices.ContainsFunc(nodes, isBehind) && !state.IsSkipped(s.ID) {
-			return o.WaitAtMost("the kubelet of "+s.Name+" to run "+version, servicePollInterval, componentStartTimeout).
+			return o.WaitAtMost("the kubelet on "+s.Name+" to run "+version, servicePollInterval, componentStartTimeout).
 				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{s.Name}}).
-				WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+				WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func resolveKubernetesUpgrade(req kubernetesRequest) (u kubernetesUpgrade, err e
 	}
 	u.To = "v" + strings.TrimPrefix(u.To, "v")
 	if strings.Count(u.To, ".") < 2 {
-		return u, fleet.Errorf(fleet.Invalid, "%s is not a Kubernetes release", u.To).WithHint("write the full version: --kubernetes-version %s", machineconfig.DefaultKubernetes())
+		return u, fleet.Errorf(fleet.Invalid, "%s is not a Kubernetes release", u.To).WithHint("specify the full version: --kubernetes-version %s", machineconfig.DefaultKubernetes())
 	}
 	if err := machineconfig.CheckKubernetesRollback(c, u.To); err != nil {
 		return u, err
@@ -59,7 +59,7 @@ func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req kubernetesR
 		return err
 	}
 	if req.Cluster.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", req.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Command("cluster update", req.Cluster.Name, "--kubernetes-version="+u.To))
+		return fleet.Errorf(fleet.Refused, "cluster %s is not running yet", req.Cluster.Name).WithHint("change its initial version: %s", fleet.Command("cluster update", req.Cluster.Name, "--kubernetes-version="+u.To))
 	}
 	if err := o.checkKubernetesCompatible(ctx, req.Request, u); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req kubernetesR
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "cluster %s is not ready for an upgrade: %s", req.Cluster.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // checkKubernetesCompatible refuses a version that is incompatible with a node or a patch.
@@ -94,8 +94,8 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 			}
 		}
 		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > maxKubeletSkew {
-			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
-				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.ConfigApplyVerb().Command(), s.Ref()))
+			return fleet.Errorf(fleet.Refused, "the kubelet on %s is %s, too old for %s API servers", s.Name, s.KubernetesVersion, u.To).
+				WithHint("apply the saved machine config first: %s", fleet.Command(verb.ConfigApplyVerb().Command(), s.Ref()))
 		}
 		if err := o.checkNoPinnedImages(ctx, s, u.To); err != nil {
 			return err
@@ -118,7 +118,7 @@ func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubern
 func (o *Operations) checkNoPinnedImages(ctx context.Context, s fleet.Server, version string) error {
 	config, err := o.Renderer.RenderWithKubernetes(ctx, s, version)
 	if err != nil {
-		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its settings: %w", s.Name, version, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its saved config: %w", s.Name, version, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("%s", fleet.AdviceOf(err))
 	}
 	images, err := machineconfig.KubernetesImages(config)
@@ -127,9 +127,9 @@ func (o *Operations) checkNoPinnedImages(ctx context.Context, s fleet.Server, ve
 	}
 	for _, component := range fleet.KubernetesComponents() {
 		if image := images[component]; image != "" && machineconfig.ImageVersion(image) != version {
-			return fleet.Errorf(fleet.Refused, "a patch of %s gives %s the image %s, whatever the cluster runs", s.Name, component, image).
+			return fleet.Errorf(fleet.Refused, "a patch of %s pins %s to the image %s", s.Name, component, image).
 				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Command("machine-config explain", s.Ref()))
+				WithHint("replace the version with ${kubernetes_version}, or omit the image. To find the patch: %s", fleet.Command("machine-config explain", s.Ref()))
 		}
 	}
 	return nil
@@ -142,11 +142,11 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 	case err != nil:
 		return "", err
 	case len(unreachable) > 0:
-		return "these nodes do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence), nil
+		return "these nodes are unreachable: " + fleet.JoinTruncated(unreachable, maxNamesInSentence), nil
 	case len(drifted) > 0:
-		return "", fleet.Errorf(fleet.Refused, "these nodes do not run the machine config of the settings: %s. They would get more than a new Kubernetes", fleet.JoinTruncated(drifted, maxNamesInSentence)).
+		return "", fleet.Errorf(fleet.Refused, "these nodes have config drift: %s. The upgrade would also apply those changes", fleet.JoinTruncated(drifted, maxNamesInSentence)).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("give it to them first: %s", fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
+			WithHint("apply the saved machine config first: %s", fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 
 	servers, err := o.rollouts.SelectServers(ctx, req)
@@ -164,7 +164,7 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 	}
 	names := lists.Map(servers, func(s fleet.Server) string { return s.Hostname() })
 	if waits := kube.DescribeUnready(nodes, names...); waits != "" {
-		return "it waits for " + waits, nil
+		return "it is waiting for " + waits, nil
 	}
 
 	controlPlanes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
@@ -217,5 +217,5 @@ func (o *Operations) waitUntilUpgradable(ctx context.Context, run *workflow.Run)
 func (o *Operations) clusterNotReadyPause(req operation.Request, why string) error {
 	return o.WaitAtMost(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why),
 		clusterPollInterval, clusterReadyTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

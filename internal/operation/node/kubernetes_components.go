@@ -56,8 +56,8 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		return nil
 	}
 	why += o.KubeletFailureSuffix(ctx, req.Server)
-	return o.WaitAtMost(req.Server.Name+" to run the new version of Kubernetes: "+why,
+	return o.WaitAtMost(req.Server.Name+" to run the new Kubernetes version: "+why,
 		servicePollInterval, componentStartTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
-		WithHint("look at what runs there: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
+		WithHint("check its containers: %s. When it is healthy: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
 }

@@ -93,7 +93,7 @@ func nextHopRequest(req upgradeClusterRequest, to string) kubernetesRequest {
 func (o *Operations) checkKubernetesTarget(ctx context.Context, req upgradeClusterRequest, talosVersion string) error {
 	to := targetKubernetes(req)
 	if fleet.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
-		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
+		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("specify that version or a later one: Kubernetes cannot be downgraded to an older minor version")
 	}
 	if err := machineconfig.CheckVersions(talosVersion, to); err != nil {
 		return err
@@ -118,8 +118,8 @@ func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req upgrade
 	}
 	c := req.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
-		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
-			WithHint("go to a Talos between them first: --talos-version %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
+		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not support", c.WantedTalos, needed, c.TalosVersion).
+			WithHint("upgrade to an intermediate version first: --talos-version %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
 	}
 	req.Cluster.WantedTalos = "" // Talos is upgraded later
 	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, needed))
@@ -136,7 +136,7 @@ func (o *Operations) kubernetesBeforeTalosQuestion(
 		return q, err
 	}
 	firstHop := first.Options.To
-	q.Text = fmt.Sprintf("Talos %s does not run Kubernetes %s, so that goes first. %s%s Then the nodes are upgraded to Talos %s, one after the other.%s",
+	q.Text = fmt.Sprintf("Talos %s does not support Kubernetes %s, so Kubernetes is upgraded first. %s%s Then the nodes are upgraded to Talos %s, one at a time.%s",
 		talosVersion, req.Cluster.KubernetesVersion, q.Text, o.describeLaterHops(firstHop, needed), talosVersion, o.describeLaterHops(needed, to))
 	return q, nil
 }
@@ -172,7 +172,7 @@ func (o *Operations) describeLaterHops(from, to string) string {
 	if len(versions) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" Then Kubernetes continues in the same way: %s. You can stop between them.", strings.Join(versions, ", then "))
+	return fmt.Sprintf(" Further Kubernetes upgrades follow: %s. You can stop between them.", strings.Join(versions, ", then "))
 }
 
 // runKubernetesHops upgrades Kubernetes one minor at a time.
@@ -221,7 +221,7 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req upgradeC
 	options.To = h.To
 	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.ChildKey, ClusterID: req.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
-		return o.Wait("the other upgrade of Kubernetes to end", operation.ChildPollInterval)
+		return o.Wait("the other Kubernetes upgrade to finish", operation.ChildPollInterval)
 	}
 	if err != nil {
 		return err
@@ -238,9 +238,9 @@ func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req upgradeC
 		return nil
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).
-			WithHint("see what stopped it: %s. To continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
+			WithHint("see why: %s. To continue: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	case op.State == fleet.Asking:
-		return o.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command,
+		return o.Wait("your input on the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command,
 			operation.WakeFallbackInterval)
 	}
 	return o.Wait("the upgrade to Kubernetes "+h.To, operation.WakeFallbackInterval)

@@ -50,7 +50,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		}))
 		switch {
 		case err != nil && fleet.KindOf(err) != fleet.Unavailable:
-			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).WithCause(fleet.Cause{Code: fleet.CodeImage}).
+			return fleet.Errorf(fleet.Refused, "%s cannot pull the Kubernetes %s images: %w", s.Name, u.To, err).WithCause(fleet.Cause{Code: fleet.CodeImage}).
 				WithHint("nothing has changed yet. When that is fixed: %s", operation.RetryCommand(run))
 		case err != nil:
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
@@ -65,12 +65,12 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		return err
 	}
 	if len(missing) == 0 {
-		run.Log(ctx, "all nodes have the images of Kubernetes %s", u.To)
+		run.Log(ctx, "all nodes have the Kubernetes %s images", u.To)
 		return nil
 	}
-	return o.WaitAtMost(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images",
+	return o.WaitAtMost(fleet.JoinTruncated(missing, maxNamesInSentence)+" to pull the images",
 		pullPollInterval, pullTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes can reach the registry: %s", operation.RetryCommand(run))
 }
 
 // pullImagesOn has one node pull the images that its machine config will name.

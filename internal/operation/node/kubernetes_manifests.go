@@ -95,7 +95,7 @@ func (o *Operations) findLeftovers(ctx context.Context, cluster fleet.Cluster, k
 	all, err := k.Leftovers(ctx, manifests)
 	for i := range all {
 		if remoteURL != "" && all[i].KeepReason == "" {
-			all[i].KeepReason = "it may be one of those that are fetched from " + remoteURL
+			all[i].KeepReason = "it may come from the manifest at " + remoteURL
 		}
 	}
 	return all, err
@@ -107,7 +107,7 @@ func (o *Operations) previewManifestChanges(ctx context.Context, req operation.R
 	err = o.syncManifests(ctx, req.Cluster, kube.ApplyOptions{DryRun: true}, func(d kube.Drift, err error) {
 		text := client.TextChange{Name: nameDrift(d), Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
-			text.Is = "it stays as it is: " + talos.ErrorText(err)
+			text.Is = "left unchanged: " + talos.ErrorText(err)
 		} else if len(d.ChangedBy) > 0 && !forcesConflicts(req) {
 			text.Is = "skipped. With --force-conflicts:\n" + text.Is
 		}
@@ -171,15 +171,15 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 		switch {
 		case err != nil:
 			unsynced++
-			run.Warn(ctx, "%s stays as it is: %s", d.Object, talos.ErrorText(err))
+			run.Warn(ctx, "%s is left unchanged: %s", d.Object, talos.ErrorText(err))
 		case len(d.ChangedBy) > 0 && !forcesConflicts(req):
 			unsynced++
 			run.Warn(ctx, "%s differs from its manifest, and is skipped. To overwrite it: %s", nameDrift(d),
 				fleet.Command("cluster kubernetes", req.Cluster.Name, "--kubernetes-version="+req.Cluster.KubernetesVersion, "--force-conflicts"))
 		case d.New:
-			run.Log(ctx, "%s is new", d.Object)
+			run.Log(ctx, "created %s", d.Object)
 		default:
-			run.Log(ctx, "%s has changed: %s", d.Object, describeDrift(d))
+			run.Log(ctx, "updated %s: %s", d.Object, describeDrift(d))
 		}
 	})
 	if unsynced > 0 && run.Operation().Outcome == "" { // skipped nodes matter more
@@ -196,13 +196,13 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	leftovers, err := o.findLeftovers(ctx, req.Cluster, k)
 	for _, l := range leftovers {
 		if l.KeepReason != "" {
-			run.Warn(ctx, "%s is in no machine config any more, and stays: %s", l.Object, l.KeepReason)
+			run.Warn(ctx, "%s is no longer in any machine config, but is kept: %s", l.Object, l.KeepReason)
 			continue
 		}
 		if err := k.DeleteLeftover(ctx, l); err != nil {
 			return err
 		}
-		run.Log(ctx, "%s is deleted: no machine config has it any more", l.Object)
+		run.Log(ctx, "pruned %s: it is no longer in any machine config", l.Object)
 	}
 	return err
 }
@@ -217,7 +217,7 @@ func nameDrift(d kube.Drift) string {
 
 func describeDrift(d kube.Drift) string {
 	if len(d.After) == 0 {
-		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Before, maxNamesInSentence))
+		return fmt.Sprintf("%s removed", fleet.JoinTruncated(d.Before, maxNamesInSentence))
 	}
 	return fleet.JoinTruncated(d.After, maxNamesInSentence)
 }

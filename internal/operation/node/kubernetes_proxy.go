@@ -68,5 +68,5 @@ func (o *Operations) logComponentRollout(ctx context.Context, run *workflow.Run,
 			return
 		}
 	}
-	run.Log(ctx, "%s %s comes to %s", component, version, strings.Join(nodes, ", "))
+	run.Log(ctx, "rolling out %s %s to %s", component, version, strings.Join(nodes, ", "))
 }

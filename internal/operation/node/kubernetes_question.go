@@ -37,13 +37,13 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernet
 
 	q = fleet.Question{Title: kubernetesTitle(req.Cluster, u), Answers: []string{req.Cluster.Name}}
 	text := []string{
-		q.Title, "All nodes fetch the images first.",
-		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(fleet.ServerNames(controlPlanes), maxNamesInPlan)),
+		q.Title, "All nodes pull the images first.",
+		fmt.Sprintf("Then the API servers, controller managers and schedulers restart one at a time: %s.", fleet.JoinTruncated(fleet.ServerNames(controlPlanes), maxNamesInPlan)),
 		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(fleet.ServerNames(servers), maxNamesInPlan)),
 		"No node reboots, and pods stay where they are.",
 	}
 	if len(controlPlanes) == 1 {
-		const warning = "There is one control plane: the Kubernetes API does not answer while its API server restarts."
+		const warning = "There is one control plane: the Kubernetes API is unavailable while its API server restarts."
 		req.Warn(warning)
 		text = append(text, warning)
 	}
@@ -66,7 +66,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernet
 		text = append(text, manifests)
 	}
 	if fleet.IsNewerMinor(u.To, u.From) {
-		text = append(text, "It cannot go back to the previous minor.")
+		text = append(text, "You cannot downgrade to the previous minor version.")
 	}
 	q.Text = strings.Join(text, " ")
 	return q, nil
@@ -75,7 +75,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req kubernet
 // manifestsQuestion is the question for a cluster that runs the version already. It has no text if no object would
 // change, or without --prune and --force-conflicts: scripts repeat that command unconfirmed.
 func (o *Operations) manifestsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
-	upToDate := fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, req.Cluster.KubernetesVersion)
+	upToDate := fmt.Sprintf("%s already runs Kubernetes %s.", req.Cluster.Name, req.Cluster.KubernetesVersion)
 	if !wantsPrune(req) && !forcesConflicts(req) {
 		return fleet.Question{Title: upToDate}, nil
 	}
@@ -119,9 +119,9 @@ func (o *Operations) describeManifestSync(ctx context.Context, req operation.Req
 // kubernetesTitle returns the question's title for an upgrade or a downgrade.
 func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
 	if fleet.IsOlder(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
-		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
+		return fmt.Sprintf("Downgrade Kubernetes on %s to %s?", c.Name, u.To)
 	}
-	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)
+	return fmt.Sprintf("Upgrade Kubernetes on %s from %s to %s?", c.Name, u.From, u.To)
 }
 
 // describeRemovedAPIUses names the objects that are still written through an API version that the new Kubernetes does not serve,
@@ -140,7 +140,7 @@ func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.R
 	for _, use := range uses {
 		names = append(names, use.String()+" by "+use.Writer)
 	}
-	return fmt.Sprintf("Kubernetes %s no longer serves the API version that these were written with: %s. They stay, but new writes with that version are refused: update their manifests first.",
+	return fmt.Sprintf("Kubernetes %s no longer serves the API version that these objects were written with: %s. They remain, but new writes with that version fail: update their manifests first.",
 		u.To, fleet.JoinTruncated(names, maxNamesInPlan)), nil
 }
 
@@ -165,10 +165,10 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 	}
 	var text []string
 	if len(deleted) > 0 {
-		text = append(text, fmt.Sprintf("At the end, these objects are deleted, because Talos created them and no machine config has them any more: %s.", strings.Join(deleted, ", ")))
+		text = append(text, fmt.Sprintf("Finally, these objects are pruned, because Talos created them and they are no longer in any machine config: %s.", strings.Join(deleted, ", ")))
 	}
 	if len(stay) > 0 {
-		text = append(text, fmt.Sprintf("Talos created these objects, and no machine config has them any more: %s. They stay as they are.", fleet.JoinTruncated(stay, maxNamesInPlan)))
+		text = append(text, fmt.Sprintf("Talos created these objects, which are no longer in any machine config: %s. They are left unchanged.", fleet.JoinTruncated(stay, maxNamesInPlan)))
 	}
 	return strings.Join(text, " "), len(deleted) > 0, err
 }

@@ -58,6 +58,6 @@ func checkIsKubernetesTarget(c fleet.Cluster, version string) error {
 	if next == version || finishing {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "Kubernetes %s is not wanted any more: %s should run %s", version, c.Name, next).
-		WithHint("to have all nodes run that: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--kubernetes-version="+next))
+	return fleet.Errorf(fleet.Refused, "Kubernetes %s is no longer the target version: %s should run %s", version, c.Name, next).
+		WithHint("to roll that out to all nodes: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--kubernetes-version="+next))
 }

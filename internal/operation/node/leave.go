@@ -59,10 +59,10 @@ func (o *Operations) unassignAndMoveEndpoint(ctx context.Context, run *workflow.
 func (o *Operations) checkLeave(ctx context.Context, req operation.Request) error {
 	s, lost := req.Server, isDeclaredLost(req)
 	if !s.IsNode() {
-		return notANodeError(req, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Ref())))
+		return notANodeError(req, fleet.Advicef("unassign it from its cluster: %s", fleet.UnassignCommand(s.Ref())))
 	}
-	gracefulHint := fleet.Advicef("let it leave gracefully: %s", fleet.Command("server leave", s.Ref()))
-	lostHint := fleet.Advicef("If the server is lost for good: %s", fleet.Command("server leave", s.Ref(), "--lost"))
+	gracefulHint := fleet.Advicef("remove it gracefully: %s", fleet.Command("server leave", s.Ref()))
+	lostHint := fleet.Advicef("If the server is permanently lost: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 	err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
 	if !lost {
 		err = o.checkWipe(ctx, req, err)
@@ -81,7 +81,7 @@ func isDeclaredLost(req operation.Request) bool {
 
 func notANodeError(req operation.Request, hintIfAssigned fleet.Advice) error {
 	s := req.Server
-	hint := fleet.Advicef("see what it is: %s", fleet.Command("server show", s.Ref()))
+	hint := fleet.Advicef("check its state: %s", fleet.Command("server show", s.Ref()))
 	if s.Assignment.Assigned() {
 		hint = hintIfAssigned
 	}
@@ -130,7 +130,7 @@ func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (
 	}
 	order, err := manage.OrderOfServer(ctx, o.Store, req.Server)
 	if order.ID != "" && order.State.IsOpen() {
-		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and goes on costing about %s a month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
+		q.Text += req.Warn(fmt.Sprintf("The server is not deleted, and still costs about %s per month. To delete it: %s.", order.Agreed, fleet.Command("server destroy", req.Server.Ref())))
 	}
 	return o.withGroupWarning(ctx, req, q, err)
 }
@@ -148,9 +148,9 @@ func (o *Operations) withGroupWarning(ctx context.Context, req operation.Request
 // describeLeave describes what is deleted and how the cluster is affected.
 func (o *Operations) describeLeave(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	s, c := req.Server, req.Cluster.Name
-	q := fleet.Question{Title: fmt.Sprintf("Take server %s out of cluster %s, and delete what is on it?", s.Name, c), Answers: []string{s.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Remove server %s from cluster %s and wipe it?", s.Name, c), Answers: []string{s.Name}}
 	if isDeclaredLost(req) {
-		q.Title = fmt.Sprintf("Take server %s out of cluster %s without it?", s.Name, c)
+		q.Title = fmt.Sprintf("Remove lost server %s from cluster %s?", s.Name, c)
 	}
 	etcdText, err := o.describeEtcdAfterLeave(ctx, req)
 	if err != nil {
@@ -183,23 +183,23 @@ func (o *Operations) describeEtcdAfterLeave(ctx context.Context, req operation.R
 func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (string, error) {
 	p, err := o.planWipe(ctx, req)
 	if err != nil && o.isAlreadyWiped(ctx, req) {
-		return "It is wiped already: its Talos has no machine config any more. Nothing is deleted on it, and no pod is moved.", nil
+		return "It is already wiped and has no machine config. Nothing is deleted on it, and it is not drained.", nil
 	}
 	if err != nil {
 		return "", err
 	}
 
-	text := []string{p.String(), "Its pods stop, and none is moved first."}
+	text := []string{p.String(), "Its pods stop without a drain."}
 	if o.needsDrain(req) {
 		if text[1], err = o.previewPods(ctx, req); err != nil {
 			return "", err
 		}
 	}
 	if slices.Contains(p.DeletedVolumes(p.volumes), ephemeralVolume) {
-		text = append(text, "What pods keep on its disk is lost.")
+		text = append(text, "Pod data on its disk is lost.")
 	}
 	if source := o.externalConfigHost(ctx, req.Server, p); source != "" && source != urlHost(o.URL) {
-		text = append(text, fmt.Sprintf("Once wiped, its Talos asks %s for a machine config: make sure that it gets none there, or it joins the cluster again.", source))
+		text = append(text, fmt.Sprintf("Once wiped, it requests a machine config from %s: make sure that it gets none, or it rejoins the cluster.", source))
 	}
 	return strings.Join(text, " "), nil
 }

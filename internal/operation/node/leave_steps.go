@@ -65,7 +65,7 @@ func (o *Operations) removeFromEtcd(ctx context.Context, run *workflow.Run, req 
 	if unhealthy {
 		return o.WaitAtMost("etcd of "+req.Cluster.Name+" to list its members: "+view.Problem,
 			drainPollInterval, apiUnreachableTimeout).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
 	i := memberIndexOf(view, req.Server)
@@ -95,7 +95,7 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run, req oper
 	_, paused := errors.AsType[*workflow.Pause](err)
 	switch {
 	case paused && req.Options.(disruptionOptions).AllowsQuorumLoss():
-		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", req.Server.Hostname())
+		run.Warn(ctx, "the Kubernetes API is unreachable: the Node object %s was not deleted", req.Server.Hostname())
 		run.SetOutcome("Done, Node object not deleted")
 		return nil
 	case err == nil:
@@ -115,10 +115,10 @@ func (o *Operations) unassignServer(ctx context.Context, run *workflow.Run) erro
 	}
 	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, req.Server.ID, lostAt)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return o.Wait("the record of "+req.Server.Name+" to be left alone", bootPollInterval)
+		return o.Wait("another change to "+req.Server.Name+" to finish", bootPollInterval)
 	}
 	if err == nil {
-		run.Log(ctx, "%s belongs to no cluster", req.Server.Name)
+		run.Log(ctx, "%s is unassigned", req.Server.Name)
 	}
 	return err
 }

@@ -17,9 +17,9 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 	if err != nil || why == "" {
 		return err
 	}
-	return o.WaitAtMost("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why,
+	return o.WaitAtMost("Kubernetes and etcd to detect that "+req.Server.Name+" is gone: "+why,
 		drainPollInterval, blockedTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("the manager itself may be cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("the manager itself may be cut off. Check the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // checkLostFlag refuses a server that is declared lost but answers, or that should leave gracefully but does not answer. The
@@ -31,9 +31,9 @@ func (o *Operations) checkLostFlag(ctx context.Context, s fleet.Server, declared
 		if s.Assignment.Role == fleet.Worker && o.IsDeletedAtProvider(ctx, s) {
 			return nil
 		}
-		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", gracefulHint)
+		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos API responds", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", gracefulHint)
 	case !declaredLost && bootErr != nil:
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(bootErr)).
+		return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to leave: %s", s.Name, talos.ErrorText(bootErr)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s. %s", hardRebootHint(s), lostHint)
 	}
 	return nil
@@ -44,20 +44,20 @@ func (o *Operations) checkStillLost(ctx context.Context, req operation.Request) 
 	if !isDeclaredLost(req) {
 		return nil
 	}
-	gracefulHint := fleet.Advicef("check its state: %s. To let it leave gracefully: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Ref()))
+	gracefulHint := fleet.Advicef("check its state: %s. To remove it gracefully: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Ref()))
 	return o.checkLostFlag(ctx, req.Server, true, gracefulHint, fleet.Advice{})
 }
 
 // lostServerWarning describes the risks of removing a server without contacting it.
 func lostServerWarning(s fleet.Server) string {
-	text := "Its Talos does not answer, so nothing on it is deleted. If it still runs, so do its pods, while Kubernetes starts them on other nodes: two may write to the same data. "
+	text := "Its Talos API is unreachable, so nothing on it is deleted. If it is still running, so are its pods, while Kubernetes starts them on other nodes: both may write to the same data. "
 	if s.Assignment.Role == fleet.ControlPlane {
-		text += "It must never start from its disks again: it has the old etcd."
+		text += "It must never boot from its disks again: it has the old etcd data."
 	} else {
-		text += "If it comes back, it joins the cluster again."
+		text += "If it comes back, it rejoins the cluster."
 	}
 	if s.Provider != fleet.Manual {
-		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Command("server power", s.Ref(), "off"))
+		text += fmt.Sprintf(" To be safe, power it off first: %s.", fleet.Command("server power", s.Ref(), "off"))
 	}
 	return text
 }

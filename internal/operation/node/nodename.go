@@ -30,9 +30,9 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 		return err
 	}
 
-	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, and the manager knows it as %s: its pods would stop without being moved", req.Server.Name, name, req.Server.Hostname()).
+	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, but the manager knows it as %s: its pods would stop without a drain", req.Server.Name, name, req.Server.Hostname()).
 		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{req.Server.Name}}).
-		WithHint("move them yourself: %s. Remove the patch that names the node, if there is one, and give it its name back: %s. Then: %s",
+		WithHint("drain it manually: %s. Remove any patch that renames the node, and restore its name: %s. Then: %s",
 			fleet.ExternalCommand("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
 			fleet.Command("server apply", req.Server.Ref(), "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
 }

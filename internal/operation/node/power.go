@@ -46,10 +46,10 @@ func (o *Operations) checkPower(ctx context.Context, req powerRequest) error {
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("sync the account: %s", fleet.Command("server sync", ""))
 	case s.Provider == fleet.Manual:
-		return fleet.Errorf(fleet.Refused, "server %s has no provider that could switch it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("press its button yourself")
+		return fleet.Errorf(fleet.Refused, "server %s has no provider that can control its power", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("use its power button")
 	}
 	if !options.StaysOff() {
 		if err := o.CheckBootFromDisk(ctx, s); err != nil {
@@ -68,17 +68,17 @@ func (o *Operations) powerQuestion(ctx context.Context, req powerRequest) (q fle
 	if options.State == "on" {
 		return q, nil
 	}
-	q = fleet.Question{Title: fmt.Sprintf("Cut the power of server %s?", s.Name), Answers: []string{s.Name}}
-	text := "It runs no Talos of a cluster here."
+	q = fleet.Question{Title: fmt.Sprintf("Cut the power to server %s?", s.Name), Answers: []string{s.Name}}
+	text := "It is not a node of a managed cluster."
 	switch {
 	case s.IsLost():
-		text = "It was given up as lost: its cluster runs without it."
+		text = "It was declared lost: its cluster runs without it."
 	case s.IsNode():
 		if text, err = o.describeDowntime(ctx, req.Request); err != nil {
 			return q, err
 		}
 	}
-	q.Text = q.Title + " " + text + " Nothing shuts down cleanly: what is not written to its disks is lost."
+	q.Text = q.Title + " " + text + " This is not a graceful shutdown: data not yet written to disk is lost."
 	return q, nil
 }
 
@@ -91,7 +91,7 @@ func (o *Operations) switchPower(ctx context.Context, run *workflow.Run, req pow
 	}
 	if state == "on" && req.Server.IsNode() {
 		if _, bootErr := o.BootID(ctx, req.Server); bootErr == nil {
-			run.Log(ctx, "%s is on: Talos answers", req.Server.Name)
+			run.Log(ctx, "%s is powered on: Talos responds", req.Server.Name)
 			return nil
 		}
 		if err := o.waitUntilKnownOff(ctx, req.Server); err != nil {
@@ -111,7 +111,7 @@ func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s
 	if state != "off" {
 		offered, err := driver.AvailableResets(ctx, s.ProviderID)
 		if err != nil {
-			return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+			return o.WaitIfBusy(err, "server "+s.Name+" to be available")
 		}
 		switch kind = provider.PowerOn; {
 		case slices.Contains(offered, kind):
@@ -128,9 +128,9 @@ func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s
 
 func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
 	if err := o.ResetServer(ctx, s, driver, kind); err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be available")
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
+	run.Log(ctx, "%s requested at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
 	return nil
 }
 
@@ -148,9 +148,9 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 	if node, err := k.Node(ctx, s.Hostname()); err != nil || !node.Ready {
 		return nil
 	}
-	return o.WaitAtMost("Kubernetes to notice that "+s.Name+" is off", bootPollInterval, bootTimeout).
+	return o.WaitAtMost("Kubernetes to detect that "+s.Name+" is off", bootPollInterval, bootTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it anyway: %s", fleet.Command("server power", s.Ref(), "cycle"))
+		WithHint("Kubernetes reports the node as Ready: only its Talos API is unreachable. To restart it anyway: %s", fleet.Command("server power", s.Ref(), "cycle"))
 }
 
 // powerOnByHardReset starts a node whose board does not report whether it is off. A hard reset wakes such a board, if it can be
@@ -158,10 +158,10 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 func (o *Operations) powerOnByHardReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, offered []provider.Reset) error {
 	power, err := driver.Power(ctx, s.ProviderID)
 	if err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be available")
 	}
 	if power != fleet.PowerUnknown || !s.IsNode() || !slices.Contains(offered, provider.HardReset) {
-		run.Log(ctx, "its provider does not say that %s is off: nothing was switched", s.Name)
+		run.Log(ctx, "the provider does not report %s as powered off: nothing was changed", s.Name)
 		return nil
 	}
 	return o.sendProviderReset(ctx, run, s, driver, provider.HardReset)

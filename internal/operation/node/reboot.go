@@ -36,15 +36,15 @@ func (o *Operations) checkReboot(ctx context.Context, req rebootRequest) error {
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("sync the account: %s", fleet.Command("server sync", ""))
 	case options.Hard && s.Provider == fleet.Manual:
-		return fleet.Errorf(fleet.Refused, "server %s has no provider that could reboot it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+		return fleet.Errorf(fleet.Refused, "server %s has no provider that can reboot it", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it manually")
 	case !s.IsNode() && s.Provider == fleet.Manual:
-		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here, and has no provider to reboot it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+		return fleet.Errorf(fleet.Refused, "server %s is not a node of a managed cluster, and has no provider to reboot it", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it manually")
 	case !s.IsNode() && !options.Hard:
-		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: only its provider can reboot it", s.Name).WithHint("%s", hard)
+		return fleet.Errorf(fleet.Refused, "server %s is not a node of a managed cluster: only its provider can reboot it", s.Name).WithHint("%s", hard)
 	}
 
 	if err := o.CheckBootFromDisk(ctx, s); err != nil {
@@ -64,7 +64,7 @@ func (o *Operations) checkReboot(ctx context.Context, req rebootRequest) error {
 
 // talosUnreachableError returns the refusal to reboot an unreachable node through Talos, with a hint on how to force it.
 func talosUnreachableError(s fleet.Server, err error) error {
-	return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to reboot: %s", s.Name, talos.ErrorText(err)).
+	return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to reboot: %s", s.Name, talos.ErrorText(err)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 }
 
@@ -72,11 +72,11 @@ func talosUnreachableError(s fleet.Server, err error) error {
 func hardRebootHint(s fleet.Server) fleet.Advice {
 	switch {
 	case s.IsLost():
-		return fleet.Advicef("it was given up as lost, so leave it off")
+		return fleet.Advicef("it was declared lost, so keep it powered off")
 	case s.Provider == fleet.Manual:
-		return fleet.Advicef("reboot it yourself")
+		return fleet.Advicef("reboot it manually")
 	}
-	return fleet.Advicef("let its provider reboot it: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
+	return fleet.Advicef("reboot it through its provider: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
 }
 
 // rebootQuestion describes what stops with the server.
@@ -84,12 +84,12 @@ func (o *Operations) rebootQuestion(ctx context.Context, req rebootRequest) (fle
 	s, hard := req.Server, req.Options.Hard
 	q := fleet.Question{Title: fmt.Sprintf("Reboot server %s?", s.Name), Answers: []string{s.Name}}
 	if !s.IsNode() {
-		q.Text = q.Title + " It runs no Talos of a cluster here. Whatever runs on it stops without warning."
+		q.Text = q.Title + " It is not a node of a managed cluster. Everything on it stops without warning."
 		return q, nil
 	}
 	text, err := o.describeDowntime(ctx, req.Request)
 	if hard {
-		text += " Nothing shuts down cleanly: what its pods have not written to disk is lost."
+		text += " This is not a graceful shutdown: pod data not yet written to disk is lost."
 	}
 	q.Text = q.Title + " " + text + req.Warn(o.bootWarning(ctx, s))
 	return q, err
@@ -111,7 +111,7 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 			return err
 		}
 		defer node.Close()
-		run.Log(ctx, "Talos was told to restart")
+		run.Log(ctx, "requested a reboot from Talos")
 		if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
@@ -124,16 +124,16 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 	}
 	offered, err := driver.AvailableResets(ctx, s.ProviderID)
 	if err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be available")
 	}
 	kind := operation.ChooseForcedReset(offered)
 	if kind == "" {
-		return fleet.Errorf(fleet.Refused, "the provider of %s offers no reboot for it now", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+		return fleet.Errorf(fleet.Refused, "the provider of %s cannot reboot it now", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it manually")
 	}
 	if err := o.ResetServer(ctx, s, driver, kind); err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be available")
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
+	run.Log(ctx, "%s requested at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
 	return o.RecordRestart(run, s.Provider, kind, "")
 }

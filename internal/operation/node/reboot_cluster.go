@@ -56,7 +56,7 @@ func (o *Operations) previewReboot(
 			return change, fleet.Errorf(fleet.Unavailable, "its kubelet certificate cannot be read")
 		}
 		if until.Sub(o.Now()) < certExpiryWindow {
-			expiryText = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
+			expiryText = "Its kubelet certificate expires on " + until.UTC().Format(time.DateOnly) + "."
 		}
 		change.UpToDate = expiryText == "" && !(options.OnlyPendingReboot && len(pending) > 0)
 	} else {
@@ -67,7 +67,7 @@ func (o *Operations) previewReboot(
 	}
 	change.GoesDown, change.Summary = true, expiryText
 	if len(pending) > 0 {
-		change.Summary = strings.TrimSpace("Then in effect: " + strings.Join(pending, ", ") + ". " + expiryText)
+		change.Summary = strings.TrimSpace("Takes effect: " + strings.Join(pending, ", ") + ". " + expiryText)
 	}
 	if warning := o.bootWarning(ctx, req.Server); warning != "" {
 		change.Summary, change.Warnings = strings.TrimSpace(change.Summary+" "+warning), append(change.Warnings, warning)

@@ -31,7 +31,7 @@ func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) 
 	s := req.Server
 	if !operation.HasVote(req) {
 		return fleet.Errorf(fleet.Refused, "server %s is not a control plane of a running cluster", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("check its state: %s", fleet.Command("server show", s.Ref()))
 	}
 	if _, err := o.BootID(ctx, s); err != nil {
 		return talosUnreachableError(s, err)
@@ -57,7 +57,7 @@ func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Reque
 		return view, nil
 	}
 	if why := view.Problem; why != "" && !view.Alarmed {
-		return view, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", req.Cluster.Name, s.Name, why).
+		return view, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot readmit %s: %s", req.Cluster.Name, s.Name, why).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", statusCommand)
 	}
 
@@ -65,18 +65,18 @@ func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Reque
 		switch {
 		case !m.RunsOn(s):
 		case m.Running && !m.Learner:
-			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to repair", s.Name).WithHint("%s shows all members", statusCommand)
+			return view, fleet.Errorf(fleet.Refused, "%s is a running, voting etcd member: there is nothing to repair", s.Name).WithHint("%s shows all members", statusCommand)
 		case m.Learner && !s.Installed.At.IsZero() && etcd.MayBeJoining(s, o.Now()):
-			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", statusCommand)
+			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos retries for ten minutes", s.Name).WithHint("check again later: %s", statusCommand)
 		}
 	}
 	return view, nil
 }
 
 func (o *Operations) renewEtcdQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
-	q := fleet.Question{Title: fmt.Sprintf("Delete the etcd data of server %s, and have it join again?", req.Server.Name), Answers: []string{req.Server.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Delete the etcd data on server %s and rejoin it?", req.Server.Name), Answers: []string{req.Server.Name}}
 	text, err := o.describeDowntime(ctx, req)
-	q.Text = q.Title + " " + text + " What its pods keep on its disk outside of volumes is lost."
+	q.Text = q.Title + " " + text + " Pod data on its disk outside of volumes is lost."
 	return q, err
 }
 
@@ -103,7 +103,7 @@ func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run, req operat
 		if err := o.WithNode(ctx, req.Server, wipe); err != nil {
 			return err
 		}
-		run.Log(ctx, "Talos was told to delete the data of etcd and to reboot")
+		run.Log(ctx, "asked Talos to delete the etcd data and reboot")
 		return nil
 	})
 }

@@ -79,8 +79,8 @@ func (o *Operations) checkReplace(ctx context.Context, req replaceRequest) error
 func (o *Operations) planSuccessor(ctx context.Context, req replaceRequest) (manage.Replacement, fleet.Server, error) {
 	want := replaceRequestOf(req)
 	if want.New == "" {
-		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named to replace %s", req.Server.Name).
-			WithHint("name one: %s. These are free: %s", commandWithFlag(req.Request, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
+		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no replacement server specified for %s", req.Server.Name).
+			WithHint("specify one: %s. To list unassigned servers: %s", commandWithFlag(req.Request, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
 	replacement, err := manage.PlanReplacement(ctx, o.layers, want)
 	if err != nil {
@@ -98,8 +98,8 @@ func (o *Operations) checkSuccessorInstallable(ctx context.Context, s fleet.Serv
 		return err
 	}
 	if len(busy) > 0 {
-		return fleet.Errorf(fleet.Conflict, "another operation has server %s", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
+		return fleet.Errorf(fleet.Conflict, "another operation is running on server %s", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", busy[0].ID))
 	}
 	all := o.Definitions()
 	if i := slices.IndexFunc(all, func(def operation.Definition) bool { return def.Kind == verb.Install.Kind }); i >= 0 {
@@ -131,11 +131,11 @@ func (o *Operations) checkOldServer(ctx context.Context, req replaceRequest) err
 	graceful := options
 	graceful.Lost = false
 	gracefulHint := fleet.Advicef("replace it gracefully: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
-	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req.Request, "--lost"))
+	lostHint := fleet.Advicef("If the server is permanently lost: %s", commandWithFlag(req.Request, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
 		if !options.Lost && o.isAlreadyWiped(ctx, req.Request) { // it has no vote and cannot accept a new endpoint, so it must go first
-			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", commandWithFlag(req.Request, "--lost"))
+			return fleet.Errorf(fleet.Refused, "server %s is already wiped and has no machine config", s.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost server: %s", commandWithFlag(req.Request, "--lost"))
 		}
 		return err
 	}
@@ -151,8 +151,8 @@ func (o *Operations) checkNotPoweredOn(ctx context.Context, s fleet.Server) erro
 	if err != nil || power != fleet.PowerOn {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s is on: if it comes back, two nodes have one name or address", s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Command("server power", s.Ref(), "off"))
+	return fleet.Errorf(fleet.Refused, "server %s is powered on: if it comes back, two nodes share a name or address", s.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("power it off first: %s", fleet.Command("server power", s.Ref(), "off"))
 }
 
 // checkEtcdCanGrow refuses to add a control plane while another one is unhealthy, because one more member needs one more vote.

@@ -49,9 +49,9 @@ func (o *Operations) waitForSuccessorPrepared(ctx context.Context, run *workflow
 		if err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.Refused, "server %s has joined as node %s meanwhile, and cannot take another name or address", s.Name, s.Hostname()).
+		return fleet.Errorf(fleet.Refused, "server %s has already joined as node %s, and cannot change its name or address", s.Name, s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).
-			WithHint("keep it as it is, and have the old server leave: %s", fleet.Command("server leave", old.Ref()))
+			WithHint("keep it as it is, and remove the old server: %s", fleet.Command("server leave", old.Ref()))
 	}
 
 	op, err := o.ensureInstallChild(ctx, run, state, s)

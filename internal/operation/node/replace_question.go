@@ -16,8 +16,8 @@ func (o *Operations) replaceQuestion(ctx context.Context, req replaceRequest) (f
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	q := fleet.Question{Title: fmt.Sprintf("Replace server %s by %s?", req.Server.Name, successor.Name), Answers: []string{req.Server.Name}}
-	const asks = " Its install asks before it deletes data."
+	q := fleet.Question{Title: fmt.Sprintf("Replace server %s with %s?", req.Server.Name, successor.Name), Answers: []string{req.Server.Name}}
+	const asks = " Its install asks for confirmation before it deletes data."
 	becomes := fmt.Sprintf("%s becomes %s of cluster %s: node %s%s.", successor.Name, roleWithArticle(successor.Assignment.Role), req.Cluster.Name, successor.Hostname(), privateIPSuffix(successor))
 	joinText := becomes + asks
 	leaveText, err := o.describeOldServerLeave(ctx, req)
@@ -46,7 +46,7 @@ func (o *Operations) replaceQuestion(ctx context.Context, req replaceRequest) (f
 		text = append(text, "Note: "+note+".")
 	}
 	for _, warning := range replacement.Warnings {
-		text = append(text, "Not taken over: "+warning+".")
+		text = append(text, "Not carried over: "+warning+".")
 	}
 	if note := fleet.DefaultDelivery(o.URL, successor).Note(); note != "" {
 		text = append(text, note)
@@ -71,7 +71,7 @@ func privateIPSuffix(s fleet.Server) string {
 
 func (o *Operations) describeOldServerLeave(ctx context.Context, req replaceRequest) (string, error) {
 	if req.Options.Lost {
-		return fmt.Sprintf("%s leaves the cluster without being asked. %s", req.Server.Name, lostServerWarning(req.Server)), nil
+		return fmt.Sprintf("%s is forcibly removed from the cluster. %s", req.Server.Name, lostServerWarning(req.Server)), nil
 	}
 	wipeText, err := o.describeWipe(ctx, req.Request)
 	return fmt.Sprintf("%s leaves the cluster, and its data is deleted. %s", req.Server.Name, wipeText), err

@@ -109,7 +109,7 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 	if s.State == fleet.Ready { // it was installed separately after our install stopped
-		run.Log(ctx, "%s is a node, and Ready", s.Name)
+		run.Log(ctx, "%s has joined and is Ready", s.Name)
 		return nil
 	}
 	op, err := o.ensureInstallChild(ctx, run, state, s)
@@ -138,12 +138,12 @@ func (o *Operations) forwardInstallQuestion(ctx context.Context, run *workflow.R
 	}
 	if state.ForwardedQuestion != install.ID+install.Question.Title {
 		state.ForwardedQuestion = install.ID + install.Question.Title
-		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, install.Question.Text, fleet.Command("operation approve", install.ID))
+		run.Warn(ctx, "the install of %s needs input: %s To answer: %s", s.Name, install.Question.Text, fleet.Command("operation approve", install.ID))
 		if err := replaceStateKey.Set(ctx, run, state); err != nil {
 			return err
 		}
 	}
-	return o.Wait("an answer to the question of "+s.Name, operation.ChildPollInterval)
+	return o.Wait("your input on "+s.Name, operation.ChildPollInterval)
 }
 
 // checkSuccessorAssigned refuses a new server that is no longer assigned to the cluster.
@@ -155,7 +155,7 @@ func (o *Operations) checkSuccessorAssigned(ctx context.Context, run *workflow.R
 	if err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "server %s, the replacement, is not in cluster %s any more", s.Name, c.Name).
+	return fleet.Errorf(fleet.Refused, "the replacement server %s is no longer in cluster %s", s.Name, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
 		WithHint("to use it as the replacement: %s, then %s, then %s", fleet.Command("server assign", s.Ref(), "--cluster", c.Name), fleet.Command("server install", s.Ref()), operation.RetryCommand(run))
 }
@@ -184,7 +184,7 @@ func (o *Operations) waitUntilSuccessorCanTakeOver(ctx context.Context, run *wor
 func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child workflow.Request, targetName string) (fleet.Operation, error) {
 	id, err := run.StartChild(ctx, child)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, o.Wait("another operation on "+targetName+" to end", operation.ChildPollInterval)
+		return fleet.Operation{}, o.Wait("another operation on "+targetName+" to finish", operation.ChildPollInterval)
 	}
 	if err != nil {
 		return fleet.Operation{}, err
@@ -208,7 +208,7 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child w
 		return o.Store.Operation(ctx, id)
 	}
 	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, targetName, operation.DescribeOutcome(op)).WithCause(op.Cause).
-		WithHint("see what stopped it: %s. Then continue: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
+		WithHint("see why: %s. Then continue: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
 // labelSuccessor copies the labels and taints that users gave the old node. It keeps the labels and taints from the new node's
@@ -228,7 +228,7 @@ func (o *Operations) labelSuccessor(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		if len(labels)+len(taints) > 0 {
-			run.Log(ctx, "node %s has %d labels and %d taints more, as the old one had", n.Name, len(labels), len(taints))
+			run.Log(ctx, "node %s inherited %d labels and %d taints from the old node", n.Name, len(labels), len(taints))
 		}
 		return k.SetTaints(ctx, n.Name, taints)
 	})

@@ -20,7 +20,7 @@ func (o *Operations) resetDefinition() operation.Definition {
 		Verb: verb.Reset, Precheck: operation.TypedCheck(o.checkReset),
 		Confirmation: operation.TypedPreview(o.resetQuestion), RetryPoint: o.resetRetryPoint,
 		OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
-		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "The manager does not wait to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
+		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "The manager does not wait to see whether the server boots again, as it would after a failed reset. Skip this only if you know that it is powered off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
@@ -53,11 +53,11 @@ func finalResetRequest(s fleet.Server) workflow.Request {
 func (o *Operations) checkReset(ctx context.Context, req resetRequest) error {
 	s, options := req.Server, req.Options
 	if !s.IsNode() {
-		return notANodeError(req.Request, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Ref())))
+		return notANodeError(req.Request, fleet.Advicef("an install wipes it: %s", fleet.Command("server install", s.Ref())))
 	}
 	_, unreachableErr := o.BootID(ctx, s)
 	if unreachableErr != nil {
-		unreachableErr = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(unreachableErr)).
+		unreachableErr = fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to reset: %s", s.Name, talos.ErrorText(unreachableErr)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 	}
 	if err := o.checkWipe(ctx, req.Request, unreachableErr); err != nil {
@@ -89,12 +89,12 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 	case machine == matchNone:
 		return unreachableErr
 	case machine != matchSameServer:
-		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
+		return fleet.Errorf(fleet.Refused, "an unconfigured Talos responds at %s, but cannot be identified as server %s", s.Address(), s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Command("server leave", s.Ref(), "--lost"))
+			WithHint("check which server has this address. If the server is permanently lost: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 	case hasCustomWipe(req):
-		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config any more, and deletes nothing in maintenance mode", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Command("server leave", s.Ref()))
+		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config, and cannot delete data in maintenance mode", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("remove it from the cluster first: %s", fleet.Command("server leave", s.Ref()))
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 // resetQuestion describes what is deleted.
 func (o *Operations) resetQuestion(ctx context.Context, req resetRequest) (fleet.Question, error) {
 	s, options := req.Server, req.Options
-	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Delete data on server %s?", s.Name), Answers: []string{s.Name}}
 	wipeText, err := o.describeWipe(ctx, req.Request)
 	if err != nil {
 		return q, err
@@ -120,7 +120,7 @@ func (o *Operations) resetQuestion(ctx context.Context, req resetRequest) (fleet
 	}
 	q.Text = q.Title + " " + wipeText + etcdText
 	if options.DeletesConfig() {
-		q.Text += " It is not a node afterwards, until you install it again."
+		q.Text += " It stops being a node until you reinstall it."
 	}
 	return q, nil
 }
@@ -132,10 +132,10 @@ func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run, s fleet
 	}
 	err := o.Store.SetState(ctx, s.ID, s.State, fleet.Known)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return o.Wait("the record of "+s.Name+" to be left alone", bootPollInterval)
+		return o.Wait("another change to "+s.Name+" to finish", bootPollInterval)
 	}
 	if err == nil {
-		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Ref()), fleet.UnassignCommand(s.Ref()))
+		run.Log(ctx, "%s is no longer a node. To reinstall it: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Ref()), fleet.UnassignCommand(s.Ref()))
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func (o *Operations) checkNotSuperseded(ctx context.Context, op fleet.Operation,
 		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !verb.ByKind(other.Kind).Wipes {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "the data of server %s may have changed since this reset was started: it has had another %s since (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
+		return fleet.Errorf(fleet.Refused, "the data on server %s may have changed since this reset started: a later %s ran on it (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
 			WithHint("to wipe it anyway, start a new reset: %s", fleet.Command("server reset", s.Ref()))
 	}
 	return nil

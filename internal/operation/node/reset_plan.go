@@ -57,7 +57,7 @@ func resolveVolumes(s fleet.Server, named []string, all []talos.Volume) ([]strin
 
 	for _, name := range named {
 		if !slices.Contains(available, name) {
-			return nil, fleet.Errorf(fleet.Invalid, "node %s has no volume %q of its own", s.Hostname(), name).WithHint("it has %s", strings.Join(available, ", "))
+			return nil, fleet.Errorf(fleet.Invalid, "node %s has no separate volume %q", s.Hostname(), name).WithHint("it has %s", strings.Join(available, ", "))
 		}
 	}
 	return named, nil
@@ -69,12 +69,12 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.MatchesID(id) })
 		if len(found) == 0 {
 			ids := lists.Map(all, fleet.Disk.ID)
-			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(ids, ", "))
+			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("besides its system disk, it has: %s", strings.Join(ids, ", "))
 		}
 		if len(found) > 1 {
 			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: the name is ambiguous", s.Name, len(found), id).
 				WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Ref()))
+				WithHint("they are %s. Wipe one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Ref()))
 		}
 		paths = append(paths, "/dev/"+found[0].Name)
 	}
@@ -85,14 +85,14 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 func (p wipePlan) check(req operation.Request) error {
 	s := req.Server
 	if !p.SystemDisk && len(p.Volumes)+len(p.Disks) == 0 {
-		return fleet.Errorf(fleet.Invalid, "nothing is selected for deletion on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
+		return fleet.Errorf(fleet.Invalid, "nothing is selected for deletion on %s", s.Name).WithHint("specify volumes or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
 	}
 
 	for _, d := range p.wipedOtherDisks() {
 		i := slices.IndexFunc(d.Partitions, func(partition fleet.Partition) bool { return !talos.IsSystemVolume(partition.Label) })
 		if i >= 0 && !slices.Contains(p.Disks, "/dev/"+d.Name) {
-			return fleet.Errorf(fleet.Refused, "Talos on %s would also wipe disk %s, which has one of its own volumes, and with it %s", s.Name, d.Name, d.Partitions[i].Name).
-				WithHint("keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks %s", d.ID())
+			return fleet.Errorf(fleet.Refused, "Talos on %s would also wipe disk %s, which holds a system volume as well as %s", s.Name, d.Name, d.Partitions[i].Name).
+				WithHint("to keep that partition, omit --whole-disk. To wipe it, specify its disk: --disks %s", d.ID())
 		}
 	}
 
@@ -101,7 +101,7 @@ func (p wipePlan) check(req operation.Request) error {
 	if len(locked) == 0 {
 		return nil
 	}
-	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be opened without STATE: its key is there", locked[0], s.Hostname())
+	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be unlocked without STATE, which holds its key", locked[0], s.Hostname())
 	reset := fleet.Command("server reset", s.Ref(), "--volumes="+strings.Join(append(deleted, locked...), ","))
 	if req.Kind == verb.Reset.Kind {
 		return refused.WithHint("copy what you need from it, and delete both: %s", reset)
@@ -147,7 +147,7 @@ func (p wipePlan) String() string {
 	var text []string
 	switch {
 	case p.SystemDisk:
-		text = append(text, fmt.Sprintf("Talos deletes its whole disk, itself included: %s. The server does not boot from it any more.", strings.Join(deletedNames, ", ")))
+		text = append(text, fmt.Sprintf("Talos wipes its whole disk, including itself: %s. The server can no longer boot from it.", strings.Join(deletedNames, ", ")))
 	case len(deletedNames) > 0:
 		text = append(text, "Talos deletes "+strings.Join(deletedNames, ", ")+".")
 	}
@@ -155,7 +155,7 @@ func (p wipePlan) String() string {
 		text = append(text, "It wipes the disks "+strings.Join(disks, ", ")+".")
 	}
 	if len(keptNames) > 0 {
-		text = append(text, "These volumes stay: "+strings.Join(keptNames, ", ")+".")
+		text = append(text, "These volumes are kept: "+strings.Join(keptNames, ", ")+".")
 	}
 	return strings.Join(text, " ")
 }

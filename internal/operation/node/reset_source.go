@@ -64,13 +64,13 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 		before.RefusedProbes = previous + 1
 	}
 
-	what := "to show that it is wiped: then it asks " + before.ConfigHost + " for a machine config, and is up without an API for " + fleet.FormatDuration(minRefusedProbes*refusedProbeInterval)
+	what := "to show that it is wiped: it then asks " + before.ConfigHost + " for a machine config, and stays up without an API for " + fleet.FormatDuration(minRefusedProbes*refusedProbeInterval)
 	if before.RefusedProbes >= minRefusedProbes {
 		doubt := o.wipeUnconfirmedReason(ctx, req)
 		if doubt == "" {
-			run.Log(ctx, "%s is wiped: it is up and opens no API, as a Talos that waits for its machine config", s.Name)
+			run.Log(ctx, "%s is wiped: it is up without an API, as when Talos waits for a machine config", s.Name)
 			if before.ConfigHost != urlHost(o.URL) {
-				run.Warn(ctx, "%s keeps asking %s for a machine config until it is installed again: with one from there, it would join the cluster again", s.Name, before.ConfigHost)
+				run.Warn(ctx, "%s keeps requesting a machine config from %s until it is reinstalled: if it gets one, it rejoins the cluster", s.Name, before.ConfigHost)
 			}
 			return nil
 		}
@@ -88,24 +88,24 @@ func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.
 func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Request) string {
 	s := req.Server
 	if o.AnswersSSH(ctx, s) {
-		return "a system with SSH answers at " + s.Address() + ", and Talos has none"
+		return "SSH responds at " + s.Address() + ", but Talos has no SSH"
 	}
 	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {
-		return "its provider does not say that it is on"
+		return "its provider does not report it as powered on"
 	}
 	signOfLife, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})
 	switch {
 	case signOfLife != "":
-		return "Kubernetes says that its node is Ready"
+		return "Kubernetes reports its node as Ready"
 	case err != nil && !req.Options.(disruptionOptions).AllowsQuorumLoss():
-		return "Kubernetes does not say whether its node still runs"
+		return "Kubernetes does not report whether its node is still running"
 	}
 	return ""
 }
 
 // rejoinedAfterWipeError returns the error for a wiped server that got a machine config from another source.
 func rejoinedAfterWipeError(s fleet.Server, run *workflow.Run) error {
-	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
+	return fleet.Errorf(fleet.Refused, "server %s was wiped but is a node again: it got a machine config from its user data, or from the tool that installed it", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
 		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.RetryCommand(run), fleet.Command("server reset", s.Ref(), "--whole-disk"), fleet.UnassignCommand(s.Ref()))
 }

@@ -88,11 +88,11 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 
 	switch {
 	case len(old) > 0:
-		return notWipedError(req.Server, "it has rebooted with the old data of "+strings.Join(old, ", "), run)
+		return notWipedError(req.Server, "it rebooted with the old data on "+strings.Join(old, ", "), run)
 	case len(fingerprints) == 0:
 		run.Log(ctx, "%s is back", req.Server.Name)
 	case !all[0].HasStatus:
-		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: check that its data is gone", req.Server.Name)
+		run.Warn(ctx, "%s is back, but cannot distinguish new volumes from old ones: check that its data is gone", req.Server.Name)
 		run.SetOutcome("Reset, wipe not verified")
 	default:
 		run.Log(ctx, "%s is back with empty volumes", req.Server.Name)
@@ -172,13 +172,13 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run, req 
 	what, probe := "to come back without a machine config", o.ProbeTalos(ctx, s)
 	switch machine := o.identifyInMaintenance(ctx, s, probe, before); {
 	case machine == matchSameServer, machine == matchUnknown && !hasKnownIdentity(s, before):
-		run.Log(ctx, "%s is wiped: its Talos is in maintenance mode", s.Name)
+		run.Log(ctx, "%s is wiped: Talos is in maintenance mode", s.Name)
 		return nil
 	case requested:
-		run.Log(ctx, "%s is wiped: its Talos asks for a machine config, and gets none", s.Name)
+		run.Log(ctx, "%s is wiped: Talos is requesting a machine config, and gets none", s.Name)
 		return nil
 	case machine == matchOtherMachine:
-		what += " (another machine answers at " + s.Address() + ")"
+		what += " (a different machine responds at " + s.Address() + ")"
 	}
 	if before.ConfigHost != "" {
 		return o.inferWipeFromClosedPort(ctx, run, req, probe, before)
@@ -197,7 +197,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 	case bootErr != nil:
 		return nil
 	case boot == downtime.BootID:
-		return o.wipePause(run, s, "to stop what runs on it", bootPollInterval)
+		return o.wipePause(run, s, "to stop its services", bootPollInterval)
 	}
 
 	fingerprints, err := volumeFingerprintsKey.Get(run)
@@ -208,7 +208,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 	if state, _ := talos.FindVolume(all, stateVolume); err == nil && state.RecreatedSince(fingerprints[stateVolume]) {
 		return rejoinedAfterWipeError(s, run)
 	}
-	return notWipedError(s, "it has rebooted, and runs as the same node", run)
+	return notWipedError(s, "it rebooted and is running as the same node", run)
 }
 
 // waitForOffAfterWipe waits until the server is off, as Talos leaves it after wiping its own disk. A failed wipe reboots it
@@ -217,12 +217,12 @@ func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run,
 	power, err := o.queryPower(ctx, s)
 	switch {
 	case err != nil || power == fleet.PowerOn:
-		return o.wipePause(run, s, "to switch the server off", bootPollInterval)
+		return o.wipePause(run, s, "to power off the server", bootPollInterval)
 	case power == fleet.PowerOff:
-		run.Log(ctx, "%s is wiped: it is off", s.Name)
+		run.Log(ctx, "%s is wiped and powered off", s.Name)
 		return o.RecordPower(ctx, s, power)
 	default:
-		run.Log(ctx, "%s is silent, and the manager cannot tell whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
+		run.Log(ctx, "%s is unreachable, and its power state is unknown. After a failed reset it would be back within %s. If you know that it is off, skip the wait: %s",
 			s.Name, fleet.FormatDuration(maxBootTime), fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(verifyOffStep)))
 	}
 	return nil
@@ -240,7 +240,7 @@ func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run, s fl
 		return o.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again",
 			bootPollInterval)
 	}
-	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.FormatDuration(maxBootTime))
+	run.Log(ctx, "%s is wiped: it has been unreachable for %s", s.Name, fleet.FormatDuration(maxBootTime))
 	return nil
 }
 
@@ -253,12 +253,12 @@ const (
 func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, waitingFor string, interval time.Duration) error {
 	return o.WaitAtMost("Talos on "+s.Name+" "+waitingFor, interval, wipeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("it is unknown whether it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
+		WithHint("the wipe is not verified: check the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // notWipedError returns the error for a server that rebooted with its data intact.
 func notWipedError(s fleet.Server, reason string, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, reason).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.RetryCommand(run))
+		WithHint("it may have lost power; otherwise check its log: %s. To wipe it again: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.RetryCommand(run))
 }

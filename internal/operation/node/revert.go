@@ -14,5 +14,5 @@ func (o *Operations) revertDefinition() operation.Definition {
 
 // revertConfig ends a trial early by applying the node's previous config.
 func (o *Operations) revertConfig(ctx context.Context, run *workflow.Run) error {
-	return o.finishTrial(ctx, run, func(_, before []byte) []byte { return before }, "%s runs its previous config again")
+	return o.finishTrial(ctx, run, func(_, before []byte) []byte { return before }, "%s reverted to its previous config")
 }

@@ -109,7 +109,7 @@ func (r *installerRun) checkSafeToRollBack(s fleet.Server, bootInfo talos.BootIn
 		return nil
 	case r.BootID == bootInfo.BootID:
 		return fleet.Errorf(fleet.Refused, "the installer of Talos %s did not report success on %s: a rollback may boot a half-written Talos", r.Version, s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is in progress, reboot it: %s", fleet.Command("server reboot", s.Ref()))
 	case r.StartedAt.After(s.Installed.At):
 		return fleet.Errorf(fleet.Refused, "the last installer on %s did not report success: the other Talos on its disk may be half written", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
@@ -125,8 +125,8 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 		return talosUnreachableError(s, err)
 	}
 	if why := machineconfig.RuleLimitReason(persistent, cmp.Or(versions.To, machineconfig.LastTalosWithRuleLimit)); why != "" && machineconfig.RuleLimitReason(persistent, versions.From) == "" {
-		return fleet.Errorf(fleet.Refused, "%s cannot go back to %s: %s", s.Name, cmp.Or(versions.To, "a Talos whose version is not known"), why).
-			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("take rule documents out of its patches and apply that, or switch the cluster's firewall off until it is back")
+		return fleet.Errorf(fleet.Refused, "%s cannot roll back to %s: %s", s.Name, cmp.Or(versions.To, "an unknown Talos version"), why).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("remove rule documents from its patches and apply them, or disable the cluster's firewall until it is back")
 	}
 	if versions.To == "" {
 		return nil
@@ -136,12 +136,12 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 		return nil
 	}
 	if err := checkSupportsKubernetes(versions.To, persistent); err != nil {
-		return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, and Kubernetes never goes back: %w", s.Name, versions.To, err).
+		return fleet.Errorf(fleet.Refused, "%s cannot roll back to Talos %s, and Kubernetes cannot be downgraded: %w", s.Name, versions.To, err).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", upgradeInsteadHint(s))
 	}
-	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, which rejects its machine config: %s", s.Name, versions.To, why).
+	return fleet.Errorf(fleet.Refused, "%s cannot roll back to Talos %s, which rejects its machine config: %s", s.Name, versions.To, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-		WithHint("see which patch sets that, and take it out: %s. Then give the node its config: %s",
+		WithHint("see which patch sets that, and remove it: %s. Then apply the config: %s",
 			fleet.Command("machine-config explain", s.Ref()), fleet.Command("server apply", s.Ref()))
 }
 
@@ -186,9 +186,9 @@ func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operati
 	}
 	hint := fleet.Advicef("wait until the node is healthy: %s", fleet.Command("cluster health", req.Cluster.Name))
 	if checkSupportsKubernetes(to, config) == nil {
-		hint = fleet.Advicef("%s. Or take that out, and give it the rest: %s", hint, fleet.Command("machine-config explain", s.Ref()))
+		hint = fleet.Advicef("%s. Or remove that setting, and apply the rest: %s", hint, fleet.Command("machine-config explain", s.Ref()))
 	}
-	return fleet.Errorf(fleet.Refused, "%s goes back to Talos %s if something fails before it is Ready, and that version rejects this machine config: %s", s.Name, to, why).
+	return fleet.Errorf(fleet.Refused, "%s rolls back to Talos %s if something fails before it is Ready, and that version rejects this machine config: %s", s.Name, to, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", hint)
 }
 
@@ -200,8 +200,8 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 	}
 	s := req.Server
 	if versions.To == "" {
-		return fleet.Errorf(fleet.Refused, "it is unknown which Talos %s ran before %s, and whether its etcd can read the current data", s.Name, versions.From).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know: %s", fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
+		return fleet.Errorf(fleet.Refused, "the Talos version that %s ran before %s is unknown, so its etcd may be unable to read the current data", s.Name, versions.From).
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know that it can: %s", fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
 	var status talos.EtcdStatus
 	_, err := o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
@@ -212,15 +212,15 @@ func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operatio
 	})(ctx)
 	if err != nil {
 		return fleet.Errorf(fleet.Refused, "etcd of %s does not report its storage version: %s", s.Name, talos.ErrorText(err)).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", req.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("check etcd: %s", fleet.Command("etcd status", req.Cluster.Name))
 	}
 	etcdMinor := machineconfig.EtcdMinorFor(versions.To)
 	if !fleet.IsOlder(etcdMinor+".0", status.StorageVersion) {
 		return nil
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.StorageVersion, "3."), ".")
-	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s cannot read the data, which has storage version 3.%s", s.Name, versions.To, etcdMinor, minor).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("downgrade the storage version of etcd first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
+	return fleet.Errorf(fleet.Refused, "%s cannot roll back to Talos %s: its etcd %s cannot read data with storage version 3.%s", s.Name, versions.To, etcdMinor, minor).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("downgrade the etcd storage version first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
 }
 
 func (o *Operations) checkRollbackRequest(ctx context.Context, req rollbackRequest) error {
@@ -235,14 +235,14 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	q := fleet.Question{Title: fmt.Sprintf("Take server %s from Talos %s back to %s?", req.Server.Name, versions.From, versions.To), Answers: []string{req.Server.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Roll back server %s from Talos %s to %s?", req.Server.Name, versions.From, versions.To), Answers: []string{req.Server.Name}}
 	switch {
 	case versions.DiscardsStaged:
-		q.Title = fmt.Sprintf("Have server %s give up the Talos that waits for its reboot, and boot %s?", req.Server.Name, versions.From)
+		q.Title = fmt.Sprintf("Discard the pending Talos upgrade on server %s and boot %s?", req.Server.Name, versions.From)
 	case versions.To == "":
-		q.Title = fmt.Sprintf("Take server %s from Talos %s back to the one before?", req.Server.Name, versions.From)
+		q.Title = fmt.Sprintf("Roll back server %s from Talos %s to the previous version?", req.Server.Name, versions.From)
 	case versions.To == versions.From:
-		q.Title = fmt.Sprintf("Take server %s back to the Talos %s that it ran before this one?", req.Server.Name, versions.To)
+		q.Title = fmt.Sprintf("Roll back server %s to its previous Talos %s image?", req.Server.Name, versions.To)
 	}
 	text, err := o.describeDowntime(ctx, req)
 	if err != nil {
@@ -253,8 +253,8 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 		q.Text += req.Warn("It does not return to an earlier Talos: it keeps " + versions.From + ".")
 	}
 	if versions.To == "" {
-		q.Text += req.Warn("This manager has not upgraded it. If no other Talos is on its disk, its pods move for nothing, and it keeps its version." +
-			" It is unknown whether that other Talos accepts the current machine config: if it does not, the node becomes unreachable.")
+		q.Text += req.Warn("This manager has not upgraded it. If there is no other Talos on its disk, it is drained but keeps its version." +
+			" If the other Talos rejects the current machine config, which cannot be checked, the node becomes unreachable.")
 		return q, nil
 	}
 	warning, err := o.ownExtensionsWarning(ctx, req.Server, "will have", versions.ToOwn)
@@ -268,7 +268,7 @@ func (o *Operations) ownExtensionsWarning(ctx context.Context, s fleet.Server, h
 	if err != nil || slices.Equal(ids, fleet.ExtensionIDs(wanted)) {
 		return "", err
 	}
-	return fmt.Sprintf("It %s %s, but its settings have %s, and its next upgrade follows the settings. To get those at once: `%s`.",
+	return fmt.Sprintf("It %s %s, but is configured with %s, which its next upgrade applies. To apply that now: `%s`.",
 		has, describeOwnExtensions(ids), describeOwnExtensions(fleet.ExtensionIDs(wanted)), fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current)), nil
 }
 
@@ -292,7 +292,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run, req operat
 	}
 
 	return o.requestShutdownOnce(ctx, run, req, false, func() error {
-		run.Log(ctx, "Talos was told to boot the version before")
+		run.Log(ctx, "asked Talos to boot the previous version")
 		if err := o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run, req operat
 
 // noPreviousTalosError reports that there is nothing to roll back to. Only an upgrade leaves a second Talos on the disk.
 func noPreviousTalosError(s fleet.Server, err error) error {
-	return fleet.Errorf(fleet.Refused, "%s has no other Talos on its disk than %s, which keeps running: only an upgrade leaves a second one (%w)", s.Name, s.TalosVersion, err).
+	return fleet.Errorf(fleet.Refused, "%s has only Talos %s on its disk, and keeps running it: a previous version exists only after an upgrade (%w)", s.Name, s.TalosVersion, err).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
 }
 
@@ -322,7 +322,7 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run, req 
 	changed, problem := b.Tag != versions.From || !slices.Equal(b.OwnExtensions, versions.FromOwn), ""
 	switch {
 	case versions.To != "" && b.Tag != versions.To:
-		problem = fmt.Sprintf("runs Talos %s, and not %s", b.Tag, versions.To)
+		problem = fmt.Sprintf("runs Talos %s, not %s", b.Tag, versions.To)
 	case versions.To != "" && !changed && !slices.Equal(b.OwnExtensions, versions.ToOwn):
 		problem = "runs the same Talos as before, with " + describeOwnExtensions(b.OwnExtensions)
 	}

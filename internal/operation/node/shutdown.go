@@ -39,8 +39,8 @@ func (o *Operations) checkShutdown(ctx context.Context, req shutdownRequest) err
 		return checkIsKubernetesNode(ctx, req.Request)
 	}
 	if _, err := o.BootID(ctx, req.Server); err != nil {
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", req.Server.Name, talos.ErrorText(err)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
+		return fleet.Errorf(fleet.Refused, "cannot ask Talos on %s to shut down: %s", req.Server.Name, talos.ErrorText(err)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("check the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	if req.Options.LoseQuorum {
 		return nil
@@ -70,11 +70,11 @@ func (o *Operations) describePowerOn(ctx context.Context, req operation.Request)
 		power, _ = driver.Power(ctx, s.ProviderID)
 	}
 	if !canPowerOn {
-		return req.Warn("It stays off until somebody presses its button: no program can switch it on.")
+		return req.Warn("It stays off until someone presses its power button: it cannot be powered on remotely.")
 	}
-	text := fmt.Sprintf(" It stays off until you switch it on: %s.", fleet.Command("server power", s.Ref(), "on"))
+	text := fmt.Sprintf(" It stays off until you power it on: %s.", fleet.Command("server power", s.Ref(), "on"))
 	if power == fleet.PowerUnknown {
-		text += req.Warn("Its board does not tell whether it is off, and not every such board can be switched on remotely: then somebody has to press its button.")
+		text += req.Warn("Its mainboard does not report its power state, and may not support remote power-on: someone may have to press its power button.")
 	}
 	return text
 }
@@ -86,7 +86,7 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run, req operat
 			return err
 		}
 		defer node.Close()
-		run.Log(ctx, "Talos was told to shut down")
+		run.Log(ctx, "requested a shutdown from Talos")
 		return talos.WithProbeTimeout(ctx, node.Shutdown)
 	})
 }
@@ -96,17 +96,17 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run, req operat
 func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	wait := func(what string) error {
 		return o.WaitAtMost(what, bootPollInterval, bootTimeout).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("check the server's screen")
 	}
 	if _, bootErr := o.BootID(ctx, s); bootErr == nil {
-		return wait("Talos on " + s.Name + " to stop what runs on it")
+		return wait("Talos on " + s.Name + " to stop its services")
 	}
 	power, err := o.queryPower(ctx, s)
 	if err != nil || power == fleet.PowerOn {
-		return wait("server " + s.Name + " to be off")
+		return wait("server " + s.Name + " to power off")
 	}
 	if power != fleet.PowerUnknown {
-		run.Log(ctx, "%s is off", s.Name)
+		run.Log(ctx, "%s is powered off", s.Name)
 		return o.RecordPower(ctx, s, power)
 	}
 
@@ -121,7 +121,7 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run, s flee
 	if o.Now().Sub(unreachableSince) < o.Paced(unmountDelay) {
 		return wait("Talos on " + s.Name + " to unmount its disks")
 	}
-	run.Log(ctx, "%s has not answered for %s, and is assumed to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountDelay))
+	run.Log(ctx, "%s has been unreachable for %s and is assumed to be off: its power state is unknown", s.Name, fleet.FormatDuration(unmountDelay))
 	return nil
 }
 
@@ -143,7 +143,7 @@ func (o *Operations) uncordonAfterShutdown(ctx context.Context, run *workflow.Ru
 		err = o.releaseCordonWhenNotReady(ctx, run, k, state.Node)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
-		run.Log(ctx, "the node takes pods again some time after Kubernetes answers: %s", talos.ErrorText(err))
+		run.Log(ctx, "the node is uncordoned later, once Kubernetes is reachable: %s", talos.ErrorText(err))
 		return nil
 	}
 	return err
@@ -157,7 +157,7 @@ func (o *Operations) releaseCordonWhenNotReady(ctx context.Context, run *workflo
 	case err != nil:
 		return err
 	case n.Ready:
-		return o.WaitAtMost("Kubernetes to notice that node "+node+" is off", bootPollInterval, bootTimeout)
+		return o.WaitAtMost("Kubernetes to detect that node "+node+" is off", bootPollInterval, bootTimeout)
 	}
 	return k.UncordonFor(ctx, node, run.ID())
 }

@@ -31,8 +31,8 @@ func trialPatchOf(req operation.Request) (t trialPatch, err error) {
 		return t, nil
 	}
 	if options.Mode != verb.ApplyTry {
-		return t, fleet.Errorf(fleet.Invalid, "a patch that is not saved can only be tried").
-			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Ref(), "NAME", "@FILE"))
+		return t, fleet.Errorf(fleet.Invalid, "an unsaved patch can only be applied in try mode").
+			WithHint("add --mode=try, or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Ref(), "NAME", "@FILE"))
 	}
 	t = trialPatch{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: req.Server.ID}, Name: options.PatchName, Text: options.Patch}
 	if options.Layer != "" {
@@ -85,8 +85,8 @@ func (o *Operations) checkTrialActive(ctx context.Context, req operation.Request
 	if err != nil || trying && !trial.ByFirewall {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TryTimeout)).
-		WithHint("begin one: %s", fleet.Command("server apply", req.Server.Ref(), "--mode=try"))
+	return fleet.Errorf(fleet.Refused, "%s has no machine config in try mode, which ends after %s", req.Server.Name, fleet.FormatDuration(talos.TryTimeout)).
+		WithHint("start try mode: %s", fleet.Command("server apply", req.Server.Ref(), "--mode=try"))
 }
 
 // finishTrial permanently applies one of the node's two configs, as selected by choose.
@@ -115,7 +115,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		return err
 	}
 	if same {
-		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Ref()))
+		run.Warn(ctx, "%s is no longer in try mode. To apply the saved config: %s", req.Server.Name, fleet.Command("server apply", req.Server.Ref()))
 		return o.ClearTrial(ctx, req.Server.ID)
 	}
 	if err := node.ApplyConfig(callCtx, choose(running, before), talos.ApplyNow); err != nil {

@@ -103,7 +103,7 @@ func (o *Operations) upgradeQuestion(ctx context.Context, req upgradeRequest) (f
 	case u.From == u.To && u.changesOwnExtensions() && image == "":
 		q.Title = fmt.Sprintf("Change the extensions of server %s, which keeps Talos %s?", req.Server.Name, u.To)
 	case u.From == u.To:
-		q.Title = fmt.Sprintf("Install Talos %s once more on server %s, from %s?", u.To, req.Server.Name, u.Image)
+		q.Title = fmt.Sprintf("Reinstall Talos %s on server %s from %s?", u.To, req.Server.Name, u.Image)
 	}
 	text, err := o.describeDowntime(ctx, req.Request)
 	q.Text = q.Title + " " + text + req.Warn(u.risks()...) + operation.JoinSentences(u.ownChanges.sentences()) + operation.JoinSentences(u.notes())
@@ -113,7 +113,7 @@ func (o *Operations) upgradeQuestion(ctx context.Context, req upgradeRequest) (f
 // risks returns the warnings of the confirmation question.
 func (u *upgradePlan) risks() (all []string) {
 	if len(u.PatchesToModernise) > 0 {
-		all = append(all, fmt.Sprintf("Talos %s refuses a part of these patches: %s. They are saved in a form that both versions take, and the node gets them first.", u.To, strings.Join(u.PatchesToModernise, "; ")))
+		all = append(all, fmt.Sprintf("Talos %s rejects parts of these patches: %s. They are migrated to a form that both versions accept, and applied first.", u.To, strings.Join(u.PatchesToModernise, "; ")))
 	}
 	if len(u.RemovedExtensions) > 0 {
 		all = append(all, "Its schematic has changed: these extensions are removed: "+strings.Join(u.RemovedExtensions, ", ")+".")
@@ -127,10 +127,10 @@ func (u *upgradePlan) notes() (all []string) {
 		all = append(all, "Its schematic has changed: these extensions are added: "+strings.Join(u.AddedExtensions, ", ")+".")
 	}
 	if u.ColdBoot {
-		all = append(all, "It is the first of its hardware with "+u.coldBootSubject()+", and so it boots through its firmware, which takes some minutes.")
+		all = append(all, "It is the first node of its hardware model with "+u.coldBootSubject()+", so it reboots through its firmware, which takes a few minutes.")
 	}
 	if u.FinalVersion != "" {
-		all = append(all, fmt.Sprintf("From %s on, upgrade it once more, to %s.", u.To, u.FinalVersion))
+		all = append(all, fmt.Sprintf("Once it runs %s, upgrade it again to %s.", u.To, u.FinalVersion))
 	}
 	if u.From == u.To {
 		return all
@@ -211,13 +211,13 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	case installer.Problem != "":
 		run.Warn(ctx, "the installer has failed, and may have changed what %s boots next", s.Name)
 	case added != "" && !installer.hasEnded():
-		run.Warn(ctx, "the installer still runs, and cannot be stopped. %s runs extension %s from its next reboot on. To give that up when the installer has ended: %s", s.Name, added, fleet.Command("server rollback", s.Ref()))
+		run.Warn(ctx, "the installer is still running and cannot be stopped. %s runs extension %s after its next reboot. To undo that once the installer finishes: %s", s.Name, added, fleet.Command("server rollback", s.Ref()))
 	case added != "":
-		run.Warn(ctx, "an image with extension %s is installed on %s, and runs from its next reboot on. To give that up: %s", added, s.Name, fleet.Command("server rollback", s.Ref()))
+		run.Warn(ctx, "an image with extension %s is installed on %s and takes effect at the next reboot. To undo that: %s", added, s.Name, fleet.Command("server rollback", s.Ref()))
 	case !installer.hasEnded():
-		run.Warn(ctx, "the installer of Talos %s still runs, and cannot be stopped. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
+		run.Warn(ctx, "the Talos %s installer is still running and cannot be stopped. %s runs that version after its next reboot, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	default:
-		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
+		run.Warn(ctx, "Talos %s is installed on %s and takes effect at the next reboot: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	}
 	return nil
 }

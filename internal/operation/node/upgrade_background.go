@@ -59,9 +59,9 @@ func (o *Operations) stagedTalos(ctx context.Context, s fleet.Server, boot strin
 		return "", "", nil // it has rebooted since, or is unreachable
 	}
 	if installer.Problem != "" {
-		return installer.Version, "The installer of Talos " + installer.Version + " has failed on it: its next boot shows which Talos it has.", nil
+		return installer.Version, "The installer of Talos " + installer.Version + " failed on it: the version is unknown until its next boot.", nil
 	}
-	return installer.Version, "Talos " + installer.Version + " is installed on it, and waits: from its next boot on, it runs that.", nil
+	return installer.Version, "Talos " + installer.Version + " is installed on it and takes effect at the next boot.", nil
 }
 
 func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, installer installerRun) error {

@@ -103,7 +103,7 @@ func (o *Operations) upgradeClusterQuestion(ctx context.Context, req upgradeClus
 func (o *Operations) upgradeRollout() rollout.Spec {
 	return rollout.Spec{
 		Verb: verb.Upgrade, CompareStep: "choose the nodes", InstallStep: "install Talos",
-		UpToDateText: "run that Talos already", RecompareOnRetry: true,
+		UpToDateText: "already run that Talos version", RecompareOnRetry: true,
 		Preview:      rollout.TypedPreview(o.previewUpgrade),
 		RunsNewImage: o.runsNewImage,
 		Options:      rollout.TypedOptions(verb.UpgradeClusterOptions.NodeOptions),
@@ -113,7 +113,7 @@ func (o *Operations) upgradeRollout() rollout.Spec {
 // upgradeClusterTitle returns the title of the question, with a %s for the number of nodes.
 func upgradeClusterTitle(req upgradeClusterRequest) string {
 	if keepsTalosVersions(req) {
-		return fmt.Sprintf("Give %%s of %s the schematic and extensions of the settings?", req.Cluster.Name)
+		return fmt.Sprintf("Apply the saved schematic and extensions to %%s of %s?", req.Cluster.Name)
 	}
 	return fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos)
 }
@@ -141,7 +141,7 @@ func (o *Operations) targetTalos(ctx context.Context, req upgradeClusterRequest)
 	}
 	newest, err := o.NewestTalos(ctx, c, machineconfig.NewestTalos(), reachableTalosFilter(req))
 	if err != nil {
-		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos-version", machineconfig.NewestTalos()))
+		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("specify the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos-version", machineconfig.NewestTalos()))
 	}
 	return cmp.Or(newest, c.TalosVersion), nil
 }
@@ -155,7 +155,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run, r
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "%s should run Talos %s", req.Cluster.Name, to)
+	run.Log(ctx, "the target version of %s is Talos %s", req.Cluster.Name, to)
 	if to == req.Cluster.WantedTalos {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run, r
 	if err := o.Store.PatchCluster(ctx, previous, req.Cluster); err != nil {
 		return err
 	}
-	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" should run Talos "+to)
+	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" now targets Talos "+to)
 }
 
 // clearReachedTalosTarget clears the wanted Talos version if the record already has it.
@@ -198,14 +198,14 @@ func (u upgradePlan) rolloutChange() rollout.Change {
 	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic or own extensions change
 		change.Summary = fmt.Sprintf("Talos %s is reinstalled.", to)
 	} else {
-		change.Summary = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
+		change.Summary = fmt.Sprintf("Talos %s is upgraded to %s.", u.From, to)
 	}
 	change.Summary += operation.JoinSentences(u.ownChanges.sentences())
 	if change.NeedsAnotherRound {
-		change.Notes = append(change.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
+		change.Notes = append(change.Notes, fmt.Sprintf("All nodes are upgraded to Talos %s first.", u.To))
 	}
 	if u.ColdBoot {
-		change.Notes = append(change.Notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
+		change.Notes = append(change.Notes, "The first node of each hardware model reboots through its firmware, which takes a few minutes.")
 	}
 	u.To, u.FinalVersion, u.ColdBoot = cmp.Or(u.FinalVersion, u.To), "", false
 	change.Warnings = u.risks()

@@ -34,8 +34,8 @@ func (o *Operations) chooseOwnExtensions(ctx context.Context, req operation.Requ
 func (o *Operations) checkOwnExtensions(ctx context.Context, req operation.Request, b *talos.BootInfo, u *upgradePlan) error {
 	s := req.Server
 	if removed := u.ownChanges.removed; len(removed) > 0 && req.Actor == fleet.PolicyActor {
-		return fleet.Errorf(fleet.Refused, "%s runs extension %s, which its settings lack, and a policy removes no extension", s.Name, strings.Join(removed, ", ")).
-			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("install it again, or take it off the node: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
+		return fleet.Errorf(fleet.Refused, "%s runs extension %s, which is not configured for it, and a policy never removes extensions", s.Name, strings.Join(removed, ", ")).
+			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("install it again, or remove it from the node: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", verb.Current))
 	}
 	if u.FinalVersion != "" {
 		if err := o.CheckExtensionVersions(ctx, s, u.FinalVersion, u.Own); err != nil {
@@ -127,9 +127,9 @@ func (o *Operations) compareOwnExtensions(ctx context.Context, running []string,
 		case wanted[i].ID() == id:
 			c.kept = append(c.kept, old.Name+" "+wanted[i].Version)
 		case wanted[i].Version == old.Version:
-			c.replaced = append(c.replaced, title+" gets other files")
+			c.replaced = append(c.replaced, title+" gets new files")
 		default:
-			c.replaced = append(c.replaced, title+" becomes "+wanted[i].Version)
+			c.replaced = append(c.replaced, title+" changes to "+wanted[i].Version)
 		}
 	}
 	return c, nil
@@ -144,7 +144,7 @@ func (c ownExtensionChanges) sentences() (all []string) {
 		all = append(all, "Extension "+change+".")
 	}
 	for _, title := range c.kept {
-		all = append(all, "Extension "+title+" stays.")
+		all = append(all, "Extension "+title+" is kept.")
 	}
 	return all
 }
@@ -168,7 +168,7 @@ func ownExtensionNames(ids []string) (names []string) {
 // describeOwnExtensions returns "no own extensions", or the IDs after "own extensions".
 func describeOwnExtensions(ids []string) string {
 	if len(ids) == 0 {
-		return "no own extensions"
+		return "no custom extensions"
 	}
-	return "the own extensions " + strings.Join(ids, ", ")
+	return "the custom extensions " + strings.Join(ids, ", ")
 }

@@ -36,9 +36,9 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run, req 
 	switch {
 	case err != nil:
 		return operation.CountTransferFailure(ctx, run, fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run)))
+			WithHint("the node must be able to reach the registry of %s. Then: %s", u.Image, operation.RetryCommand(run)))
 	case !done:
-		return o.WaitAtMost(req.Server.Name+" to fetch the installer", installPollInterval, installTimeout).
+		return o.WaitAtMost(req.Server.Name+" to pull the installer", installPollInterval, installTimeout).
 			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
@@ -71,12 +71,12 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run, req op
 
 	switch {
 	case installer.BootID != boot && installer.OperationID == run.ID() && installer.StartedAt.After(run.StepStarted()):
-		run.Log(ctx, "the node has rebooted since the installer began")
+		run.Log(ctx, "the node has rebooted since the installer started")
 		return nil
 	case installer.BootID != boot, installer.hasEnded() && installer.WroteNothing && !installer.StartedAt.After(run.StepStarted()):
 		return o.startInstaller(ctx, run, req, u, boot)
 	case installer.Image != u.Image:
-		return fleet.Errorf(fleet.Refused, "Talos %s is installed on %s already, and runs from its next reboot on", installer.Version, req.Server.Name).
+		return fleet.Errorf(fleet.Refused, "Talos %s is already installed on %s and takes effect at the next reboot", installer.Version, req.Server.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", req.Server.Ref()))
 	case !installer.hasEnded():
 		return o.waitForInstaller(ctx, run, req, installer)
@@ -95,7 +95,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run, req op
 	if installer.WroteNothing {
 		return failed.WithHint("nothing has changed on its disk. When that is fixed: %s", operation.RetryCommand(run))
 	}
-	return failed.WithHint("it is unknown what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Ref()), operation.RetryCommand(run))
+	return failed.WithHint("the state of its disk is unknown. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Ref()), operation.RetryCommand(run))
 }
 
 // startInstaller starts the installer in the background. It records the run first, because the installer keeps running if this
@@ -132,9 +132,9 @@ func (o *Operations) refetchInstaller(ctx context.Context, run *workflow.Run, re
 	_, done, err := o.pollInstallerPull(ctx, run, req, *u)
 	switch {
 	case err != nil:
-		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
+		run.Warn(ctx, "the node can no longer reach the installer's registry, and uses its cached image: %s", talos.ErrorText(talos.UnwrapCallError(err)))
 	case !done:
-		return o.WaitAtMost(req.Server.Name+" to see whether it still has the installer", installPollInterval, installTimeout)
+		return o.WaitAtMost(req.Server.Name+" to check whether it still has the installer", installPollInterval, installTimeout)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 		if installer.hasEnded() {
 			break
 		}
-		run.Warn(ctx, "the result of the installer is unknown: the reboot will show it")
+		run.Warn(ctx, "the installer's result is unknown until the reboot")
 		return o.recordStagedTalos(ctx, req.Server, installer.Version, installer.BootID)
 	}
 	return o.WaitAtMost("the installer of Talos "+installer.Version+why, installPollInterval, installTimeout).
@@ -182,7 +182,7 @@ func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server,
 	if err == nil && !busy && o.Now().After(installer.StartedAt.Add(o.Paced(installerStartGrace))) {
 		return nil
 	}
-	return o.WaitAtMost("the installer of Talos "+installer.Version+" on "+s.Name+" to end",
+	return o.WaitAtMost("the installer of Talos "+installer.Version+" on "+s.Name+" to finish",
 		installPollInterval, installTimeout).
 		WithHint("it has run for too long. %s", hardRebootHint(s))
 }
@@ -216,7 +216,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run, r
 		if !u.ColdBoot {
 			return o.sendReboot(ctx, run, req.Server, false)
 		}
-		run.Log(ctx, "Talos was told to restart through the firmware: this is the first %s with %s", hardwareModel(req.Server), u.coldBootSubject())
+		run.Log(ctx, "requested a reboot through the firmware: this is the first %s with %s", hardwareModel(req.Server), u.coldBootSubject())
 		if err := o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
@@ -288,9 +288,9 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		}
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When that is fixed: %s", operation.RetryCommand(run))
 	case !done:
-		return o.WaitAtMost("Talos to begin with its upgrade", installPollInterval, installTimeout)
+		return o.WaitAtMost("Talos to start its upgrade", installPollInterval, installTimeout)
 	}
-	run.Log(ctx, "Talos was told to upgrade itself, and to restart")
+	run.Log(ctx, "asked Talos to upgrade and reboot")
 	return o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, "")
 }
 

@@ -45,7 +45,7 @@ func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Ru
 		return err
 	}
 	for _, name := range u.PatchesToModernise { // includes the ones saved before a crash
-		run.Log(ctx, "%s: brought up to date for Talos %s", name, u.To)
+		run.Log(ctx, "%s: migrated for Talos %s", name, u.To)
 	}
 	upgraded := req.Server
 	upgraded.TalosVersion = u.To
@@ -93,18 +93,18 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
 		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
-	run.Log(ctx, "the node boots with the machine config of the settings from now on")
-	return o.WaitAtMost(req.Server.Name+" to have its machine config", servicePollInterval, nodeBusyTimeout)
+	run.Log(ctx, "the node now boots with the saved machine config")
+	return o.WaitAtMost(req.Server.Name+" to receive its machine config", servicePollInterval, nodeBusyTimeout)
 }
 
 // installerRejectsConfigError reports that the node must run another machine config before the upgrade. A staged one is not enough.
 func installerRejectsConfigError(s fleet.Server, version, why string) error {
 	return fleet.Errorf(fleet.Refused, "the installer of Talos %s rejects the machine config that %s runs: %s", version, s.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Ref()))
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("apply the saved machine config first: %s", fleet.Command("server apply", s.Ref()))
 }
 
 // talosRejectsConfigError reports that the new Talos rejects the config on the node, which is older than the settings.
 func talosRejectsConfigError(s fleet.Server, version, why string) error {
-	return fleet.Errorf(fleet.Refused, "Talos %s rejects the machine config that is on %s: %s", version, s.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Ref()))
+	return fleet.Errorf(fleet.Refused, "Talos %s rejects the machine config on %s: %s", version, s.Name, why).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("apply the saved machine config first: %s", fleet.Command("server apply", s.Ref()))
 }

@@ -52,7 +52,7 @@ type upgradePlan struct {
 const upgradeKey workflow.Key[upgradePlan] = "upgrade"
 
 func (u *upgradePlan) upToDateMessage(req operation.Request) string {
-	return fmt.Sprintf("%s runs Talos %s already", req.Server.Name, u.To)
+	return fmt.Sprintf("%s already runs Talos %s", req.Server.Name, u.To)
 }
 
 // planUpgrade decides what a node is upgraded to, and refuses what it would reject or not survive. It changes nothing.
@@ -112,11 +112,11 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 	case sameOwn && (u.UpToDate || succeeded && sameBase):
 		return nil
 	case !sameOwn && succeeded:
-		return fleet.Errorf(fleet.Refused, "Talos %s with %s is installed on %s already, and runs from its next reboot on", installer.Version, describeOwnExtensions(installer.Own), s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("give that up first: %s", fleet.Command("server rollback", s.Ref()))
+		return fleet.Errorf(fleet.Refused, "Talos %s with %s is already installed on %s and takes effect at the next reboot", installer.Version, describeOwnExtensions(installer.Own), s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("roll that back first: %s", fleet.Command("server rollback", s.Ref()))
 	}
 
-	state := "is installed on %s already, and runs from its next reboot on"
+	state := "is already installed on %s and takes effect at the next reboot"
 	switch {
 	case !installer.hasEnded():
 		state = "is being installed on %s"
@@ -133,13 +133,13 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 	_, tag := machineconfig.SplitImageVersion(options.Image)
 	if options.To == verb.Current {
 		if u.To = u.From; tag != "" && fleet.NormalizeVersion(tag) != fleet.NormalizeVersion(u.From) {
-			return fleet.Errorf(fleet.Invalid, "image %s is not of Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("leave out --talos-version, or name an image of that version")
+			return fleet.Errorf(fleet.Invalid, "image %s does not match Talos %s, which %s runs", options.Image, u.From, req.Server.Name).WithHint("omit --talos-version, or specify an image of that version")
 		}
 		return nil
 	}
 	requested := cmp.Or(options.To, tag)
 	if options.Image != "" && requested == "" {
-		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("say it: --talos-version v1.14.1")
+		return fleet.Errorf(fleet.Invalid, "the Talos version of image %s is unknown", options.Image).WithHint("specify it: --talos-version v1.14.1")
 	}
 	if requested != "" {
 		var err error
@@ -154,7 +154,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 
 	releases, err := o.Factory.Releases(ctx, u.From, machineconfig.NewestTalos())
 	if err != nil && to == "" {
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", machineconfig.NewestTalos()))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("specify the version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", machineconfig.NewestTalos()))
 	}
 	next, err := machineconfig.NextUpgrade(u.From, to, releases)
 	switch {
@@ -162,9 +162,9 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 		return err
 	case fleet.IsOlder(next, u.From):
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, which is newer than %s", req.Server.Name, u.From, next).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", req.Server.Ref()))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("specify a later version. To roll back an upgrade: %s", fleet.Command("server rollback", req.Server.Ref()))
 	case requested != "" && next != requested:
-		return fleet.Errorf(fleet.Refused, "Talos %s on %s cannot be upgraded to %s at once: Talos is upgraded minor by minor", u.From, req.Server.Name, requested).
+		return fleet.Errorf(fleet.Refused, "Talos %s on %s cannot be upgraded directly to %s: upgrades cannot skip a minor version", u.From, req.Server.Name, requested).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", next))
 	case to != "" && next != to:
 		u.FinalVersion = to
@@ -177,7 +177,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req upgradeRequest, u *u
 func normalizeRelease(version, flag string) (string, error) {
 	version = "v" + strings.TrimPrefix(version, "v")
 	if strings.Count(version, ".") < 2 {
-		return "", fleet.Errorf(fleet.Invalid, "%s is not a Talos release", version).WithHint("write the full version, which an image of your own must contain: %s %s, for example", flag, machineconfig.TalosRelease(version))
+		return "", fleet.Errorf(fleet.Invalid, "%s is not a Talos release", version).WithHint("specify the full version, which a custom image must match: %s %s, for example", flag, machineconfig.TalosRelease(version))
 	}
 	return version, nil
 }
@@ -200,8 +200,8 @@ func (o *Operations) chooseImage(ctx context.Context, req upgradeRequest, bootIn
 	if configured := cfg.Config.InstallImage; configured != "" {
 		name, tag := machineconfig.SplitImageVersion(configured)
 		if tag == "" {
-			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
-				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"))
+			return fleet.Errorf(fleet.Refused, "config %s sets an installer without a version: %s", cfg.Config.Name, configured).
+				WithHint("specify the installer: %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"))
 		}
 		running := runningImage(s, bootInfo)
 		same, _ := running.ComesFrom(configured)
@@ -259,15 +259,15 @@ func checkFactoryKeysFit(s fleet.Server, running *fleet.NodeImage, u *upgradePla
 	if !running.IsCustom() || u.UpToDate && u.From == u.To {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "%s uses secure boot with an image that is not the image factory's: its firmware may reject the factory's signature", s.Name).
+	return fleet.Errorf(fleet.Refused, "%s uses Secure Boot with an image that is not from the Image Factory: its firmware may reject the factory's signature", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("name an installer that is signed with its keys: %s. The factory's is %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"), u.Image)
+		WithHint("specify an installer that is signed with its keys: %s. The factory's is %s", fleet.Command("server upgrade", s.Ref(), "--talos-version", u.To, "--image", "IMAGE"), u.Image)
 }
 
 // runningCustomization returns the customization of the node's running image, without its talos.config argument. If that is
 // unknown, the settings must name a schematic.
 func (o *Operations) runningCustomization(ctx context.Context, req operation.Request, bootInfo *talos.BootInfo) (c fleet.Customization, known bool, err error) {
-	why := "it is not from an image factory"
+	why := "it is not from an Image Factory"
 	if bootInfo.Schematic != "" {
 		text, err := o.Factory.Schematic(ctx, bootInfo.Schematic)
 		if err == nil {
@@ -286,9 +286,9 @@ func (o *Operations) runningCustomization(ctx context.Context, req operation.Req
 	case bootInfo.Schematic == "" && len(bootInfo.Extensions) == 0:
 		return c, true, nil
 	}
-	return c, false, fleet.Errorf(fleet.Refused, "it is unknown what is in the image that %s runs (%s): the upgrade could lose its extensions", req.Server.Name, why).
+	return c, false, fleet.Errorf(fleet.Refused, "the contents of the image that %s runs are unknown (%s): the upgrade could drop its extensions", req.Server.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("give it a schematic with them: %s. Or name the installer: %s",
+		WithHint("assign a schematic that includes them: %s. Or specify the installer: %s",
 			fleet.Command("server assign", req.Server.Ref(), "--schematic", fleet.NamePlaceholder), fleet.Command("server upgrade", req.Server.Ref(), "--image", "IMAGE"))
 }
 
@@ -305,7 +305,7 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req upgradeRequ
 	if err := machineconfig.CheckVersions(u.To, kubernetes); err != nil {
 		refused := fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos})
 		if machineconfig.MinKubernetesForTalos(u.To, kubernetes) == "" {
-			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
+			return refused.WithHint("choose another Talos version. %s", fleet.AdviceOf(err))
 		}
 		return refused.WithHint("upgrade Kubernetes with it: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos-version="+u.To, "--kubernetes-version="+verb.Newest))
 	}
@@ -322,12 +322,12 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req upgradeRequ
 		refused := fleet.Errorf(fleet.Refused, "Talos %s rejects the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
 		switch {
 		case fixErr != nil && modernise:
-			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be brought up to date for Talos %s: %w", s.Name, u.To, fixErr).
+			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be migrated for Talos %s: %w", s.Name, u.To, fixErr).
 				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(fixErr))
 		case fixErr != nil:
 			return refused.WithHint("%s", fleet.AdviceOf(err))
 		case !modernise:
-			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req.Request, "--migrate"))
+			return refused.WithHint("migrate its patches during the upgrade: %s", commandWithFlag(req.Request, "--migrate"))
 		}
 		for _, p := range fixes {
 			u.PatchesToModernise = append(u.PatchesToModernise, fmt.Sprintf("%s, patch %s", p.Layer, p.Patch))

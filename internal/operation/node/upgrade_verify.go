@@ -33,13 +33,13 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 
 	s := req.Server
 	if len(u.Own) > 0 { // Talos fails before it could roll back
-		return pause.WithHint("look at the server's screen. If it restarts again and again, it cannot start the image with your extensions, and the previous Talos is still on its disk. "+
+		return pause.WithHint("check the server's screen. If it is in a reboot loop, it cannot boot the image with your extensions, and the previous Talos is still on its disk. "+
 			"Choose the other Talos entry in the boot menu, never the one that resets it. When it is up, make that entry the default: %s. "+
 			"Do that before any retry or upgrade, which would overwrite the good entry. "+
-			"Without a screen, use the rescue system: see \"A node does not come back\" in docs/guides/extensions.md. Both ways follow Talos' source, and are untested on real servers",
+			"Without a screen, use the rescue system: see \"A node does not come back\" in docs/guides/extensions.md. Both methods are based on the Talos source, and untested on real servers",
 			fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
-	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and no rollback is possible. Reinstall it: %s, then %s, then %s",
+	return pause.WithHint("check the server's screen. %s, then %s. If it hangs again, the kernel does not work on it, and no rollback is possible. Reinstall it: %s, then %s, then %s",
 		hardRebootHint(s), operation.RetryCommand(run), fleet.Command("server leave", s.Ref(), "--lost"), fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Ref()))
 }
 
@@ -63,10 +63,10 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run, req o
 		run.Log(ctx, "it has %s", describeOwnExtensions(b.OwnExtensions))
 	}
 	if lost := subtract(u.Extensions, append(slices.Clone(b.Extensions), u.RemovedExtensions...)); len(lost) > 0 {
-		run.Warn(ctx, "extensions that it had before, and has no more: %s", strings.Join(lost, ", "))
+		run.Warn(ctx, "extensions that it no longer has: %s", strings.Join(lost, ", "))
 	}
 	if lost := subtract(u.KernelArgs, b.KernelArgs); len(lost) > 0 {
-		run.Warn(ctx, "kernel arguments that are missing: %s. They belong in its schematic", strings.Join(lost, " "))
+		run.Warn(ctx, "missing kernel arguments: %s. Add them to its schematic", strings.Join(lost, " "))
 	}
 
 	if u.ColdBoot {
@@ -96,16 +96,16 @@ func (u *upgradePlan) checkBooted(run *workflow.Run, req operation.Request, b ta
 	seeLogsAndRetry := fleet.Advicef("see why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
 	switch {
 	case b.Tag == u.From && u.From != u.To:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", req.Server.Name, b.Tag).
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new version was not installed or did not start, and the node rolled back automatically", req.Server.Name, b.Tag).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
 	case b.Tag != u.To:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", u.To))
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, not %s", req.Server.Name, b.Tag, u.To).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("someone else may also have upgraded it. To install that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", u.To))
 	case !slices.Equal(b.OwnExtensions, u.ownIDs()):
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with %s, and should have %s: the new image was not installed, or did not start", req.Server.Name, b.Tag, describeOwnExtensions(b.OwnExtensions), describeOwnExtensions(u.ownIDs())).
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with %s, but should have %s: the new image was not installed, or did not start", req.Server.Name, b.Tag, describeOwnExtensions(b.OwnExtensions), describeOwnExtensions(u.ownIDs())).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", seeLogsAndRetry)
 	case u.Schematic != "" && b.Schematic != u.Schematic:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but not with the installed schematic: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--talos-version", u.To))
 	}
 	return nil
@@ -135,5 +135,5 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 	}
 	what := "Talos on " + req.Server.Name + " to report that it is ready, and to keep its new version" + o.KubeletFailureSuffix(ctx, req.Server)
 	return o.WaitAtMost(what, bootPollInterval, fallbackRemovalTimeout).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("see what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("see what it is waiting for: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

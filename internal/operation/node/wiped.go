@@ -109,7 +109,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, re
 	}
 
 	s := req.Server
-	run.Log(ctx, "Talos on %s has no machine config any more: it needs no reset", s.Name)
+	run.Log(ctx, "Talos on %s has no machine config: no reset is needed", s.Name)
 	probe := o.ProbeTalos(ctx, s)
 	if probe.Err != nil { // it is not in maintenance mode, so the next step must see its port stay closed
 		return preResetKey.Set(ctx, run, preResetState{ConfigHost: urlHost(o.URL)})
@@ -123,7 +123,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run, re
 	for _, d := range facts.Disks {
 		for _, partition := range d.Partitions {
 			if talos.IsSystemVolume(partition.Label) && partition.Label != stateVolume && partition.FSType != "" {
-				run.Warn(ctx, "volume %s of %s was not wiped with it: its data stays on %s until an install overwrites that disk", partition.Label, s.Name, d.Name)
+				run.Warn(ctx, "volume %s of %s was not wiped: its data stays on %s until an install overwrites that disk", partition.Label, s.Name, d.Name)
 			}
 		}
 	}

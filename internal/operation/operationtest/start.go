@@ -103,7 +103,7 @@ func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, oldServer string) {
 				t.Fatalf("at %q, etcd has %d of %d members, and needs %d", op.Step, h.Running, h.Voters, h.Quorum)
 			}
 		}
-		if strings.Contains(op.WaitingFor, "an answer to the question of") {
+		if strings.Contains(op.WaitingFor, "your input on") {
 			l.approveSuccessorDisk(t, op)
 		}
 		if n > 6000 {

@@ -55,7 +55,7 @@ func addApplyNode(ctx context.Context, r *operation.Runner, in *ApplyInputs, s f
 	case err == nil:
 		in.configHashes[s.ID] = rendered.HashWithoutImage()
 	case fleet.KindOf(err) == fleet.Invalid:
-		in.WaitsFor, in.needsPerson = "somebody to correct the machine config of "+s.Name, true
+		in.WaitsFor, in.needsPerson = "someone to fix the machine config of "+s.Name, true
 	default:
 		return err
 	}
@@ -65,9 +65,9 @@ func addApplyNode(ctx context.Context, r *operation.Runner, in *ApplyInputs, s f
 	case s.State != fleet.Ready:
 		in.WaitsFor = s.Name + " to be healthy"
 	case trying:
-		in.WaitsFor = "the trial on " + s.Name + " to end"
+		in.WaitsFor = "try mode on " + s.Name + " to end"
 	case s.DriftedFields == 0 && !rendered.RunsOn(s): // it may be a canary, which must not be passed over
-		in.WaitsFor = s.Name + " to be compared with the settings"
+		in.WaitsFor = s.Name + " to be checked for config drift"
 	}
 	switch reason := s.ManualApplyReason(); {
 	case s.DriftedFields == 0:
@@ -111,7 +111,7 @@ func applyBlocker(ctx context.Context, r *operation.Runner, c fleet.Cluster, own
 	active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, TopLevel: true})
 	for _, op := range active {
 		if v := verb.ByKind(op.Kind); op.ID != ownID && !v.ReadOnly {
-			return fmt.Sprintf("operation %s (%s) to end", op.ID, v.Noun), nil
+			return fmt.Sprintf("operation %s (%s) to finish", op.ID, v.Noun), nil
 		}
 	}
 	return "", err
@@ -121,9 +121,9 @@ func applyBlocker(ctx context.Context, r *operation.Runner, c fleet.Cluster, own
 func unfinishedChange(ctx context.Context, r *operation.Runner, c fleet.Cluster) (string, error) {
 	switch {
 	case c.KubernetesUpgrade.Version != "":
-		return "somebody to finish the upgrade of Kubernetes", nil
+		return "someone to finish the Kubernetes upgrade", nil
 	case len(c.AcceptedSecrets) > 0:
-		return "somebody to finish the CA rotation", nil
+		return "someone to finish the CA rotation", nil
 	}
 	var changes []fleet.Operation
 	for _, v := range []verb.Verb{verb.ApplyCluster, verb.Endpoint} {
@@ -146,7 +146,7 @@ func unfinishedChange(ctx context.Context, r *operation.Runner, c fleet.Cluster)
 		case op.State == fleet.Succeeded:
 			repeated[key] = true
 		case !repeated[key] && op.Actor != fleet.PolicyActor && op.Step != verb.ConfirmationStep && op.Step != operation.CheckEndpointStep:
-			return fmt.Sprintf("somebody to retry or repeat operation %s (%s, %s)", op.ID, verb.ByKind(op.Kind).Noun, op.State), nil
+			return fmt.Sprintf("someone to retry or repeat operation %s (%s, %s)", op.ID, verb.ByKind(op.Kind).Noun, op.State), nil
 		}
 	}
 	return "", nil
@@ -180,29 +180,29 @@ func evaluateApply(ctx context.Context, r *operation.Runner, c fleet.Cluster, p 
 	target, now := fleet.JoinTruncated(names, maxNames), r.Now()
 	switch {
 	case len(in.drifted) == 0:
-		status.Summary, p.Progress.ConfigHashes = "No saved settings wait for a window.", nil
+		status.Summary, p.Progress.ConfigHashes = "No saved changes are waiting for a window.", nil
 	case progress.FullOperation != "":
-		status.Summary = "The saved settings were rolled out, and the policy does not try again on " + target + "."
+		status.Summary = "The saved changes were rolled out, and the policy does not retry on " + target + "."
 	case in.WaitsFor != "":
-		status.Summary = "The saved settings wait for " + in.WaitsFor + "."
+		status.Summary = "The saved changes are waiting for " + in.WaitsFor + "."
 		if status.Stopped = in.needsPerson; status.Stopped {
 			status.notice = status.Summary
 		}
 	default:
 		status.canaryOnly, status.configHashes = p.Canary != "" && progress.CanaryOperation == "", in.configHashes
-		change, readyAt := "the saved settings go to "+target, now
+		change, readyAt := "the saved changes are applied to "+target, now
 		switch {
 		case status.canaryOnly && in.sparesCanaries(c, p.Canary): // they may have got the settings a moment ago, so the soak still counts
-			change = "the roll-out begins, with nothing to change on " + p.Canary
+			change = "the rollout starts, with nothing to change on " + p.Canary
 		case status.canaryOnly:
-			change = "the saved settings go to " + p.Canary
+			change = "the saved changes are applied to " + p.Canary
 		case p.Canary != "":
 			readyAt = maxTime(now, last.FinishedAt.Add(p.Soak))
 		}
 		status.schedule(*p, readyAt, now, change, progress.Problem)
 	}
 	if len(in.manual) > 0 {
-		status.Summary += " Left to you: " + fleet.JoinTruncated(in.manual, maxNames) + "."
+		status.Summary += " Apply manually: " + fleet.JoinTruncated(in.manual, maxNames) + "."
 	}
 	return status, nil
 }

@@ -157,7 +157,7 @@ func loadPolicyInputs(ctx context.Context, r *operation.Runner, c fleet.Cluster,
 		return inputs, err
 	}
 	if !visible {
-		inputs.canaryCluster.Name = "(not one of yours)"
+		inputs.canaryCluster.Name = "(no access)"
 	}
 	upgrades, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: inputs.canaryCluster.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
 	if len(upgrades) > 0 {
@@ -198,11 +198,11 @@ func rolloutStatus(last fleet.Operation, lastName string, active []fleet.Operati
 		status.Stopped, status.OperationID = true, last.ID
 		status.Summary = fmt.Sprintf("Stopped: %s %s. To continue: %s", lastName, last.State, fleet.Command("operation retry", last.ID))
 	case last.State == fleet.Asking:
-		status.Stopped, status.OperationID, status.Summary = true, last.ID, "Waits for your answer: "+last.Question.Title
+		status.Stopped, status.OperationID, status.Summary = true, last.ID, "Needs input: "+last.Question.Title
 	case len(active) > 0:
-		status.OperationID, status.Summary = active[0].ID, activeName+" is under way"
+		status.OperationID, status.Summary = active[0].ID, activeName+" is in progress"
 		if waitingFor := active[0].WaitingFor; waitingFor != "" {
-			status.Summary += ", and waits for " + waitingFor
+			status.Summary += ", waiting for " + waitingFor
 		}
 		status.Summary += "."
 	}
@@ -217,7 +217,7 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 		return status
 	}
 	if inputs.newestErr != nil {
-		status.Summary = fleet.AsSentence("the next upgrade is not known now: " + inputs.newestErr.Error())
+		status.Summary = fleet.AsSentence("cannot determine the next upgrade: " + inputs.newestErr.Error())
 		return status
 	}
 	if inputs.newest == "" && inputs.heldBack != "" {
@@ -225,12 +225,12 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 		return status
 	}
 	if inputs.newest == "" {
-		status.Summary = fmt.Sprintf("Nothing to do: %s has the newest Talos of its channel, %s.", c.Name, c.TalosVersion)
+		status.Summary = fmt.Sprintf("Up to date: %s has the newest Talos in its channel, %s.", c.Name, c.TalosVersion)
 		return status
 	}
 
 	if p.Progress.Talos == inputs.newest && p.Progress.FullOperation != "" {
-		status.Summary = fmt.Sprintf("Done: the nodes that answered run Talos %s.", inputs.newest)
+		status.Summary = fmt.Sprintf("Done: all reachable nodes run Talos %s.", inputs.newest)
 		return status
 	}
 
@@ -238,7 +238,7 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 	target, readyAt := "all nodes", now
 	if p.CanaryCluster != "" {
 		if fleet.IsOlder(inputs.canaryCluster.TalosVersion, inputs.newest) {
-			status.Summary = fmt.Sprintf("Waits until cluster %s runs Talos %s.", inputs.canaryCluster.Name, inputs.newest)
+			status.Summary = fmt.Sprintf("Waiting until cluster %s runs Talos %s.", inputs.canaryCluster.Name, inputs.newest)
 			return status
 		}
 		readyAt = maxTime(now, inputs.canaryUpgradedAt.Add(p.Soak))
@@ -250,7 +250,7 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 			readyAt = maxTime(readyAt, inputs.last.FinishedAt.Add(p.Soak))
 		}
 	}
-	status.schedule(p, readyAt, now, fmt.Sprintf("Talos %s becomes %s on %s", c.TalosVersion, inputs.newest, target), p.Progress.Problem)
+	status.schedule(p, readyAt, now, fmt.Sprintf("Talos %s is upgraded to %s on %s", c.TalosVersion, inputs.newest, target), p.Progress.Problem)
 	return status
 }
 
@@ -259,7 +259,7 @@ func (status *Status) schedule(p fleet.Policy, readyAt, now time.Time, change, p
 	readyAt = maxTime(readyAt, maxTime(p.Progress.LastAttempt, p.Progress.Apply.LastAttempt).Add(policyRetryDelay))
 	window, found := p.NextWindow(readyAt)
 	if !found {
-		status.Summary = "Waits for a maintenance window, and there is none within a year."
+		status.Summary = "Waiting for a maintenance window, but there is none within a year."
 		return
 	}
 	status.At = maxTime(window.From, readyAt)
@@ -269,7 +269,7 @@ func (status *Status) schedule(p fleet.Policy, readyAt, now time.Time, change, p
 		status.Summary += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
 	}
 	if problem != "" {
-		status.Stopped, status.Summary = true, "It could not begin: "+problem+". Next try: "+status.Summary
+		status.Stopped, status.Summary = true, "Failed to start: "+problem+". Next attempt: "+status.Summary
 	}
 }
 
@@ -344,7 +344,7 @@ func startPolicyRollout(ctx context.Context, r *operation.Runner, c fleet.Cluste
 		progress.Problem = lastProblem
 	case err != nil:
 		progress.Problem = err.Error()
-		if err := r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
+		if err := r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" failed to start: "+err.Error()); err != nil {
 			return err
 		}
 	case status.canaryOnly:

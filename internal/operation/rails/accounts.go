@@ -15,7 +15,7 @@ func (c *converter) convertAccounts() {
 	for _, key := range c.db.APIKeys {
 		account, exists := c.findAccount(key)
 		if !exists && key.Secret == "" {
-			c.noteMissing("the API key %q is not imported: the key does not open its secret", key.Name)
+			c.noteMissing("the API key %q is not imported: its secret cannot be decrypted", key.Name)
 			continue
 		}
 		if !exists {

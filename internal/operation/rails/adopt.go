@@ -49,7 +49,7 @@ func (c *converter) adoptNodes(ctx context.Context, m *manage.Manager, adopter *
 			return all, ctx.Err()
 		}
 		if err != nil {
-			c.note("the nodes of cluster %s are not taken over: %v", here.Name, err).Hint = fleet.HintOf(err)
+			c.note("the nodes of cluster %s are not adopted: %v", here.Name, err).Hint = fleet.HintOf(err)
 			continue
 		}
 		if here, err = m.Store.Cluster(ctx, here.ID); err != nil { // with the versions of its nodes
@@ -88,8 +88,8 @@ func (c *converter) waitingServers(now existing, row clusterRow) (here fleet.Clu
 			continue
 		}
 		if i := slices.IndexFunc(now.rules, func(r fleet.Rule) bool { return !r.Off && r.MayMatch(&s) }); i >= 0 {
-			c.note("the nodes of cluster %s are not taken over, because rule %s would change them at once", here.Name, now.rules[i].Name).
-				Hint = "if you want that: " + fleet.Command("cluster adopt", here.Name, "--leave-settings").String()
+			c.note("the nodes of cluster %s are not adopted, because rule %s would change them immediately", here.Name, now.rules[i].Name).
+				Hint = "to adopt them anyway: " + fleet.Command("cluster adopt", here.Name, "--leave-settings").String()
 			return here, nil
 		}
 		ids = append(ids, s.ID)

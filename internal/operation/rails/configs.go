@@ -36,9 +36,9 @@ func (c *converter) convertSchematics() {
 func (c *converter) noteName(kind, old, name string, create, same bool) {
 	switch {
 	case create && name != old:
-		c.note("%s %q is called %s", kind, old, name)
+		c.note("%s %q is renamed to %s", kind, old, name)
 	case !create && !same:
-		c.note("%s %s stays as it is here, although the application has other contents", kind, name)
+		c.note("%s %s is left unchanged, although it differs in the application", kind, name)
 	}
 }
 
@@ -73,7 +73,7 @@ func (c *converter) convertConfigs() {
 		}
 		for _, p := range patches {
 			if p.Off {
-				c.note("config %s: patch %s is switched off, because the application never gave these documents to nodes", name, p.Name)
+				c.note("config %s: patch %s is disabled, because the application never applied these documents to nodes", name, p.Name)
 			}
 		}
 		c.Configs = append(c.Configs, fleetfile.Config{Header: c.header("config", name, "configs", row.ID), KubeSpan: bool(row.KubeSpan), Layer: fleetfile.Layer{Patches: patches}})

@@ -118,7 +118,7 @@ func (c *converter) noteMissing(format string, args ...any) *Note {
 func (c *converter) matchClusters() {
 	for _, row := range c.db.Clusters {
 		if row.Secrets == "" {
-			c.noteMissing("cluster %s is not imported: the key does not open its secrets", row.Name)
+			c.noteMissing("cluster %s is not imported: its secrets cannot be decrypted", row.Name)
 			continue
 		}
 		if here, ok := c.findCluster(row); ok {
@@ -126,7 +126,7 @@ func (c *converter) matchClusters() {
 			continue
 		}
 		if _, err := c.have.FindCluster(row.Name); err == nil || slices.Contains(slices.Collect(maps.Values(c.clusters)), row.Name) {
-			c.noteMissing("cluster %s is not imported: another cluster has that name, and its nodes know it by it", row.Name)
+			c.noteMissing("cluster %s is not imported: another cluster has that name, which its nodes depend on", row.Name)
 			continue
 		}
 		c.clusters[row.ID] = row.Name

@@ -131,7 +131,7 @@ func Read(ctx context.Context, from string, getenv func(string) string) (*Databa
 		return nil, err
 	}
 	if tables["servers"] == nil || tables["machine_configs"] == nil || tables["clusters"] == nil {
-		return nil, fleet.Errorf(fleet.Refused, "the database is of a release of the Rails application from before April 2023").
+		return nil, fleet.Errorf(fleet.Refused, "the database is from a Rails application release before April 2023").
 			WithHint("deploy its last release, which migrates the database, and try again")
 	}
 
@@ -141,7 +141,7 @@ func Read(ctx context.Context, from string, getenv func(string) string) (*Databa
 		err = json.Unmarshal(text, db)
 	}
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the tables are not as the Rails application writes them: %w", err)
+		return nil, fleet.Errorf(fleet.Invalid, "the tables do not match the Rails application's schema: %w", err)
 	}
 	if err := db.decrypt(getenv); err != nil {
 		return nil, err

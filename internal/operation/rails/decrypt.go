@@ -55,7 +55,7 @@ func (db *Database) decrypt(getenv func(string) string) error {
 		return nil
 	}
 
-	const hint = "set " + keyVariable + " and " + saltVariable + " as the Rails application has them"
+	const hint = "set " + keyVariable + " and " + saltVariable + " to the Rails application's values"
 	for _, name := range []string{keyVariable, saltVariable} {
 		if getenv(name) == "" {
 			return fleet.Errorf(fleet.Invalid, "%s is not set, and the secrets in the database are encrypted", name).WithHint(hint)
@@ -72,7 +72,7 @@ func (db *Database) decrypt(getenv func(string) string) error {
 		opened = opened || *v != ""
 	}
 	if !opened {
-		return fleet.Errorf(fleet.Invalid, "wrong key: %s and %s open none of the secrets in the database", keyVariable, saltVariable).WithHint(hint)
+		return fleet.Errorf(fleet.Invalid, "wrong key: %s and %s decrypt none of the secrets in the database", keyVariable, saltVariable).WithHint(hint)
 	}
 	return nil
 }

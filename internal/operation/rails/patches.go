@@ -55,9 +55,9 @@ func rewritePatches(patches []fleetfile.Patch, version string) (out []fleetfile.
 			continue
 		}
 
-		text := fmt.Sprintf("patch %s is rewritten for Talos %s", p.Name, version)
+		text := fmt.Sprintf("patch %s is migrated for Talos %s", p.Name, version)
 		if moved := slices.Concat(r.Schematic.Extensions, r.Schematic.KernelArguments); len(moved) > 0 {
-			text += "; this now belongs into a schematic: " + strings.Join(moved, ", ")
+			text += "; this now belongs in a schematic: " + strings.Join(moved, ", ")
 		}
 		changes = append(changes, text)
 

@@ -104,7 +104,7 @@ func (c *converter) withdraw(p fleetfile.Problem) {
 	title, hint := c.titles[p.At.File], fmt.Sprint(fleet.AdviceOf(p.Err))
 	if i := slices.IndexFunc(c.Servers, isFrom[fleetfile.Server](p)); i >= 0 && !c.Servers[i].Draft && errors.Is(p.Err, manage.ErrMachineConfig) {
 		c.Servers[i].Draft = true
-		c.note("%s is only a draft, and its node is not taken over: %v", title, p.Err).Hint = hint
+		c.note("%s is only a draft, and its node is not adopted: %v", title, p.Err).Hint = hint
 		return
 	}
 

@@ -44,10 +44,10 @@ func (c *converter) findNodes() {
 		case len(own) == 0 && s.ClusterID == 0:
 			continue
 		case len(own) == 0:
-			c.note("%s gets no cluster: it has no machine config, as after a reset, so it is no node", s.title())
+			c.note("%s is left unassigned: it has no machine config, as after a reset, so it is not a node", s.title())
 			continue
 		case s.ClusterID == 0:
-			c.note("%s gets no cluster: it has a machine config, but its cluster is gone", s.title())
+			c.note("%s is left unassigned: it has a machine config, but its cluster no longer exists", s.title())
 			continue
 		case len(own) > 1:
 			c.note("%s has %d machine configs: the oldest is imported", s.title(), len(own))
@@ -79,15 +79,15 @@ func (c *converter) convertServers() {
 		case c.isNewNode(n):
 			c.convertServer(n, users[fmt.Sprint(n.ClusterID, " ", n.assignment.PrivateIP)] > 1)
 		case c.clusters[n.ClusterID] == "":
-			c.noteMissing("%s gets no cluster: its cluster is not imported", n.title())
+			c.noteMissing("%s is left unassigned: its cluster is not imported", n.title())
 		case c.accounts[n.APIKeyID] == "":
 			c.noteMissing("%s is not imported: there are no credentials for its account", n.title())
 		case cluster == "":
-			c.note("%s gets no cluster: it was taken out of one here", n.title())
+			c.note("%s is left unassigned: it was detached from a cluster in this manager", n.title())
 		case cluster != c.clusters[n.ClusterID]:
-			c.note("%s stays in cluster %s, to which it belongs here", n.title(), cluster)
+			c.note("%s stays in its current cluster %s", n.title(), cluster)
 		case here.Assignment.Draft:
-			c.note("%s is still a draft, and its node is not taken over", n.title())
+			c.note("%s is still a draft, and its node is not adopted", n.title())
 		}
 	}
 }
@@ -114,9 +114,9 @@ func (c *converter) convertServer(n node, sharesAddress bool) {
 		switch doc.EphemeralDisk = "wwid:" + fleet.TalosWWID(wwid); {
 		case fleet.TalosWWID(wwid) == doc.InstallDisk:
 			doc.EphemeralDisk = ""
-			c.note("%s gets no disk for EPHEMERAL: it names the install disk, which is the default", n.title())
+			c.note("%s gets no EPHEMERAL disk: it specifies the install disk, which is the default", n.title())
 		case fleet.TalosWWID(wwid) != wwid:
-			c.note("%s: its disk for EPHEMERAL is now %s, because Talos found none by %s", n.title(), doc.EphemeralDisk, wwid)
+			c.note("%s: its EPHEMERAL disk is now %s, because Talos found none with %s", n.title(), doc.EphemeralDisk, wwid)
 		}
 	}
 	c.Servers = append(c.Servers, doc)

@@ -25,7 +25,7 @@ func (r *Reconciler) releaseStaleCordons(ctx context.Context, c fleet.Cluster, k
 		}
 		if err == nil || fleet.KindOf(err) == fleet.NotFound {
 			if err = k.UncordonFor(ctx, n.Name, n.CordonedByOperation); err == nil {
-				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.CordonedByOperation+" had cordoned it, and is over")
+				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" was uncordoned: operation "+n.CordonedByOperation+" had cordoned it and has ended")
 			}
 		}
 		errs = append(errs, err)

@@ -77,9 +77,9 @@ func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, m
 	}
 	talosProblem := ""
 	if members.Unreachable {
-		talosProblem = "Talos does not answer on port 50000 of the control planes"
+		talosProblem = "the Talos API (port 50000) is unreachable on the control planes"
 		if apiErr == nil {
-			talosProblem += ", though Kubernetes does: a firewall may be in between"
+			talosProblem += ", although Kubernetes responds: a firewall may be blocking it"
 		}
 	} else {
 		h.Members = members.Records()
@@ -109,7 +109,7 @@ func apiProblem(err error) string {
 	if err == nil {
 		return ""
 	}
-	return "the Kubernetes API does not answer: " + err.Error()
+	return "the Kubernetes API is unreachable: " + err.Error()
 }
 
 // lateJoinStates are the states of servers whose nodes may join while no operation waits for them.

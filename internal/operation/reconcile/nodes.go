@@ -115,9 +115,9 @@ func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trig
 func notReadyReason(s fleet.Server, n kube.Node, talosErr error) string {
 	switch {
 	case talosErr != nil:
-		return "its Talos does not answer any more: " + talosErr.Error()
+		return "its Talos API is unreachable: " + talosErr.Error()
 	case n.Name == "":
-		return "its node " + s.Hostname() + " is gone"
+		return "its node " + s.Hostname() + " no longer exists"
 	case !n.Ready:
 		return n.Reason
 	}
@@ -202,7 +202,7 @@ func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers
 		case silent[s.ID] != nil:
 			down = append(down, notReadyServer{Server: s, reason: notReadyReason(s, kube.Node{}, silent[s.ID])})
 		case r.isComponentDown(c.ID, componentAPI):
-			down = append(down, notReadyServer{Server: s, reason: "the Kubernetes API of " + c.Name + " does not answer"})
+			down = append(down, notReadyServer{Server: s, reason: "the Kubernetes API of " + c.Name + " is unreachable"})
 		}
 	}
 	return r.markNotReady(ctx, down)

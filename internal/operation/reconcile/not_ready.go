@@ -31,7 +31,7 @@ type notReadyServer struct {
 // stateReason returns the reason, and mentions if the provider reports the server as off.
 func (s notReadyServer) stateReason() string {
 	if s.Power == fleet.PowerOff {
-		return "it is switched off (" + s.reason + ")"
+		return "it is powered off (" + s.reason + ")"
 	}
 	return s.reason
 }

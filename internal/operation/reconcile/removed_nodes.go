@@ -35,7 +35,7 @@ func (r *Reconciler) deleteRestoredNodes(ctx context.Context, c fleet.Cluster, k
 		if err := k.DeleteNode(ctx, n.Name); err != nil {
 			return err
 		}
-		text := "node " + n.Name + " had left " + c.Name + ", and Kubernetes listed it again: it is deleted"
+		text := "node " + n.Name + " had left " + c.Name + " but reappeared in Kubernetes, and was deleted"
 		if err := r.Store.Audit(ctx, "talos-manager", "node.delete", "cluster", c.ID, text); err != nil {
 			return err
 		}

@@ -134,8 +134,8 @@ func (sr *syncRound) storeListing(ctx context.Context, a fleet.Account, listing 
 	}
 	sr.owners.update(a, listing, result)
 	if result.Empty {
-		err = fleet.Errorf(fleet.Refused, "account %s lists no servers, though some are known: nothing was changed", a.Name).
-			WithHint("if they were really all given back, remove them one by one; otherwise check the account's permissions, and sync again")
+		err = fleet.Errorf(fleet.Refused, "account %s lists no servers, although some are known: nothing was changed", a.Name).
+			WithHint("if they were all cancelled, remove them one by one; otherwise check the account's permissions, and sync again")
 	}
 	return result, err
 }

@@ -46,11 +46,11 @@ func Unpack(w *drill.Workspace, archive io.Reader, key []byte, cluster string, b
 	case b.Revision != 0 && facts.Revision != b.Revision:
 		return plane, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, but %d was recorded", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup create %s", cluster)
 	case len(facts.CACertificates) > 0 && !facts.MatchesCA(plane.KubernetesCA()):
-		return plane, fleet.Errorf(fleet.Invalid, "its snapshot is of another cluster than its machine configs").WithHint("take another one: talos-manager cluster backup create %s", cluster)
+		return plane, fleet.Errorf(fleet.Invalid, "its snapshot and its machine configs belong to different clusters").WithHint("take another one: talos-manager cluster backup create %s", cluster)
 	}
-	w.Logf("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
+	w.Logf("%s is intact: etcd revision %d, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
 	if !facts.Encrypted {
-		w.Logf("none of its Secrets is encrypted: the test cannot tell whether its keys fit")
+		w.Logf("none of its Secrets is encrypted, so the test cannot verify its keys")
 	}
 	return plane, nil
 }

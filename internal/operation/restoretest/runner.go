@@ -65,7 +65,7 @@ func (r *Runner) Start(ctx context.Context, actor string, c fleet.Cluster, key [
 
 	j.workspace, err = drill.Open(r.dir)
 	if err != nil && fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Errorf(fleet.Conflict, "another restore test is running").WithHint("this manager runs one at a time: wait until it has ended")
+		return fleet.Errorf(fleet.Conflict, "another restore test is running").WithHint("this manager runs one at a time: wait for it to finish")
 	}
 	if err != nil {
 		j.run.Problem, j.run.FinishedAt, j.run.AliveUntil = err.Error(), now, time.Time{}
@@ -116,7 +116,7 @@ func (j job) checkKey(ctx context.Context) error {
 	}
 	defer file.Close()
 	if _, err := backup.Decrypt(file, j.key); err != nil && fleet.KindOf(err) == fleet.Refused {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("use the key that %s had when the backup was made", j.cluster.Name)
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("use the key that %s had when the backup was created", j.cluster.Name)
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (r *Runner) test(ctx context.Context, j job) (fleet.Drill, error) {
 
 // unpack copies the whole backup before it decrypts it. Otherwise a lost connection would look like a truncated backup.
 func (j job) unpack(ctx context.Context) (plane drill.ControlPlane, err error) {
-	j.workspace.Logf("read %s from %s", j.backup.Name, j.backup.Destination)
+	j.workspace.Logf("reading %s from %s", j.backup.Name, j.backup.Destination)
 	src, err := j.openBackup(ctx)
 	if err != nil {
 		return plane, err
@@ -220,7 +220,7 @@ func (j job) unpack(ctx context.Context) (plane drill.ControlPlane, err error) {
 		return plane, j.workspace.WrapWriteError(err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != j.backup.Sum {
-		return plane, fleet.Errorf(fleet.Invalid, "it has changed since it was made: its SHA-256 is %s, and was %s", got, j.backup.Sum)
+		return plane, fleet.Errorf(fleet.Invalid, "it has changed since it was created: its SHA-256 is %s, expected %s", got, j.backup.Sum)
 	}
 	return Unpack(j.workspace, io.NewSectionReader(file, 0, size), j.key, j.cluster.Name, j.backup)
 }

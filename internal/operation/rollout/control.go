@@ -70,7 +70,7 @@ func (c *Controller) Resume(ctx context.Context, actor, id string) error {
 
 // Stop ends a roll-out once its active nodes are done. A later retry continues with the remaining nodes.
 func (c *Controller) Stop(ctx context.Context, actor, id string) error {
-	return c.updateControl(ctx, actor, id, "stop", "ends after the nodes in progress", func(control *Control, _ State) error {
+	return c.updateControl(ctx, actor, id, "stop", "stops after the nodes in progress", func(control *Control, _ State) error {
 		control.StoppedBy = actor
 		return nil
 	})
@@ -82,7 +82,7 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 	if err != nil {
 		return err
 	}
-	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+name, func(control *Control, state State) error {
+	return c.updateControl(ctx, actor, id, "leave-out", "skips "+name, func(control *Control, state State) error {
 		i := slices.IndexFunc(state.Nodes, func(n Node) bool {
 			return n.ServerID == cmp.Or(serverID, node) || serverID == "" && strings.EqualFold(n.Name, node) // it may have been renamed
 		})
@@ -90,12 +90,12 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 		case i < 0:
 			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
 		case state.Nodes[i].Status != NodePending:
-			return fleet.Errorf(fleet.Conflict, "%s is %s already", name, state.Nodes[i].Status)
+			return fleet.Errorf(fleet.Conflict, "%s is already %s", name, state.Nodes[i].Status)
 		}
 		if control.SkipReasons == nil {
 			control.SkipReasons = map[string]string{}
 		}
-		control.SkipReasons[state.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("%s wanted that: %s", actor, strings.TrimSpace(why)), ": ")
+		control.SkipReasons[state.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("requested by %s: %s", actor, strings.TrimSpace(why)), ": ")
 		return nil
 	})
 }
@@ -121,9 +121,9 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 	}
 	switch {
 	case !verb.ByKind(op.Kind).IsRollout():
-		return fleet.Errorf(fleet.Refused, "operation %s is not a roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
+		return fleet.Errorf(fleet.Refused, "operation %s is not a rollout", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
 	case op.State.IsFinal():
-		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
+		return fleet.Errorf(fleet.Conflict, "operation %s has already ended: %s", id, op.State)
 	}
 	state, err := c.State(ctx, id)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // that the manager builds alone, and the roll-out does not continue past it unless it works.
 
 const (
-	newImageNote        = "One node gets each new image first, alone."
+	newImageNote        = "Each new image goes to a single node first."
 	firstNodeFailedNote = "It is the first node with a new image, so no other node follows until it works."
 )
 
@@ -48,16 +48,16 @@ func (c *Controller) checkFirstNodes(ctx context.Context, rollout fleet.Operatio
 			continue
 		}
 		if _, err := c.ops.BootID(ctx, s); err != nil {
-			return fleet.Errorf(fleet.Refused, "%s got a new image first, and does not answer: other nodes could fail in the same way", s.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("bring it back first. See what stopped it: %s", fleet.Command("operation show", op.ID))
+			return fleet.Errorf(fleet.Refused, "%s was the first node with a new image, and is unreachable: other nodes could fail in the same way", s.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("bring it back first. For details: %s", fleet.Command("operation show", op.ID))
 		}
 		switch runs, err := spec.RunsNewImage(ctx, op, s); {
 		case err != nil:
 			return err
 		case runs:
-			return fleet.Errorf(fleet.Refused, "%s got a new image first, and its %s has not succeeded: other nodes could fail in the same way", s.Name, spec.Verb.Noun).
+			return fleet.Errorf(fleet.Refused, "%s was the first node with a new image, and its %s has not succeeded: other nodes could fail in the same way", s.Name, spec.Verb.Noun).
 				WithCause(fleet.Cause{Code: fleet.CodeImage}).
-				WithHint("finish that node first: %s. Or take it back to its previous image: %s", fleet.Command("operation retry", op.ID), fleet.Command("server rollback", s.Ref()))
+				WithHint("finish that node first: %s. Or roll it back to its previous image: %s", fleet.Command("operation retry", op.ID), fleet.Command("server rollback", s.Ref()))
 		}
 	}
 	return nil

@@ -102,7 +102,7 @@ func (c *Controller) checkGate(ctx context.Context, cluster fleet.Cluster, g fle
 	case fleet.GateObject:
 		return checkObjectGate(ctx, k, g)
 	}
-	return false, "", fleet.Errorf(fleet.Invalid, "this release does not know what %q checks", g.Check)
+	return false, "", fleet.Errorf(fleet.Invalid, "this release does not support the check %q", g.Check)
 }
 
 func checkNodesGate(ctx context.Context, k *kube.Cluster) (bool, string, error) {
@@ -159,11 +159,11 @@ func checkObjectGate(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, 
 	case why != "":
 		return false, fmt.Sprintf("%s: %s", fleet.JoinTruncated(failing, maxGateNames), why), nil
 	case len(failing) > 0:
-		return false, "not true of " + fleet.JoinTruncated(failing, maxGateNames), nil
+		return false, "not true for " + fleet.JoinTruncated(failing, maxGateNames), nil
 	case len(all) == 1:
-		return true, "true of " + objectName(all[0]), nil
+		return true, "true for " + objectName(all[0]), nil
 	}
-	return true, fmt.Sprintf("true of all %d objects", len(all)), nil
+	return true, fmt.Sprintf("true for all %d objects", len(all)), nil
 }
 
 func objectName(object map[string]any) string {

@@ -70,7 +70,7 @@ func (c *Controller) dialPublic(ctx context.Context, network, addr string, nodeA
 	} else if found, err = net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
 		return nil, err
 	}
-	err = fleet.Errorf(fleet.Refused, "%s is in a private network: a gate calls only public addresses and the cluster's nodes", host)
+	err = fleet.Errorf(fleet.Refused, "%s is in a private network: a gate can only call public addresses and the cluster's nodes", host)
 	for _, ip := range found {
 		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(nodeAddrs, ip.String())) {
 			continue

@@ -125,28 +125,28 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) e
 		return sc.save(ctx)
 	case answerSkip:
 		sc.state.Gates.Skipped = append(sc.state.Gates.Skipped, result.Gate.Name)
-		sc.run.Warn(ctx, "it continues without gate %s", result.Gate.Name)
+		sc.run.Warn(ctx, "continuing without gate %s", result.Gate.Name)
 		sc.waitingFor = "the other gates"
 		return sc.save(ctx)
 	}
 	if err := sc.save(ctx); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", result.Gate.Name, result.Detail).
-		WithHint("check the gates: %s. To continue with the nodes that are left: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
+	return fleet.Errorf(fleet.Refused, "stopped at gate %s: %s", result.Gate.Name, result.Detail).
+		WithHint("check the gates: %s. To continue with the remaining nodes: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
 }
 
 func (sc *scheduler) gateQuestion(result GateResult) fleet.Question {
 	timeout := fleet.FormatDuration(result.Gate.Timeout)
 	q := fleet.Question{
-		Title: fmt.Sprintf("Gate %s does not pass. What should happen?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop},
-		Detail: fmt.Sprintf("It requires that %s. %s%s", result.Gate.Description(), fleet.AsSentence("It saw: "+result.Detail), sc.describePending()),
+		Title: fmt.Sprintf("Gate %s is failing. How do you want to continue?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Detail: fmt.Sprintf("It requires that %s. %s%s", result.Gate.Description(), fleet.AsSentence("Result: "+result.Detail), sc.describePending()),
 		Choices: []fleet.QuestionChoice{
-			{Answer: answerRetry, Label: "Wait for " + timeout, Meaning: "The roll-out continues when the gate passes. If it still fails, you are asked again."},
+			{Answer: answerRetry, Label: "Wait for " + timeout, Meaning: "The rollout continues when the gate passes. If it still fails, you are asked again."},
 			stopChoice,
-			{Answer: answerSkip, Label: "Continue without this gate", Meaning: "It is not checked again during this roll-out."},
+			{Answer: answerSkip, Label: "Skip gate", Meaning: "It is not checked again during this rollout."},
 		},
 	}
-	q.Text = fmt.Sprintf("%s %s Answer %s to wait for it for another %s; %s to continue without this gate; %s to end this here.", q.Title, q.Detail, answerRetry, timeout, answerSkip, answerStop)
+	q.Text = fmt.Sprintf("%s %s Answer %s to wait another %s; %s to continue without this gate; %s to end the rollout.", q.Title, q.Detail, answerRetry, timeout, answerSkip, answerStop)
 	return q
 }

@@ -70,7 +70,7 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 	}
 	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !selector.Matches(&s, labels[s.Hostname()]) })
 	if len(servers) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.NodeSelector()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
+		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s matches %s", req.Cluster.Name, options.NodeSelector()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	return servers, nil
 }
@@ -108,7 +108,7 @@ func MaxUnavailable(options any, nodes int) (int, error) {
 	text, isPercent := strings.CutSuffix(strings.TrimSpace(limit.MaxParallel()), "%")
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || isPercent && n > 100 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of nodes that may be away at the same time", limit.MaxParallel()).WithHint("write a number from 1, or a share as 20%%")
+		return 0, fleet.Errorf(fleet.Invalid, "%q is not a valid value for max unavailable", limit.MaxParallel()).WithHint("use a number of at least 1, or a percentage such as 20%%")
 	}
 	if isPercent {
 		n = nodes * n / 100
@@ -147,7 +147,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 	}
 	unreachableText := ""
 	if len(unreachable) > 0 {
-		unreachableText = " Left out, because they do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence) + "."
+		unreachableText = " Skipped as unreachable: " + fleet.JoinTruncated(unreachable, maxNamesInSentence) + "."
 	}
 	req.UpdatePlan(func(plan *operation.NodePlan) { plan.Known, plan.Unreachable = true, unreachable })
 	if len(planned) == 0 {
@@ -250,7 +250,7 @@ func (c *Controller) DescribeExpectedDuration(ctx context.Context, req operation
 		return ""
 	}
 	batches := (workers+limit-1)/limit + len(planned) - workers
-	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.FormatDuration(median), fleet.FormatDuration(time.Duration(batches)*median))
+	return fmt.Sprintf("Earlier runs took %s each: this takes about %s.", fleet.FormatDuration(median), fleet.FormatDuration(time.Duration(batches)*median))
 }
 
 // chooseNodes plans the nodes and stores the ones that the roll-out will work on, in order.
@@ -278,7 +278,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 		}
 		if n.Reason != "" { // stored now, because an earlier release that continues the roll-out would start a pending node
 			n.Status = NodeSkipped
-			run.Warn(ctx, "%s is left out: %s", n.Name, n.Reason)
+			run.Warn(ctx, "skipped %s: %s", n.Name, n.Reason)
 		}
 		state.Nodes = append(state.Nodes, n)
 		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
@@ -287,12 +287,12 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	if pending := state.IndexesWithStatus(NodePending); len(pending) == 0 {
 		run.Log(ctx, "the others %s", spec.UpToDateText)
 	} else {
-		run.Log(ctx, "these are next, in this order: %s", strings.Join(state.Names(pending), ", "))
+		run.Log(ctx, "next, in this order: %s", strings.Join(state.Names(pending), ", "))
 	}
 	return StateKey.Set(ctx, run, state)
 }
 
-const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."
+const stagedNetworkNote = "This reboot applies a staged network change, which can cut a node off: one node goes first."
 
 // hasStagedNetworkChange reports whether a network change is staged on the node. It returns true if that cannot be determined.
 func (c *Controller) hasStagedNetworkChange(ctx context.Context, s fleet.Server) bool {

@@ -30,7 +30,7 @@ func (c *Controller) planRequest(ctx context.Context, req operation.Request, spe
 	if len(all) > 0 && len(unreachable) == len(all) {
 		err = fleet.Errorf(fleet.Refused, "no selected node of cluster %s is reachable; %s: %v", req.Cluster.Name, all[0].Request.Server.Name, all[0].err).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: ServerNames(all)}).
-			WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+			WithHint("check the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	return planned, ServerNames(unreachable), err
 }
@@ -86,7 +86,7 @@ func (c *Controller) previewNode(ctx context.Context, req operation.Request, spe
 	defer cancel()
 	p := PlannedNode{Request: req.ForNode(spec.Verb.Kind, s, spec.Options(req.Options))}
 	if p.Change, p.err = spec.Preview(ctx, req.Options, p.Request); p.err != nil && ctx.Err() != nil {
-		p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
+		p.err = fleet.Errorf(fleet.Unavailable, "it did not respond in time")
 	}
 	if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(ctx, s) {
 		p.ChangesNetwork, p.Notes = true, append(p.Notes, stagedNetworkNote)

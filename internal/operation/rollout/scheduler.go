@@ -95,10 +95,10 @@ func (sc *scheduler) pause(active []int) error {
 		}
 		for _, i := range active {
 			if sc.state.Nodes[i].QuestionLogged {
-				return workflow.Wait("an answer to the question of "+sc.state.Nodes[i].Name, interval)
+				return workflow.Wait("your input on "+sc.state.Nodes[i].Name, interval)
 			}
 		}
-		return workflow.Wait(fleet.JoinTruncated(sc.state.Names(active), maxNamesInSentence)+" to be done", interval)
+		return workflow.Wait(fleet.JoinTruncated(sc.state.Names(active), maxNamesInSentence)+" to finish", interval)
 	case sc.control.PausedBy != "":
 		return sc.c.ops.Wait(sc.control.pauseReason(), pausedPollInterval)
 	}
@@ -129,7 +129,7 @@ func (sc *scheduler) refreshNodes(ctx context.Context) error {
 			n.ImageFailed = sc.mayHaveNewImage(*n, op)
 		case fleet.Asking:
 			if !before.QuestionLogged {
-				sc.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
+				sc.run.Warn(ctx, "%s needs input: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
 			}
 		}
 		if *n != before {
@@ -152,7 +152,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 	}
 	s, err := sc.c.ops.Store.Server(ctx, n.ServerID)
 	if fleet.KindOf(err) == fleet.NotFound || err == nil && (!s.IsNode() || s.Assignment.ClusterID != sc.req.Cluster.ID) {
-		return true, sc.skipNode(ctx, n, "it is no node of "+sc.req.Cluster.Name+" any more")
+		return true, sc.skipNode(ctx, n, "it is no longer a node of "+sc.req.Cluster.Name)
 	}
 	if err != nil {
 		return false, err
@@ -192,7 +192,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 		Kind: sc.Verb.Kind, Key: sc.state.Round + s.ID, ServerID: s.ID, ClusterID: sc.req.Cluster.ID, Input: sc.Options(sc.req.Options),
 	})
 	if fleet.KindOf(err) == fleet.Conflict {
-		sc.waitingFor = "another operation on " + s.Name + " to end"
+		sc.waitingFor = "another operation on " + s.Name + " to finish"
 		if len(active) > 0 {
 			return false, nil
 		}
@@ -246,7 +246,7 @@ func (sc *scheduler) chooseNonLeader(ctx context.Context, pending []int, next fl
 
 func (sc *scheduler) skipNode(ctx context.Context, n *Node, why string) error {
 	n.Status, n.Reason = NodeSkipped, why
-	sc.run.Warn(ctx, "%s is left out: %s", n.Name, why)
+	sc.run.Warn(ctx, "skipped %s: %s", n.Name, why)
 	return sc.save(ctx)
 }
 
@@ -284,18 +284,18 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 			return sc.skipNode(ctx, n, n.Reason)
 		}
 	}
-	return fleet.Errorf(fleet.Refused, "ended at %s: %s", n.Name, n.Reason).
-		WithHint("see what stopped it: %s. To continue with the nodes that are left: %s", fleet.Command("operation show", n.OperationID), operation.RetryCommand(sc.run))
+	return fleet.Errorf(fleet.Refused, "stopped at %s: %s", n.Name, n.Reason).
+		WithHint("see why: %s. To continue with the remaining nodes: %s", fleet.Command("operation show", n.OperationID), operation.RetryCommand(sc.run))
 }
 
 func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Question {
 	q := fleet.Question{
-		Title: fmt.Sprintf("How to continue after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Title: fmt.Sprintf("How do you want to continue after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop},
 		Detail: fleet.AsSentence(n.Reason) + sc.describePending(), FailedID: n.OperationID,
 		Choices: []fleet.QuestionChoice{
-			{Answer: answerRetry, Label: "Try " + n.Name + " again", Meaning: "If it works this time, the roll-out continues."},
+			{Answer: answerRetry, Label: "Retry " + n.Name, Meaning: "If it succeeds, the rollout continues."},
 			stopChoice,
-			{Answer: answerSkip, Label: "Leave out " + n.Name, Meaning: "It stays as it is now, and the roll-out continues. Other nodes may fail in the same way."},
+			{Answer: answerSkip, Label: "Skip " + n.Name, Meaning: "It is left as it is, and the rollout continues. Other nodes may fail in the same way."},
 		},
 	}
 	hint := ""
@@ -308,12 +308,12 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 		q.Answers, q.Choices = []string{answerRetry, answerStop}, q.Choices[:2]
 		q.Detail, pending, skip = q.Detail+" "+firstNodeFailedNote, pending+" "+firstNodeFailedNote, ""
 	}
-	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again%s; %s to end this here.",
+	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to retry %s%s; %s to end the rollout.",
 		q.Title, fleet.AsSentence(n.Reason), hint, pending, answerRetry, n.Name, skip, answerStop)
 	return q
 }
 
-var stopChoice = fleet.QuestionChoice{Answer: answerStop, Label: "Stop here", Meaning: "No other node is changed. You can continue later."}
+var stopChoice = fleet.QuestionChoice{Answer: answerStop, Label: "Stop rollout", Meaning: "No other node is changed. You can continue later."}
 
 // describePending returns a sentence that names the nodes that have not started, with a leading space, or "".
 func (sc *scheduler) describePending() string {
@@ -321,13 +321,13 @@ func (sc *scheduler) describePending() string {
 	if len(pending) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence))
+	return fmt.Sprintf(" Not started: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence))
 }
 
 // stop ends a roll-out that a person asked to stop after its active nodes.
 func (sc *scheduler) stop(ctx context.Context) error {
 	pending := sc.state.Names(sc.state.IndexesWithStatus(NodePending))
-	sc.run.Log(ctx, "these were not started: %s", fleet.JoinTruncated(pending, maxNamesInSentence))
+	sc.run.Log(ctx, "not started: %s", fleet.JoinTruncated(pending, maxNamesInSentence))
 	if err := sc.save(ctx); err != nil { // flushes the log; a cancelled operation writes nothing more
 		return err
 	}
@@ -340,7 +340,7 @@ func (sc *scheduler) stop(ctx context.Context) error {
 // reportSkipped keeps a rollout that skipped nodes from ending as plainly done.
 func (sc *scheduler) reportSkipped(ctx context.Context) {
 	if skipped := sc.state.Names(sc.state.IndexesWithStatus(NodeSkipped)); len(skipped) > 0 {
-		sc.run.Warn(ctx, "left out: %s", strings.Join(skipped, ", "))
+		sc.run.Warn(ctx, "skipped: %s", strings.Join(skipped, ", "))
 		all := len(sc.state.Nodes)
 		sc.run.SetOutcome(fmt.Sprintf("%d of %d done, %d skipped", all-len(skipped), all, len(skipped)))
 	}
@@ -365,7 +365,7 @@ func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err er
 		}
 	}
 	if anotherRound = len(sc.state.IndexesWithStatus(NodePending)) > 0; anotherRound {
-		sc.run.Log(ctx, "all run the intermediate version, and continue with the next")
+		sc.run.Log(ctx, "all nodes run the intermediate version: continuing with the next")
 	}
 	return anotherRound, sc.save(ctx)
 }

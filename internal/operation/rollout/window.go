@@ -25,7 +25,7 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 	now := sc.c.ops.Now()
 	window, found := p.NextWindow(now)
 	if !found || !p.Upgrades() && !isPolicyApply(sc.req) {
-		sc.waitingFor, sc.pollInterval = "somebody to resume it: the policy is off", sc.c.ops.Paced(pausedPollInterval)
+		sc.waitingFor, sc.pollInterval = "someone to resume it: the policy is disabled", sc.c.ops.Paced(pausedPollInterval)
 		return false, nil
 	}
 	if usage := &sc.state.Window; !usage.From.Equal(window.From) {
@@ -38,9 +38,9 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 		if p.Nodes == 0 || sc.state.Window.NodesStarted < p.Nodes {
 			return true, nil
 		}
-		why = ": this one has had " + fleet.FormatCount(sc.state.Window.NodesStarted, "node")
+		why = ": this window has already covered " + fleet.FormatCount(sc.state.Window.NodesStarted, "node")
 		if window, found = p.NextWindow(window.To); !found {
-			sc.waitingFor, sc.pollInterval = "somebody to resume it: there is no other maintenance window", sc.c.ops.Paced(pausedPollInterval)
+			sc.waitingFor, sc.pollInterval = "someone to resume it: there is no other maintenance window", sc.c.ops.Paced(pausedPollInterval)
 			return false, nil
 		}
 	}
@@ -83,7 +83,7 @@ func policySkipReason(run *workflow.Run, req operation.Request, s fleet.Server) 
 		return "", nil
 	case req.Options.(verb.ApplyClusterOptions).Nodes != "":
 		return "", fleet.Errorf(fleet.Refused, "%s goes first, but %s", s.Name, s.ManualApplyReason()).
-			WithHint("give it the settings: %s. Then: %s", fleet.Command("server apply", s.Ref()), operation.RetryCommand(run))
+			WithHint("apply its machine config: %s. Then: %s", fleet.Command("server apply", s.Ref()), operation.RetryCommand(run))
 	}
 	return "it " + s.ManualApplyReason(), nil
 }
@@ -101,9 +101,9 @@ func (sc *scheduler) checkPolicyApply(ctx context.Context, s fleet.Server, pendi
 		return false, err
 	case in.ChangedSince(p.Progress): // new settings need their own approval and canaries
 		for _, i := range pending {
-			sc.state.Nodes[i].Status, sc.state.Nodes[i].Reason = NodeSkipped, "the settings or the policy have changed"
+			sc.state.Nodes[i].Status, sc.state.Nodes[i].Reason = NodeSkipped, "the saved config or the policy has changed"
 		}
-		sc.run.Warn(ctx, "no other node starts: the settings or the policy have changed")
+		sc.run.Warn(ctx, "no other node starts: the saved config or the policy has changed")
 		return true, sc.save(ctx)
 	}
 	switch why, err := policySkipReason(sc.run, sc.req, s); {

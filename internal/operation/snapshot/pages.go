@@ -57,7 +57,7 @@ func openDatabase(file io.ReaderAt, size int64) (*database, error) {
 	case found == nil:
 		return nil, errNoDatabase
 	case found.end > uint64(size/found.pageSize): //nolint:gosec // a file has no negative size
-		return nil, fmt.Errorf("it was cut short: it has %d pages of %d", size/found.pageSize, found.end)
+		return nil, fmt.Errorf("it is truncated: it has %d of %d pages", size/found.pageSize, found.end)
 	}
 	return found, nil
 }
@@ -119,7 +119,7 @@ func (d *database) walkPage(id uint64, depth int, f func(element) error) error {
 func (d *database) readPage(id uint64) ([]byte, error) {
 	header := make([]byte, headerSize)
 	if id < 2 || id >= d.end {
-		return nil, fmt.Errorf("page %d is none of its %d", id, d.end)
+		return nil, fmt.Errorf("page %d is out of range (%d pages)", id, d.end)
 	}
 	if _, err := d.file.ReadAt(header, int64(id)*d.pageSize); err != nil { //nolint:gosec // there are fewer pages than the file has bytes
 		return nil, err
@@ -131,7 +131,7 @@ func (d *database) readPage(id uint64) ([]byte, error) {
 	}
 	for i := id; i <= id+overflow; i++ {
 		if d.seen[i] {
-			return nil, fmt.Errorf("page %d is there twice", i)
+			return nil, fmt.Errorf("page %d is referenced twice", i)
 		}
 		d.seen[i] = true
 	}

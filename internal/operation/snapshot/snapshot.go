@@ -56,7 +56,7 @@ func Inspect(file io.ReaderAt, size int64) (f Facts, err error) {
 		return nil
 	})
 	if err == nil && !buckets["key"] {
-		err = fmt.Errorf("it has no data of etcd")
+		err = fmt.Errorf("it has no etcd data")
 	}
 	return f, invalidSnapshotError(err)
 }
@@ -65,7 +65,7 @@ func invalidSnapshotError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "this is no whole snapshot of etcd: %w", err).WithHint("take another one. `talosctl etcd snapshot FILE` makes one")
+	return fleet.Errorf(fleet.Invalid, "not a valid etcd snapshot: %w", err).WithHint("take another one with `talosctl etcd snapshot FILE`")
 }
 
 // verifyChecksum reports whether a snapshot ends with a checksum, which is the case if its size is not a multiple of 512. A
@@ -78,7 +78,7 @@ func verifyChecksum(file io.ReaderAt, size int64) (bool, error) {
 	case size%sectorSize == 0:
 		return false, nil
 	case size%sectorSize != sha256.Size:
-		return false, fmt.Errorf("it was cut short, or is something else")
+		return false, fmt.Errorf("it is truncated, or in another format")
 	}
 
 	sum, stored := sha256.New(), make([]byte, sha256.Size)
@@ -89,7 +89,7 @@ func verifyChecksum(file io.ReaderAt, size int64) (bool, error) {
 		return false, err
 	}
 	if !bytes.Equal(sum.Sum(nil), stored) {
-		return false, fmt.Errorf("its checksum is another one")
+		return false, fmt.Errorf("its checksum does not match")
 	}
 	return true, nil
 }
