@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -35,7 +36,10 @@ func (r *Runner) Restarts(ctx context.Context, operationID string, log []fleet.L
 		return nil, err
 	}
 	legacy := parseLegacyRestarts(log)
-	return append(legacy[:max(0, len(legacy)-len(recorded))], recorded...), nil
+	if len(recorded) > 0 { // a recorded restart may have a matching line too, written just before it
+		legacy = slices.DeleteFunc(legacy, func(l Restart) bool { return recorded[0].At.Sub(l.At) < 5*time.Second })
+	}
+	return append(legacy, recorded...), nil
 }
 
 // WaitingSince returns when the operation's current step began to wait, or the zero time if it is not waiting or that is unknown.

@@ -29,7 +29,7 @@ func (r *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
 		if err := r.Engine.SkipStep(ctx, id, step, actor); err != nil {
 			return err
 		}
-		return r.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
+		return r.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+verb.StepTitle(step)+". "+consequence)
 	}
 	if op.State != fleet.Failed || consequence == "" {
 		return skip(ctx)

@@ -227,7 +227,7 @@ func (r *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subjec
 	op, err := r.client.WaitOperation(ctx, id, func(e client.Event) {
 		mu.Lock()
 		defer mu.Unlock()
-		if e.Line != nil && strings.Contains(e.Line.Text, "did not come within") {
+		if e.Line != nil && strings.Contains(e.Line.Text, "did not start within") {
 			r.logf("%-16s %s", subject, "restarted once more: "+e.Line.Text)
 		}
 		if e.Operation == nil {

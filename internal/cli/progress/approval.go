@@ -24,7 +24,7 @@ func ApprovalHint(id string) string {
 // usually the requester.
 func (a *Asker) announceApproval(o client.Operation) {
 	a.announcedApprovals = append(a.announcedApprovals, o.ID+o.Question)
-	text, _, _ := strings.Cut(o.Question, " To say yes, answer ")
+	text, _, _ := strings.Cut(o.Question, " To approve, answer ")
 	a.Notef("\n%s\n%s\nWaiting. If you stop this command, the operation goes on waiting.\n", term.StripControlChars(term.WrapText(text, term.MaxTextWidth)), ApprovalHint(o.ID))
 }
 
