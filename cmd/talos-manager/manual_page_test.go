@@ -32,7 +32,7 @@ var (
 	exitCodePattern = regexp.MustCompile(`(?m)\s#.*\bexit code (\d+)`)
 )
 
-// readPage returns the commands of a page in docs/, such as "nodes.md", including those of marked blocks.
+// readPage returns the commands of a page in docs/, such as "guides/nodes.md", including those of marked blocks.
 func readPage(t *testing.T, page string) []pageCommand {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(manualDir, page))

@@ -16,10 +16,19 @@ import (
 // sharedDemos lists pages that run on one demo, in this order, because each demo costs four seconds of processor time. No page
 // may depend on an earlier one, and pages that damage the cluster come last. Every other page gets a demo of its own.
 var sharedDemos = [][]string{
-	{"alerts", "extensions", "install-manager", "other-providers", "running", "logs", "registry-cache", "backup-and-recovery"},
-	{"rest-api", "security", "audit", "machine-configs", "firewall", "cloud-servers"},
-	{"single-sign-on", "people", "installing", "take-over", "storage-and-network", "approvals"},
-	{"upgrades", "nodes"},
+	{
+		"guides/troubleshooting", "guides/alerts", "guides/extensions", "getting-started/install-manager",
+		"guides/other-providers", "guides/manager", "guides/logs", "guides/registry-cache", "guides/disaster-recovery",
+	},
+	{
+		"reference/rest-api", "guides/security", "guides/audit-log", "guides/firewall", "guides/cloud-servers",
+		"guides/node-pools",
+	},
+	{
+		"guides/sso", "guides/users-and-rbac", "guides/bare-metal", "guides/import-cluster",
+		"guides/storage-and-network", "guides/approvals",
+	},
+	{"guides/upgrades", "guides/nodes"},
 }
 
 // TestTheManual types the commands of each page as they are printed, on a demo. With -v it shows their output.
@@ -58,14 +67,14 @@ func TestTheManual(t *testing.T) {
 
 // groupPages returns the names of all pages, grouped by demo.
 func groupPages(t *testing.T) [][]string {
-	paths, err := filepath.Glob(filepath.Join(manualDir, "*.md"))
+	paths, err := filepath.Glob(filepath.Join(manualDir, "*", "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	groups := slices.Clone(sharedDemos)
 	for _, path := range paths {
-		page := strings.TrimSuffix(filepath.Base(path), ".md")
-		hasOwnTest := page == "first-cluster" // it starts without a manager
+		page := strings.TrimSuffix(strings.TrimPrefix(path, manualDir+"/"), ".md")
+		hasOwnTest := page == "getting-started/first-cluster" || page == "reference/cli"
 		if !hasOwnTest && !slices.Contains(slices.Concat(sharedDemos...), page) {
 			groups = append(groups, []string{page})
 		}

@@ -93,7 +93,7 @@ func TestTheFirstPageLeadsToKubectl(t *testing.T) {
 
 	u.reply("API token", u.lab.token, "Servers for cluster first", "all", "Control planes [cp-1]", "", "Install Talos on 2 servers?", "y")
 	screen := ""
-	for _, c := range readPage(t, "first-cluster.md") {
+	for _, c := range readPage(t, "getting-started/first-cluster.md") {
 		if c.skipped == "" {
 			screen += u.run(c)
 		}
